@@ -24,7 +24,13 @@ import { BufferedOutput } from "./dump.ts";
 import { alignedTable } from "./shell/cluster_view.ts";
 import { type FormatFlags, messagePrinter } from "./shell/message_format.ts";
 import type { BackupFlags, RestoreDeps, RestoreFlags } from "./restore_command.ts";
-import { lossesOf, restorePointLine, suggestionOf, warningsOf, withPlan } from "./opened_backup.ts";
+import {
+  describeLosses,
+  restorePointLine,
+  suggestRestorePoint,
+  warningsOf,
+  withPlan,
+} from "./opened_backup.ts";
 import { withProgress } from "./download_progress.ts";
 import { bytesText, counted, grouped } from "../world/units.ts";
 
@@ -50,9 +56,9 @@ export function describeBackup(flags: RestoreFlags, deps: RestoreDeps): Promise<
       `from ${isoText(restorePoints[0]!.timeMs)} to ${isoText(restorePoints.at(-1)!.timeMs)}\n`,
       ...warningsOf(plan),
     ].join(""));
-    const losses = lossesOf(plan, await findMissing(plan), { isPartial: true });
+    const losses = describeLosses(plan, await findMissing(plan), { isPartial: true });
     deps.output.out(losses.join(""));
-    if (losses.length > 0) deps.output.out(await suggestionOf(plan, flags.topic));
+    if (losses.length > 0) deps.output.out(await suggestRestorePoint(plan, flags.topic));
     return losses.length > 0 ? EXIT.failure : EXIT.ok;
   });
 }
@@ -66,18 +72,18 @@ export function verifyBackup(
   return withPlan(flags, deps, async (plan) => {
     const { backup: { clusterId }, bytes, lostOffsetsSegments, restorePoint, records } = plan;
     const holes: Hole[] = [];
-    let done = 0;
+    let bytesRead = 0;
     await withProgress({ output, totalBytes: bytes }, async (onProgress) => {
       for await (const batch of expectedBatchesOf(plan)) {
         await records.read(batch, ({ end, segment }, { count }) => {
-          onProgress(done += segment.bytes! * count / end);
+          onProgress(bytesRead += segment.bytes! * count / end);
         });
         for (const hole of holesOf(batch.filter(({ end, position }) => position < end))) {
           holes.push(hole);
         }
       }
     });
-    const losses = lossesOf(plan, holes, { isPartial: true });
+    const losses = describeLosses(plan, holes, { isPartial: true });
     const corruptObjects = [...records.lostObjects], time = isoText(restorePoint.timeMs);
     const report = { clusterId, time, bytes, holes, lostOffsetsSegments, corruptObjects };
     const lines = [
@@ -87,7 +93,7 @@ export function verifyBackup(
       ...losses.length > 0 ? losses : ["No problems found: all data is readable.\n"],
     ];
     output.out(flags.json ? `${JSON.stringify(report, null, 2)}\n` : lines.join(""));
-    if (losses.length > 0 && !flags.json) output.out(await suggestionOf(plan));
+    if (losses.length > 0 && !flags.json) output.out(await suggestRestorePoint(plan));
     return losses.length > 0 ? EXIT.failure : EXIT.ok;
   });
 }
@@ -114,7 +120,7 @@ export function dumpBackup(
       },
     });
     buffered.flush();
-    const losses = lossesOf(plan, holes);
+    const losses = describeLosses(plan, holes);
     if (unreadable > 0) {
       losses.push(`${unreadable} more messages are in batches that can't be decompressed\n`);
     }
@@ -133,7 +139,7 @@ export async function readPartitions(
   },
 ): Promise<Hole[]> {
   const holes: Hole[] = [];
-  let done = 0;
+  let bytesRead = 0;
   for (const planned of plan.partitions) {
     const { endOffset, info: { deleteRecordsOffset, name: partition, segments } } = planned;
     const start = segments[0]?.baseOffset ?? endOffset, bytes = bytesOf(planned);
@@ -150,11 +156,11 @@ export async function readPartitions(
         skipTo(records.firstOffset);
         end = records.firstOffset + records.count;
         await take(planned, records);
-        onProgress?.(done + bytes * (end - start) / (endOffset - start));
+        onProgress?.(bytesRead + bytes * (end - start) / (endOffset - start));
       },
     );
     skipTo(endOffset);
-    done += bytes;
+    bytesRead += bytes;
   }
   return holes;
 }

@@ -33,7 +33,7 @@ const SKEW_MS_MAX = 60_000;
 const LIST_BACKOFF = new Backoff({ minMs: 2500, maxMs: 10_000 });
 const LIST_RETRIES_MAX = 3;
 /** Contains the special characters of real object names, which the request signature must encode. */
-const SMALL = "segments/=orders~1/small_0.a";
+const SMALL_OBJECT_NAME = "segments/=orders~1/small_0.a";
 
 const KIND_ADVICE: Readonly<Partial<Record<ObjectStoreErrorKind, string>>> = {
   denied: "Check the credentials, or the owner and permissions of the directory",
@@ -75,8 +75,8 @@ class BucketChecks {
   readonly #store: ObjectStore;
   readonly #options: BucketCheckOptions;
   /** Names of objects that may exist. A failed write may still have taken effect. */
-  readonly #written = new Set<string>();
-  #mayDelete = true;
+  readonly #writtenNames = new Set<string>();
+  #canDelete = true;
 
   constructor(store: ObjectStore, options: BucketCheckOptions) {
     this.#store = store;
@@ -111,11 +111,11 @@ class BucketChecks {
   }
 
   async cleanUp(): Promise<StoreFinding | null> {
-    if (this.#written.size === 0) return null;
+    if (this.#writtenNames.size === 0) return null;
     const store = this.#store, { prefix } = this.#options;
     const advice = `Delete ${store.url}/${prefix}/ manually`;
     try {
-      const names = [...this.#written];
+      const names = [...this.#writtenNames];
       while (names.length > 0) await store.deleteMany(names.splice(0, DELETE_OBJECTS_MAX));
     } catch (error) {
       const text = `test objects may remain: ${(error as Error).message}`;
@@ -129,7 +129,7 @@ class BucketChecks {
 
   async #checkSmall(): Promise<void> {
     const bytes = patternOf(SMALL_BYTES);
-    await this.#verifyObject(await this.#put(SMALL, bytes), bytes);
+    await this.#verifyObject(await this.#put(SMALL_OBJECT_NAME, bytes), bytes);
   }
 
   async #checkMissing(): Promise<void> {
@@ -185,7 +185,7 @@ class BucketChecks {
     try {
       await this.#store.delete(name);
     } catch (error) {
-      this.#mayDelete = false;
+      this.#canDelete = false;
       if (!isObjectStoreError(error, "denied")) throw error;
       const { advice, message } = error as ObjectStoreError;
       return {
@@ -195,12 +195,12 @@ class BucketChecks {
     }
     expect(await this.#store.head(name) === null, "the object still exists after it was deleted");
     await this.#store.delete(name); // deletion must be idempotent
-    const many = [
+    const batch = [
       await this.#put("deleted", patternOf(1)),
       await this.#put("deleted2", patternOf(1)),
     ];
-    await this.#store.deleteMany([...many, this.#nameOf("missing")]);
-    for (const one of many) {
+    await this.#store.deleteMany([...batch, this.#nameOf("missing")]);
+    for (const one of batch) {
       expect(
         await this.#store.head(one) === null,
         "an object still exists after a batch delete",
@@ -221,20 +221,23 @@ class BucketChecks {
     ];
     for (const range of ranges) await this.#verifyRange(name, { bytes, range });
     const range = { last: 2 * SMALL_BYTES };
-    await this.#verifyRange(this.#nameOf(SMALL), { bytes: patternOf(SMALL_BYTES), range });
+    await this.#verifyRange(this.#nameOf(SMALL_OBJECT_NAME), {
+      bytes: patternOf(SMALL_BYTES),
+      range,
+    });
   }
 
   /** Copies the large object, or the small one if the large upload failed. */
   async #checkCopy(): Promise<void> {
     const large = await this.#store.head(this.#nameOf("large")), name = this.#nameOf("copy");
-    this.#written.add(name);
-    await this.#store.copy(large?.name ?? this.#nameOf(SMALL), name);
+    this.#writtenNames.add(name);
+    await this.#store.copy(large?.name ?? this.#nameOf(SMALL_OBJECT_NAME), name);
     await this.#verifyObject(name, patternOf(large === null ? SMALL_BYTES : LARGE_BYTES));
   }
 
   /** Each object has its own prefix, so both the object listing and the prefix listing need a second page. */
   async #checkPaging(): ReturnType<Check> {
-    if (!this.#mayDelete) {
+    if (!this.#canDelete) {
       return { text: "skipped, because the 1,001 test objects could not be deleted" };
     }
     const store = this.#store, prefix = this.#nameOf("pages/");
@@ -265,10 +268,10 @@ class BucketChecks {
   /** Returns the object's full name. */
   async #put(relativeName: string, bytes: Uint8Array, options = {}): Promise<string> {
     this.#options.signal?.throwIfAborted();
-    const name = this.#nameOf(relativeName), isNew = !this.#written.has(name);
-    this.#written.add(name);
+    const name = this.#nameOf(relativeName), isNew = !this.#writtenNames.has(name);
+    this.#writtenNames.add(name);
     await this.#store.put(name, bytes, options).catch((error) => {
-      if (isNew && isObjectStoreError(error, "denied")) this.#written.delete(name);
+      if (isNew && isObjectStoreError(error, "denied")) this.#writtenNames.delete(name);
       throw error;
     });
     return name;

@@ -17,7 +17,7 @@ import {
 import { workerInSource, type WorkerSource } from "./workers.ts";
 
 /** A call fails if the worker makes no progress on it for this many milliseconds. A network mount can hang. */
-const STALLED_MS = 300_000;
+const STALL_TIMEOUT_MS = 300_000;
 /** Maximum number of body bytes that the main thread copies in one event loop turn. */
 const CHUNK_BYTES = 1024 * 1024;
 
@@ -33,7 +33,10 @@ export interface BucketSettings {
 /** An object store method, or the object builder. */
 export type BucketMethod = Exclude<keyof ObjectStore, "url"> | "buildObject";
 
-/** A message to the worker, sent after the settings. `next` responds to `wantsNext`; `null` means the stream failed. */
+/**
+ * A message to the worker, sent after the settings. `next` is the stream item that the worker requested with
+ * `wantsNext`, or `null` if the stream failed.
+ */
 export type ToBucket =
   | { id: number; method: BucketMethod; args: unknown[] }
   | { id: number; next: IteratorResult<unknown> | null };
@@ -64,7 +67,7 @@ export function openBucket(
   { bytesPerSecond = 0, dataDir = "." } = {},
 ): OpenBucket {
   const thread = new BucketThread({ url, bytesPerSecond, dataDir }, source);
-  const calling = (method: BucketMethod) => <Result>(...args: unknown[]) =>
+  const proxyFor = (method: BucketMethod) => <Result>(...args: unknown[]) =>
     thread.call<Result>(method, { args });
   return {
     url,
@@ -72,17 +75,17 @@ export function openBucket(
       thread.call("put", { args: [name, options], stream: chunksOf(body) }),
     buildObject: ({ fingerprint, steps: stream, ...plan }, target) =>
       thread.call("buildObject", { args: [plan, target], stream, fingerprint }),
-    get: calling("get"),
-    head: calling("head"),
-    list: calling("list"),
-    prefixes: calling("prefixes"),
-    delete: calling("delete"),
-    deleteMany: calling("deleteMany"),
-    copy: calling("copy"),
-    nowMs: calling("nowMs"),
-    lifecycleRules: calling("lifecycleRules"),
-    review: calling("review"),
-    deleteVersions: calling("deleteVersions"),
+    get: proxyFor("get"),
+    head: proxyFor("head"),
+    list: proxyFor("list"),
+    prefixes: proxyFor("prefixes"),
+    delete: proxyFor("delete"),
+    deleteMany: proxyFor("deleteMany"),
+    copy: proxyFor("copy"),
+    nowMs: proxyFor("nowMs"),
+    lifecycleRules: proxyFor("lifecycleRules"),
+    review: proxyFor("review"),
+    deleteVersions: proxyFor("deleteVersions"),
     close: () => thread.close(),
   };
 }
@@ -118,7 +121,7 @@ class BucketThread {
     this.#calls.set(id, call);
     (this.#worker ??= this.#start()).then(
       (worker) => this.#send(worker, { id, method, args: call.args }),
-      (error) => this.#end(`failed to start the bucket worker: ${error.message}`),
+      (error) => this.#terminate(`failed to start the bucket worker: ${error.message}`),
     );
     try {
       return await call.promise as Result;
@@ -131,7 +134,7 @@ class BucketThread {
 
   close(): void {
     this.#isClosed = true;
-    this.#end("the bucket client is closed");
+    this.#terminate("the bucket client is closed");
   }
 
   async #start(): Promise<Worker> {
@@ -140,14 +143,14 @@ class BucketThread {
     worker.onmessage = ({ data }) => this.#handle(worker, data);
     worker.onerror = (event) => {
       event.preventDefault(); // otherwise the error would terminate the node
-      this.#end(`the bucket worker failed: ${event.message}`);
+      this.#terminate(`the bucket worker failed: ${event.message}`);
     };
     worker.postMessage(this.#settings);
     return worker;
   }
 
   /** Terminates the worker and fails all pending calls. The next call starts a new worker. */
-  #end(reason: string): void {
+  #terminate(reason: string): void {
     this.#worker?.then((worker) => worker.terminate(), () => {});
     this.#worker = null;
     for (const [, call] of this.#calls) call.reject(new ObjectStoreError("unavailable", reason));
@@ -158,9 +161,9 @@ class BucketThread {
     const call = this.#calls.get(message.id);
     if (call === undefined) return;
     call.timer = setTimeout(() => {
-      const text = `${this.#settings.url} did not respond within ${STALLED_MS / 1000} s`;
+      const text = `${this.#settings.url} did not respond within ${STALL_TIMEOUT_MS / 1000} s`;
       call.reject(new ObjectStoreError("unavailable", text));
-    }, STALLED_MS);
+    }, STALL_TIMEOUT_MS);
   }
 
   async #handle(worker: Worker, message: FromBucket): Promise<void> {

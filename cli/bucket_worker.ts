@@ -27,7 +27,10 @@ import type { BucketMethod, BucketSettings, FromBucket, ToBucket } from "./bucke
 import { GarbageCollector } from "./garbage_collector.ts";
 import { lowerPriority } from "./worker_priority.ts";
 
-/** Size limit for this thread's young generation. `node:worker_threads` has such an option, but posts bytes slowly. */
+/**
+ * Size limit for this thread's young generation. `node:worker_threads` has an option for this limit, but is not used
+ * because it transfers bytes slowly.
+ */
 const YOUNG_BYTES_MAX = 6 * 1024 * 1024;
 
 /** The global scope of a worker. */
@@ -36,7 +39,7 @@ interface WorkerScope {
   postMessage: (message: FromBucket, transfer?: ArrayBufferLike[]) => void;
 }
 
-interface Opened {
+interface WorkerResources {
   store: ObjectStore;
   crc32c: Crc32c;
   readFile: ReadFile;
@@ -45,7 +48,7 @@ interface Opened {
 class BucketWorker {
   readonly #scope: WorkerScope;
   readonly #clock = new RealClock();
-  readonly #opened: Promise<Opened>;
+  readonly #resources: Promise<WorkerResources>;
   readonly #settings: BucketSettings;
   /** Callbacks that wait for the next stream item, by call id. */
   readonly #waiting = new Map<number, (next: IteratorResult<unknown> | null) => void>();
@@ -55,7 +58,7 @@ class BucketWorker {
   constructor(scope: WorkerScope, settings: BucketSettings) {
     this.#scope = scope;
     this.#settings = settings;
-    this.#opened = this.#open();
+    this.#resources = this.#open();
   }
 
   async handle(message: ToBucket): Promise<void> {
@@ -63,11 +66,11 @@ class BucketWorker {
     if ("next" in message) return this.#waiting.get(id)!(message.next);
     try {
       const result = await this.#call(message);
-      const moved = message.method === "get" ? [(result as ObjectBytes).bytes.buffer] : [];
-      this.#scope.postMessage({ id, result }, moved);
+      const transferList = message.method === "get" ? [(result as ObjectBytes).bytes.buffer] : [];
+      this.#scope.postMessage({ id, result }, transferList);
     } catch (error) {
-      const other = error instanceof UnreadableFramesError ? "unreadable" : "unavailable";
-      const kind = error instanceof ObjectStoreError ? error.kind : other;
+      const fallbackKind = error instanceof UnreadableFramesError ? "unreadable" : "unavailable";
+      const kind = error instanceof ObjectStoreError ? error.kind : fallbackKind;
       const { advice, message } = error as ObjectStoreError;
       this.#scope.postMessage({ id, kind, message, advice });
     }
@@ -77,9 +80,9 @@ class BucketWorker {
     // deno-lint-ignore no-explicit-any -- the main thread sends arguments that match the method
     { args, id, method }: { id: number; method: BucketMethod; args: any[] },
   ): Promise<unknown> {
-    const { crc32c, readFile, store } = await this.#opened;
+    const { crc32c, readFile, store } = await this.#resources;
     const put = (name: string, body: ObjectBody, options?: { isCreateOnly?: boolean }) =>
-      store.put(name, this.#limited(body), options);
+      store.put(name, this.#throttle(body), options);
     if (method === "put") return await put(args[0], this.#stream<Uint8Array>(id), args[1]);
     if (method === "lifecycleRules") return await store.lifecycleRules?.(args[0]) ?? [];
     if (method === "review") return await store.review?.(args[0]) ?? [];
@@ -91,7 +94,7 @@ class BucketWorker {
       .finally(() => this.#scope.postMessage({ id, fingerprint }));
   }
 
-  async #open(): Promise<Opened> {
+  async #open(): Promise<WorkerResources> {
     const { dataDir, url } = this.#settings, opened = await openShim();
     const crc32c = opened.ok ? opened.shim.crc32c : crc32cByTables;
     const store = url.startsWith("file://")
@@ -122,7 +125,7 @@ class BucketWorker {
     }
   }
 
-  async *#limited(body: ObjectBody): AsyncGenerator<Uint8Array> {
+  async *#throttle(body: ObjectBody): AsyncGenerator<Uint8Array> {
     const bytesPerMs = this.#settings.bytesPerSecond / 1000;
     for await (const chunk of body instanceof Uint8Array ? [body] : body) {
       if (bytesPerMs > 0) {

@@ -10,7 +10,7 @@ import { FailureError } from "./common/mod.ts";
 
 const DAY_MS = 86_400_000;
 /** A warning is logged if the certificate expires within this many milliseconds. */
-const SOON_MS = 30 * DAY_MS;
+const EXPIRY_WARNING_MS = 30 * DAY_MS;
 
 /** Dependencies of {@link watchCertificate}. */
 export interface CertificateWatchDeps {
@@ -22,7 +22,7 @@ export interface CertificateWatchDeps {
 
 /** Logs a warning if the certificate has expired or expires soon. */
 export function warnIfExpiring({ clock, endMs, logger }: CertificateWatchDeps): void {
-  if (endMs() - clock.wallMs() >= SOON_MS) return;
+  if (endMs() - clock.wallMs() >= EXPIRY_WARNING_MS) return;
   const state = endMs() <= clock.wallMs() ? "has expired" : "expires soon";
   logger.log("warn", `TLS certificate ${state}: renew it and send SIGHUP`, {
     expiry: new Date(endMs()).toISOString(),
@@ -61,7 +61,7 @@ export interface Identity {
  */
 export function parseIdentity(files: { certificate: string; key: string }): Identity {
   const certificate = (files.certificate.match(CERTIFICATES) ?? []).join("\n");
-  const endMs = endMsOf(certificate);
+  const endMs = parseExpiryMs(certificate);
   if (endMs === null) {
     throw new FailureError("The --tls-cert file contains no certificate.");
   }
@@ -75,7 +75,7 @@ export function parseIdentity(files: { certificate: string; key: string }): Iden
         "openssl pkey -in <key> -out <new file>",
     );
   }
-  if (isKeyOf(certificate, key) === false) {
+  if (keyMatches(certificate, key) === false) {
     throw new FailureError(
       "The private key in --tls-key doesn't match the certificate in --tls-cert. " +
         "Use a matching pair, and put the node's certificate first in its file.",
@@ -84,7 +84,7 @@ export function parseIdentity(files: { certificate: string; key: string }): Iden
   return { certificate, key, endMs };
 }
 
-function endMsOf(certificate: string): number | null {
+function parseExpiryMs(certificate: string): number | null {
   try {
     return Date.parse(new X509Certificate(certificate).validTo);
   } catch {
@@ -93,7 +93,7 @@ function endMsOf(certificate: string): number | null {
 }
 
 /** Returns whether the key matches the certificate, or `null` if this key type can't be checked. */
-function isKeyOf(certificate: string, key: string): boolean | null {
+function keyMatches(certificate: string, key: string): boolean | null {
   try {
     return new X509Certificate(certificate).checkPrivateKey(createPrivateKey(key));
   } catch {

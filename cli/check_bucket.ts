@@ -22,7 +22,7 @@ export async function runCheckBucket(
 ): Promise<number> {
   const store = openBucket(url, worker);
   const prefix = `check-bucket-${crypto.randomUUID().slice(0, 8)}`;
-  const leftover = newStagingDirectory(url);
+  const stagingDirectory = newStagingDirectory(url);
   const findings: StoreFinding[] = [];
   await interruptibleBySignals(async (signal) => {
     signal.onabort = () =>
@@ -33,7 +33,7 @@ export async function runCheckBucket(
     }
   }).finally(async () => {
     store.close();
-    if (leftover !== null) await Deno.remove(leftover).catch(() => {});
+    if (stagingDirectory !== null) await Deno.remove(stagingDirectory).catch(() => {});
   });
   const countOf = (expected: string) => findings.filter(({ status }) => status === expected).length;
   const usable = countOf("fail") === 0;

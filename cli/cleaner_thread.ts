@@ -9,19 +9,19 @@ import type { WorkerSource } from "./workers.ts";
 
 /** Starts a worker that handles one call at a time. After an error or `close()`, all calls are rejected. */
 export function startCleanerThread(source: WorkerSource): CleanerThread {
-  let waiting: PromiseWithResolvers<unknown> | null = null;
+  let pendingCall: PromiseWithResolvers<unknown> | null = null;
   let failure: Error | null = null;
-  /** Buffer that is transferred to the worker and back. Reusing it avoids constant GC work on the main thread. */
+  /** Buffer that is transferred to the worker and back. Reusing it avoids frequent collections on the main thread. */
   let memory = new ArrayBuffer(0);
   const fail = (error: Error) => {
     failure ??= error;
-    waiting?.reject(failure);
+    pendingCall?.reject(failure);
   };
-  const started = source("cleaner").then((address) => {
+  const workerReady = source("cleaner").then((address) => {
     const worker = new Worker(address, { type: "module" });
     worker.onmessage = ({ data }) => {
       memory = data.memory ?? memory;
-      waiting?.resolve(data.reply);
+      pendingCall?.resolve(data.reply);
     };
     worker.onerror = (event) => {
       event.preventDefault(); // otherwise the error would terminate the node
@@ -29,10 +29,10 @@ export function startCleanerThread(source: WorkerSource): CleanerThread {
     };
     return worker;
   });
-  const calling = (name: string) => async <Reply>(request: object) => {
-    const worker = await started;
+  const proxyFor = (name: string) => async <Reply>(request: object) => {
+    const worker = await workerReady;
     if (failure !== null) throw failure;
-    waiting = Promise.withResolvers();
+    pendingCall = Promise.withResolvers();
     if ("bytes" in request && request.bytes instanceof Uint8Array) {
       const { length } = request.bytes;
       if (memory.byteLength < length) memory = new ArrayBuffer(2 * length);
@@ -40,16 +40,16 @@ export function startCleanerThread(source: WorkerSource): CleanerThread {
       bytes.set(request.bytes);
       worker.postMessage({ name, request: { ...request, bytes } }, [memory]);
     } else worker.postMessage({ name, request });
-    return await waiting.promise as Reply;
+    return await pendingCall.promise as Reply;
   };
-  started.catch(fail);
+  workerReady.catch(fail);
   return {
-    begin: calling("begin"),
-    index: calling("index"),
-    clean: calling("clean"),
+    begin: proxyFor("begin"),
+    index: proxyFor("index"),
+    clean: proxyFor("clean"),
     close: () => {
       fail(new Error("the log cleaner thread was stopped"));
-      started.then((worker) => worker.terminate(), () => {});
+      workerReady.then((worker) => worker.terminate(), () => {});
     },
   };
 }

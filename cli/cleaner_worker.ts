@@ -20,8 +20,8 @@ function serveCalls(scope: WorkerScope): void {
     // Unchecked cast: the main thread sends a request that matches the method name.
     const reply = cleaner[name](request as never);
     const memory = request.bytes?.buffer;
-    const moved = reply && "records" in reply ? [reply.records.bytes.buffer] : [];
-    scope.postMessage({ memory, reply }, memory ? [memory, ...moved] : moved);
+    const transferList = reply && "records" in reply ? [reply.records.bytes.buffer] : [];
+    scope.postMessage({ memory, reply }, memory ? [memory, ...transferList] : transferList);
   };
 }
 

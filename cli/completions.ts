@@ -40,10 +40,10 @@ function commandWordsOf(command: Command, path: string): CommandWords[] {
   const choices = command.registeredArguments.flatMap((argument) => argument.argChoices ?? []);
   const names = command.commands.map((child) => child.name());
   const own = { path, words: [...names, ...choices, ...flags, "--help"] };
-  const below = command.commands.flatMap((child) =>
+  const descendants = command.commands.flatMap((child) =>
     commandWordsOf(child, path === "" ? child.name() : `${path} ${child.name()}`)
   );
-  return [own, ...below];
+  return [own, ...descendants];
 }
 
 /** Returns the branches of a shell `case` statement that maps each command to its completions. */

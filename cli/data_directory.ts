@@ -86,8 +86,10 @@ async function findUnmounted(
   const [configured, mounted] = await Promise.all(
     [tables.configured, tables.mounted].map(mountPointsIn),
   );
-  const around = configured!.filter((point) => point !== "/" && `${path}/`.startsWith(`${point}/`));
-  return around.find((point) => !mounted!.includes(point));
+  const enclosingMounts = configured!.filter((point) =>
+    point !== "/" && `${path}/`.startsWith(`${point}/`)
+  );
+  return enclosingMounts.find((point) => !mounted!.includes(point));
 }
 
 /** Returns the mount points in a mount table, or none if the file doesn't exist. */

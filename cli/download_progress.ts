@@ -8,8 +8,8 @@ import type { Output } from "./common/mod.ts";
 import { bytesText, durationText } from "../world/units.ts";
 
 const BAR_CHARS = 24;
-const TERMINAL_EVERY_MS = 200;
-const LINE_EVERY_MS = 10_000;
+const TERMINAL_INTERVAL_MS = 200;
+const LINE_INTERVAL_MS = 10_000;
 const CLEAR_LINE = "\r\x1b[K";
 
 /** Runs `work`, which reports the bytes completed so far. The first reported value is excluded from the rate. */
@@ -18,16 +18,16 @@ export async function withProgress<T>(
   work: (onProgress: (bytes: number) => void) => Promise<T>,
 ): Promise<T> {
   const startMs = performance.now();
-  let first: number | undefined, done = 0;
+  let initialBytes: number | undefined, done = 0;
   const show = () => {
-    const rate = (done - (first ?? 0)) / (performance.now() - startMs);
+    const rate = (done - (initialBytes ?? 0)) / (performance.now() - startMs);
     const text = progressText({ done, totalBytes, bytesPerMs: rate });
     output.error(output.isTerminal ? `${CLEAR_LINE}${text}` : `${text}\n`);
   };
-  const timer = setInterval(show, output.isTerminal ? TERMINAL_EVERY_MS : LINE_EVERY_MS);
+  const timer = setInterval(show, output.isTerminal ? TERMINAL_INTERVAL_MS : LINE_INTERVAL_MS);
   try {
     return await work((bytes) => {
-      first ??= bytes;
+      initialBytes ??= bytes;
       done = bytes;
     });
   } finally {

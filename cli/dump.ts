@@ -75,7 +75,7 @@ export async function runDump(topic: string, flags: DumpFlags, output: Output): 
       printed++;
       printAll(log, offset, entry);
     });
-    if (hasTransactions) await read((...taken) => --printed < 0 && printAll(...taken));
+    if (hasTransactions) await read((...args) => --printed < 0 && printAll(...args));
     return report;
   });
   buffered.flush();
@@ -90,20 +90,22 @@ function producerOf(
   log: string,
   { bytes, end, isBatch, isBlank, start }: VisitedEntry,
 ): string | null {
-  const isInside = (isBatch || isBlank) && start < end && isTransactionalBatch(bytes, start);
-  return isInside ? `${producerIdOf(bytes, start)} ${parseSegmentLogName(log)?.partition}` : null;
+  const isTransactional = (isBatch || isBlank) && start < end && isTransactionalBatch(bytes, start);
+  return isTransactional
+    ? `${producerIdOf(bytes, start)} ${parseSegmentLogName(log)?.partition}`
+    : null;
 }
 
 /** Tracks transaction outcomes. The producer's next marker determines the outcome of a batch. */
 class Outcomes {
   /** Transaction markers by {@link producerOf} key: which are aborts, and how many the second pass has read. */
-  readonly #markers: Map<string, { areAborts: boolean[]; passed: number }> = new Map();
+  readonly #markers: Map<string, { areAborts: boolean[]; readCount: number }> = new Map();
 
   /** Records a transaction marker. Called for each record in the first pass. */
   visit(log: string, entry: VisitedEntry): void {
     const producer = entry.isBlank ? producerOf(log, entry) : null;
     if (producer === null) return;
-    const markers = this.#markers.get(producer) ?? { areAborts: [], passed: 0 };
+    const markers = this.#markers.get(producer) ?? { areAborts: [], readCount: 0 };
     this.#markers.set(producer, markers);
     markers.areAborts.push(isAbortMarker(entry.bytes, entry.start));
   }
@@ -114,10 +116,10 @@ class Outcomes {
     if (producer === null) return "committed";
     const markers = this.#markers.get(producer);
     if (entry.isBlank) {
-      markers!.passed++;
+      markers!.readCount++;
       return "committed";
     }
-    const isAbort = markers?.areAborts[markers.passed];
+    const isAbort = markers?.areAborts[markers.readCount];
     return isAbort === undefined ? "undecided" : isAbort ? "aborted" : "committed";
   }
 }
@@ -131,8 +133,8 @@ function logsOf(
   logNames: readonly string[],
   { first, last }: SegmentRange = { first: 0, last: Infinity },
 ): string[] {
-  const ofLibrary = logNameOf(name);
-  if (logNames.includes(ofLibrary)) return [ofLibrary];
+  const libraryLog = logNameOf(name);
+  if (logNames.includes(libraryLog)) return [libraryLog];
   const { topic, index } = parsePartitionName(name);
   const isSelected = ({ partition, segment }: SegmentTarget) => {
     const found = parsePartitionName(partition);
@@ -154,9 +156,9 @@ function describe(
   { logs, bad, missing }: VerifyReport,
 ): string {
   const hasLostLogs = bad.some(({ log }) => log === COLD_LIST_NAME);
-  const absent = [...missing, ...hasLostLogs ? ["The index of sealed logs is corrupt"] : []]
+  const missingText = [...missing, ...hasLostLogs ? ["The index of sealed logs is corrupt"] : []]
     .map((text) => `\n${text}: some messages may be missing`).join("");
-  if (logs.length === 0) return `No data for topic ${topic} found on this disk.${absent}`;
+  if (logs.length === 0) return `No data for topic ${topic} found on this disk.${missingText}`;
   const targets = logs.flatMap(({ name }) => parseSegmentLogName(name) ?? []);
   const byPartition = Map.groupBy(targets, ({ partition }) => partition);
   const segments = [...byPartition].map(([partition, found]) => {
@@ -178,7 +180,7 @@ function describe(
       `\n${undecided} printed messages are in transactions with no marker on this disk, and may have been aborted`,
     );
   }
-  return `${count} messages${location}${lost.join("")}${absent}`;
+  return `${count} messages${location}${lost.join("")}${missingText}`;
 }
 
 /** Formats sorted numbers as ranges: `1–3, 5`. */
@@ -193,7 +195,7 @@ export class BufferedOutput implements MessageOutput {
   readonly isTerminal: boolean;
   readonly #output: Output;
   readonly #bytes = new Uint8Array(WRITE_BYTES);
-  #filled = 0;
+  #length = 0;
 
   constructor(output: Output) {
     this.#output = output;
@@ -205,15 +207,15 @@ export class BufferedOutput implements MessageOutput {
   }
 
   outBytes(bytes: Uint8Array): void {
-    if (this.#filled + bytes.length > WRITE_BYTES) this.flush();
+    if (this.#length + bytes.length > WRITE_BYTES) this.flush();
     if (bytes.length > WRITE_BYTES) return this.#output.outBytes(bytes);
-    this.#bytes.set(bytes, this.#filled);
-    this.#filled += bytes.length;
+    this.#bytes.set(bytes, this.#length);
+    this.#length += bytes.length;
   }
 
   flush(): void {
-    const length = this.#filled;
-    this.#filled = 0;
+    const length = this.#length;
+    this.#length = 0;
     if (length > 0) this.#output.outBytes(this.#bytes.subarray(0, length));
   }
 }

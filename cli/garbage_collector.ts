@@ -13,10 +13,10 @@ import { openLibc } from "../world/real/mod.ts";
 const MIB = 1024 * 1024;
 /** V8 starts marking, at the latest, when heap and buffers have grown by `factor` times the heap plus `bytes`. */
 const MARKING_GROWTH = { factor: 4, bytes: 256 * MIB } as const;
-/** Ballast size, as a fraction of heap plus buffers, that causes no long pause even while V8 is marking. */
-const SAFE_GROWTH = 0.4;
+/** A ballast of this fraction of the heap and buffer size causes no long pause, even while V8 is marking. */
+const SAFE_BALLAST_RATIO = 0.4;
 /** Above about this multiple of the heap limit, V8 marks in a single pause. The limit can be low in a container. */
-const HEAP_LIMITS_MAX = 1.4;
+const HEAP_LIMIT_RATIO_MAX = 1.4;
 /** When young buffers reach this total size, the next buffer allocation triggers a young collection. */
 const YOUNG_BYTES = 64 * MIB;
 /** A buffer size that is large enough to be allocated outside the V8 heap. */
@@ -24,7 +24,7 @@ const EXTERNAL_BYTES = 1024;
 /** Parameters of `mallopt(3)`. */
 const M_TRIM_THRESHOLD = -1, M_MMAP_THRESHOLD = -3;
 /** The mmap threshold. It exceeds the size of typical reads and requests. */
-const MAPPED_BYTES_MIN = 2 * MIB;
+const MMAP_THRESHOLD_BYTES = 2 * MIB;
 /** The trim threshold: free memory that glibc retains at the top of an arena. */
 const TRIM_THRESHOLD_BYTES = 8 * MIB;
 /** Time after which a requested collection is considered finished. V8 may never have started it. */
@@ -35,7 +35,7 @@ export class GarbageCollector {
   #collectAll: (() => void) | undefined;
   /** Objects whose finalization signals the end of a collection. This array retains them until V8 has tenured them. */
   readonly #sentinels = [{}, {}, {}];
-  readonly #ends = new FinalizationRegistry<null>(() => {
+  readonly #finalizers = new FinalizationRegistry<null>(() => {
     this.#isNearLimit ||= this.#startedMs === null;
     this.#startedMs = null;
     this.#dropSentinel();
@@ -75,10 +75,10 @@ export class GarbageCollector {
     if (this.#startedMs !== null) this.#isNearLimit = false;
     this.#startedMs = performance.now();
     const { external, heapTotal, heapUsed } = Deno.memoryUsage();
-    const headroomBytes = HEAP_LIMITS_MAX * getHeapStatistics().heap_size_limit - heapTotal -
+    const headroomBytes = HEAP_LIMIT_RATIO_MAX * getHeapStatistics().heap_size_limit - heapTotal -
       external;
     const neededBytes = this.#isNearLimit
-      ? SAFE_GROWTH * (heapUsed + external)
+      ? SAFE_BALLAST_RATIO * (heapUsed + external)
       : MARKING_GROWTH.factor * heapUsed + MARKING_GROWTH.bytes;
     withBallast(Math.max(0, Math.floor(Math.min(neededBytes, headroomBytes))), () => {});
   }
@@ -95,7 +95,7 @@ export class GarbageCollector {
   }
 
   #dropSentinel(): void {
-    this.#ends.register(this.#sentinels.shift()!, null);
+    this.#finalizers.register(this.#sentinels.shift()!, null);
     this.#sentinels.push({});
   }
 }
@@ -110,7 +110,7 @@ export function trimMalloc(): void {
 /** Makes glibc unmap large buffers when they are freed. Each new large buffer then incurs page faults. */
 export function unmapLargeBuffers(): void {
   const libc = openLibc({ mallopt: { parameters: ["i32", "i32"], result: "i32" } });
-  libc?.symbols.mallopt(M_MMAP_THRESHOLD, MAPPED_BYTES_MIN);
+  libc?.symbols.mallopt(M_MMAP_THRESHOLD, MMAP_THRESHOLD_BYTES);
   libc?.symbols.mallopt(M_TRIM_THRESHOLD, TRIM_THRESHOLD_BYTES);
   libc?.close();
 }

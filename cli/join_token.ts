@@ -10,7 +10,7 @@ import { type Identity, IDENTITY_FILES } from "../server/cluster/membership/iden
 import { FailureError, systemReason } from "./common/mod.ts";
 
 /** Validity period of a token, in milliseconds. */
-const TOKEN_MS = 30 * 60_000;
+const TOKEN_TTL_MS = 30 * 60_000;
 
 /** Creates a join token. The node may be running. @throws {FailureError} */
 export async function newJoinToken(dataDir: string, nowMs: number = Date.now()): Promise<string> {
@@ -24,6 +24,6 @@ export async function newJoinToken(dataDir: string, nowMs: number = Date.now()):
         `host, and run this command as root or as the node's OS user.`,
     );
   }
-  if (identity.secret) return makeJoinToken(identity.secret, nowMs + TOKEN_MS);
+  if (identity.secret) return makeJoinToken(identity.secret, nowMs + TOKEN_TTL_MS);
   throw new FailureError(`The node in ${dataDir} has not joined a cluster yet.`);
 }

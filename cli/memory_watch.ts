@@ -17,45 +17,45 @@ import { type GarbageCollector, trimMalloc, unmapLargeBuffers } from "./garbage_
 
 const MIB = 1024 * 1024;
 /**
- * The collection types, from cheapest to most expensive. A collection is due when the resident size exceeds `from` and
- * has grown by `growth` since the last collection of that type. Both are fractions of the budget.
+ * The collection types, from cheapest to most expensive. A collection is due when the resident size exceeds `threshold`
+ * and has grown by `growth` since the last collection of that type. Both are fractions of the budget.
  */
 const COLLECTIONS = {
   /** Collects only the young generation, where most large messages die. */
-  young: { from: 0.65, growth: 0.025, method: "collectYoung" },
+  young: { threshold: 0.65, growth: 0.025, method: "collectYoung" },
   /** Collects the entire heap incrementally. Follows a young collection that didn't free enough. */
-  incremental: { from: 0.72, growth: 0.06, method: "begin" },
+  incremental: { threshold: 0.72, growth: 0.06, method: "begin" },
   /** Collects the entire heap in one pause. Its threshold applies only to memory that the kernel can't evict. */
-  full: { from: 0.94, growth: 0.03, method: "collectAll" },
+  full: { threshold: 0.94, growth: 0.03, method: "collectAll" },
 } as const;
 /** Above this fraction of the budget, work that allocates megabytes waits for each collection to finish. */
-const TIGHT_FROM = 0.78;
+const THROTTLE_THRESHOLD = 0.78;
 /** Above this fraction there is no headroom for a large step. Processing a 16 MiB message can use 70 MiB. */
-const PRESSURE_FROM = 0.89;
+const NO_HEADROOM_THRESHOLD = 0.89;
 /**
- * A large step may still run while unevictable memory is below the budget fraction `below`. The kernel may have to
- * evict code pages to make room, so the next large step is delayed by up to `pauseMs`.
+ * A large step may still run while unevictable memory is below `threshold`, a fraction of the budget. The kernel may
+ * have to evict code pages to make room, so the next large step is delayed by up to `pauseMs`.
  */
-const EVICTION = { below: 0.82, pauseMs: 5000 } as const;
+const EVICTION = { threshold: 0.82, pauseMs: 5000 } as const;
 /** Growth, as a fraction of the budget, that triggers an incremental collection while there is no headroom. */
-const PRESSURE_GROWTH = 0.025;
+const NO_HEADROOM_GROWTH = 0.025;
 /**
  * Time without headroom after which a full collection runs, which also shrinks the V8 heap. ⛔ It must be shorter than
  * the longest delay in `LARGE_STEP_PAUSES`. Otherwise a large step would start at the limit.
  */
-const PRESSURE_MS_MAX = 28_000;
-/** Delay after a large step, by the budget fraction above which it applies. It ends early if memory is freed. */
+const NO_HEADROOM_MS_MAX = 28_000;
+/** Delay after a large step, for each memory threshold. The delay ends early if memory is freed. */
 const LARGE_STEP_PAUSES = [
-  { from: PRESSURE_FROM, pauseMs: 30_000 },
-  { from: 0.85, pauseMs: 1000 },
-  { from: TIGHT_FROM, pauseMs: 200 },
+  { threshold: NO_HEADROOM_THRESHOLD, pauseMs: 30_000 },
+  { threshold: 0.85, pauseMs: 1000 },
+  { threshold: THROTTLE_THRESHOLD, pauseMs: 200 },
 ] as const;
-/** While memory is tight, an incremental collection is repeated once after this delay. */
+/** Above `THROTTLE_THRESHOLD`, an incremental collection is repeated once after this delay. */
 const FOLLOW_UP_MS = 300;
 /** Approximate time for which V8 keeps freeing buffers in the background after a collection. */
 const SWEEP_MS = 15;
 /** The highest measured growth rate of the resident size. */
-const BYTES_PER_MS = 2 * MIB;
+const PEAK_GROWTH_BYTES_PER_MS = 2 * MIB;
 const INTERVAL_MS = { min: 10, max: 2000 } as const;
 /** Minimum interval between warnings. */
 const WARNING_INTERVAL_MS = 600_000;
@@ -87,10 +87,10 @@ export class MemoryPressure {
   /** Time until which the last collection is still freeing memory. */
   #sweepEndMs = -Infinity;
   /** Type of the last collection. Cleared by the first measurement after it ends. */
-  #last: Collection | null = null;
+  #lastCollection: Collection | null = null;
   #wasStopped = false;
   /** Deadline for a full collection. `null` if there is headroom; `Infinity` if a full collection freed too little. */
-  #pressureDueMs: number | null = null;
+  #fullDeadlineMs: number | null = null;
   /** Whether to repeat a collection, because the task that triggered it was still using its memory at the time. */
   #isFollowUpDue = false;
 
@@ -102,55 +102,60 @@ export class MemoryPressure {
   actionFor(sample: MemorySample): MemoryAction {
     const { isCollecting, nowMs, residentBytes } = sample;
     if (isCollecting) this.#sweepEndMs = nowMs + SWEEP_MS;
-    const collection = this.#choose(sample);
+    const collection = this.#chooseCollection(sample);
     if (collection !== null) {
-      this.#last = collection;
+      this.#lastCollection = collection;
       this.#lowestBytes[collection] = residentBytes;
       this.#sweepEndMs = nowMs + SWEEP_MS;
     }
-    const part = residentBytes / this.#budgetBytes;
-    const isStopped = this.#wasStopped = part >= TIGHT_FROM && nowMs < this.#sweepEndMs;
-    const pauseMs = LARGE_STEP_PAUSES.find(({ from }) => part >= from)?.pauseMs ?? 0;
+    const usageRatio = residentBytes / this.#budgetBytes;
+    const isStopped = this.#wasStopped = usageRatio >= THROTTLE_THRESHOLD &&
+      nowMs < this.#sweepEndMs;
+    const pauseMs = LARGE_STEP_PAUSES.find(({ threshold }) => usageRatio >= threshold)?.pauseMs ??
+      0;
     const afterLargeStepMs = this.#fitsByEviction(sample)
       ? Math.min(pauseMs, EVICTION.pauseMs)
       : pauseMs;
     return { collection, throttle: { isStopped, afterLargeStepMs } };
   }
 
-  /** Returns the delay until the next measurement. At peak growth, memory can't reach the lowest threshold sooner. */
+  /** Returns the delay until the next measurement: the time to reach the lowest threshold at the peak growth rate. */
   intervalMs(residentBytes: number): number {
-    const freeBytes = COLLECTIONS.young.from * this.#budgetBytes - residentBytes;
-    return Math.max(INTERVAL_MS.min, Math.min(INTERVAL_MS.max, freeBytes / BYTES_PER_MS));
+    const freeBytes = COLLECTIONS.young.threshold * this.#budgetBytes - residentBytes;
+    return Math.max(
+      INTERVAL_MS.min,
+      Math.min(INTERVAL_MS.max, freeBytes / PEAK_GROWTH_BYTES_PER_MS),
+    );
   }
 
   #fitsByEviction({ fileBytes, residentBytes }: MemorySample): boolean {
-    return residentBytes - fileBytes < EVICTION.below * this.#budgetBytes;
+    return residentBytes - fileBytes < EVICTION.threshold * this.#budgetBytes;
   }
 
-  #choose(sample: MemorySample): Collection | null {
+  #chooseCollection(sample: MemorySample): Collection | null {
     const { fileBytes, nowMs, residentBytes } = sample;
     const isYoungDue = this.#isDue("young", residentBytes);
     const isIncrementalDue = this.#isDue("incremental", residentBytes);
-    const isCritical = residentBytes - fileBytes >= COLLECTIONS.full.from * this.#budgetBytes;
+    const isCritical = residentBytes - fileBytes >= COLLECTIONS.full.threshold * this.#budgetBytes;
     if (this.#isDue("full", residentBytes) && isCritical) return "full";
-    const hasCapacity = residentBytes < PRESSURE_FROM * this.#budgetBytes ||
+    const hasHeadroom = residentBytes < NO_HEADROOM_THRESHOLD * this.#budgetBytes ||
       this.#fitsByEviction(sample);
-    this.#pressureDueMs = hasCapacity ? null : this.#pressureDueMs ?? nowMs + PRESSURE_MS_MAX;
-    if (nowMs >= (this.#pressureDueMs ?? Infinity)) {
-      this.#pressureDueMs = Infinity;
+    this.#fullDeadlineMs = hasHeadroom ? null : this.#fullDeadlineMs ?? nowMs + NO_HEADROOM_MS_MAX;
+    if (nowMs >= (this.#fullDeadlineMs ?? Infinity)) {
+      this.#fullDeadlineMs = Infinity;
       return "full";
     }
     if (nowMs < this.#sweepEndMs) return null;
-    const hasYoungEnded = this.#last === "young";
-    this.#last = null;
-    const isTight = residentBytes >= TIGHT_FROM * this.#budgetBytes;
+    const hasYoungEnded = this.#lastCollection === "young";
+    this.#lastCollection = null;
+    const isThrottling = residentBytes >= THROTTLE_THRESHOLD * this.#budgetBytes;
     if (hasYoungEnded && isIncrementalDue) {
-      this.#isFollowUpDue = isTight;
+      this.#isFollowUpDue = isThrottling;
       return "incremental";
     }
     if (this.#isFollowUpDue && nowMs - this.#sweepEndMs >= FOLLOW_UP_MS) {
       this.#isFollowUpDue = false;
-      if (isTight) return "incremental";
+      if (isThrottling) return "incremental";
     }
     // ⛔ Let throttled work run for one interval before the next collection. Otherwise garbage from other work could
     // trigger one collection after another, and the throttled work would starve.
@@ -158,11 +163,11 @@ export class MemoryPressure {
   }
 
   #isDue(kind: Collection, residentBytes: number): boolean {
-    const { from, growth } = COLLECTIONS[kind];
+    const { threshold, growth } = COLLECTIONS[kind];
     const lowest = this.#lowestBytes[kind] = Math.min(this.#lowestBytes[kind], residentBytes);
-    const hasCapacity = residentBytes < PRESSURE_FROM * this.#budgetBytes;
-    const growthMin = kind === "incremental" && !hasCapacity ? PRESSURE_GROWTH : growth;
-    return residentBytes >= from * this.#budgetBytes &&
+    const hasHeadroom = residentBytes < NO_HEADROOM_THRESHOLD * this.#budgetBytes;
+    const growthMin = kind === "incremental" && !hasHeadroom ? NO_HEADROOM_GROWTH : growth;
+    return residentBytes >= threshold * this.#budgetBytes &&
       residentBytes - lowest >= growthMin * this.#budgetBytes;
   }
 }
@@ -180,16 +185,16 @@ export function watchMemory(
   let isUnmapping = false;
   const warnings = new LogLimiter({ intervalMs: WARNING_INTERVAL_MS });
   /** Time of the next `malloc_trim`, or `null` if no collection has run since the last one. */
-  let trimMs: number | null = null;
+  let nextTrimMs: number | null = null;
   const measure = () => {
     const nowMs = performance.now();
-    if (trimMs !== null && collector.isCollecting) trimMs = nowMs + SWEEP_MS;
-    if (trimMs !== null && nowMs >= trimMs) {
-      trimMs = null;
+    if (nextTrimMs !== null && collector.isCollecting) nextTrimMs = nowMs + SWEEP_MS;
+    if (nextTrimMs !== null && nowMs >= nextTrimMs) {
+      nextTrimMs = null;
       trimMalloc();
     }
     const { rss } = Deno.memoryUsage();
-    const fileBytes = rss >= PRESSURE_FROM * budgetBytes ? readFileBytes() : 0;
+    const fileBytes = rss >= NO_HEADROOM_THRESHOLD * budgetBytes ? readFileBytes() : 0;
     const sample = { nowMs, fileBytes, residentBytes: rss, isCollecting: collector.isCollecting };
     const { collection, throttle } = pressure.actionFor(sample);
     scheduler.throttle(throttle);
@@ -197,7 +202,7 @@ export function watchMemory(
       if (!isUnmapping) unmapLargeBuffers();
       isUnmapping = true;
       collector[COLLECTIONS[collection].method]();
-      trimMs ??= nowMs + SWEEP_MS;
+      nextTrimMs ??= nowMs + SWEEP_MS;
     }
     if (rss - fileBytes > budgetBytes && warnings.admit(nowMs)) {
       logger.log("warn", "memory use exceeds the budget: raise --memory", {
@@ -205,7 +210,7 @@ export function watchMemory(
         budgetMib: Math.floor(budgetBytes / MIB),
       });
     }
-    const delayMs = trimMs === null ? pressure.intervalMs(rss) : INTERVAL_MS.min;
+    const delayMs = nextTrimMs === null ? pressure.intervalMs(rss) : INTERVAL_MS.min;
     Deno.unrefTimer(setTimeout(measure, delayMs));
   };
   measure();

@@ -28,8 +28,8 @@ export class OldGenGcTrigger {
 
   /** Returns whether a collection is due. Call it periodically with the size of the old generation. */
   isDue(oldBytes: number): boolean {
-    const least = this.#minBytes = Math.min(this.#minBytes, oldBytes);
-    const hasGrown = oldBytes - least >= Math.max(GROWTH.bytes, GROWTH.ratio * least);
+    const minBytes = this.#minBytes = Math.min(this.#minBytes, oldBytes);
+    const hasGrown = oldBytes - minBytes >= Math.max(GROWTH.bytes, GROWTH.ratio * minBytes);
     if (++this.#checks < CHECKS_MIN || !hasGrown) return false;
     this.#minBytes = oldBytes;
     this.#checks = 0;
@@ -39,12 +39,12 @@ export class OldGenGcTrigger {
 
 /** Monitors the old generation until the process exits. The timer doesn't keep the process alive. */
 export function monitorOldGeneration(collector: GarbageCollector): void {
-  const watch = new OldGenGcTrigger();
+  const trigger = new OldGenGcTrigger();
   let wasDue = false;
   Deno.unrefTimer(setInterval(() => {
     if (wasDue) trimMalloc();
     const old = getHeapSpaceStatistics().find(({ space_name }) => space_name === "old_space");
-    wasDue = watch.isDue(old?.space_used_size ?? 0);
+    wasDue = trigger.isDue(old?.space_used_size ?? 0);
     if (wasDue) collector.begin();
   }, CHECK_INTERVAL_MS));
 }

@@ -106,7 +106,7 @@ export function warningsOf({ cursors, partitions }: RestorePlan): string[] {
 }
 
 /** Describes the data that is missing from the backup. With `isPartial`, each range may be only partly missing. */
-export function lossesOf(
+export function describeLosses(
   { lostOffsetsSegments }: RestorePlan,
   holes: readonly Hole[],
   { isPartial = false } = {},
@@ -125,7 +125,7 @@ export function lossesOf(
 }
 
 /** Returns a line that suggests the latest complete restore point before an incomplete one, or "" if none exists. */
-export async function suggestionOf(
+export async function suggestRestorePoint(
   { backup, restorePoint, records }: RestorePlan,
   topic?: string,
 ): Promise<string> {
@@ -143,7 +143,7 @@ function suggestionText(timeMs: number): string {
 }
 
 function formatLimited<T>(items: readonly T[], textOf: (item: T) => string): string[] {
-  const more = items.length - WARNINGS_MAX;
+  const omittedCount = items.length - WARNINGS_MAX;
   const texts = items.slice(0, WARNINGS_MAX).map(textOf);
-  return more > 0 ? [...texts, `and ${grouped(more)} more`] : texts;
+  return omittedCount > 0 ? [...texts, `and ${grouped(omittedCount)} more`] : texts;
 }

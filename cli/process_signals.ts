@@ -13,10 +13,10 @@ import { releaseHeldSignals } from "../ffi/held_signals.ts";
 import { EXIT } from "./common/mod.ts";
 
 /** Set by the launcher if it has blocked signals until this process installs its handlers. */
-const HELD_VARIABLE = "WALRUS_SIGNALS_HELD";
+const SIGNALS_BLOCKED_VARIABLE = "WALRUS_SIGNALS_HELD";
 
-/** Timeout of a graceful shutdown, which takes seconds unless the disk hangs. Supervisors kill after a minute. */
-const STOP_MS_MAX = 50_000;
+/** Timeout of a graceful shutdown. It is below one minute, after which supervisors kill the process. */
+const SHUTDOWN_TIMEOUT_MS = 50_000;
 
 /** The abort reason when a signal requests a shutdown. The message is the signal name. */
 export class StopRequest extends Error {
@@ -33,7 +33,7 @@ export class ProcessSignals {
   #isReloadDue = false;
   #onKill: (reason: string) => void = () => {};
 
-  constructor({ stopMsMax = STOP_MS_MAX }: { stopMsMax?: number } = {}) {
+  constructor({ stopMsMax = SHUTDOWN_TIMEOUT_MS }: { stopMsMax?: number } = {}) {
     const isWindows = Deno.build.os === "windows";
     for (const signal of isWindows ? ["SIGINT"] as const : ["SIGINT", "SIGTERM"] as const) {
       Deno.addSignalListener(signal, () => {
@@ -48,7 +48,7 @@ export class ProcessSignals {
       if (this.#reload === null) this.#isReloadDue = true;
       else this.#reload();
     });
-    if (Deno.env.get(HELD_VARIABLE)) releaseHeldSignals();
+    if (Deno.env.get(SIGNALS_BLOCKED_VARIABLE)) releaseHeldSignals();
   }
 
   /** Aborts with a {@link StopRequest} when a signal requests a shutdown. */

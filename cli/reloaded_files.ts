@@ -26,19 +26,19 @@ export function reloadFiles(
   files: readonly ReloadedFile[],
   { job, logger }: { job: BackgroundJob | null; logger: Logger },
 ): void {
-  const done: string[] = [];
+  const reloadedNames: string[] = [];
   const failures: { name: string; reason: string }[] = [];
   for (const { name, read } of files) {
     try {
       read();
-      done.push(name);
+      reloadedNames.push(name);
       job?.succeeded(name);
     } catch (error) {
       failures.push({ name, reason: (error as Error).message });
     }
   }
   // Log after reloading, so that the line goes to the new log file.
-  logger.log("info", "reloaded (SIGHUP)", { files: done.join(", ") || "none" });
+  logger.log("info", "reloaded (SIGHUP)", { files: reloadedNames.join(", ") || "none" });
   for (const { name, reason } of failures) {
     logger.log("error", `failed to reload the ${name}; keeping the previous version`, { reason });
   }

@@ -12,7 +12,13 @@ import { RecordBatchBuilder, RecordReader } from "../storage/mod.ts";
 import { accessOf, EXIT, type Output, OWNER_SOCKET_ADDRESS, passwordPrompt } from "./common/mod.ts";
 import { readPartitions } from "./backup_inspection.ts";
 import type { RestoreDeps, RestoreFlags } from "./restore_command.ts";
-import { lossesOf, restorePointLine, suggestionOf, warningsOf, withPlan } from "./opened_backup.ts";
+import {
+  describeLosses,
+  restorePointLine,
+  suggestRestorePoint,
+  warningsOf,
+  withPlan,
+} from "./opened_backup.ts";
 import { withProgress } from "./download_progress.ts";
 
 /** Request timeout. It is long because the final request waits for thousands of logs and a metadata update. */
@@ -39,9 +45,9 @@ export async function restoreIntoCluster(
     const { id } = await client.http<Import>("POST /v1/imports", topic);
     const holes = await sendAll(plan, { client, id, output });
     await client.http(`POST /v1/imports/${id}/finish`);
-    const losses = lossesOf(plan, holes);
+    const losses = describeLosses(plan, holes);
     output.out(`${losses.join("")}Restored ${flags.topic} as ${name}.\n`);
-    if (losses.length > 0) output.out(await suggestionOf(plan, flags.topic));
+    if (losses.length > 0) output.out(await suggestRestorePoint(plan, flags.topic));
     return losses.length > 0 ? EXIT.failure : EXIT.ok;
   });
 }
@@ -52,11 +58,11 @@ async function sendAll(
 ): Promise<Hole[]> {
   const post = (partition: number, offset: number, bytes = new Uint8Array(0) as Uint8Array) =>
     client.http(`POST /v1/imports/${id}/records?partition=${partition}&offset=${offset}`, bytes);
-  const waiting = new RecordBatchBuilder();
+  const batch = new RecordBatchBuilder();
   let position = { partition: 0, offset: 0 };
   const flush = async () => {
-    if (waiting.count > 0) await post(position.partition, position.offset, waiting.bytes);
-    waiting.clear();
+    if (batch.count > 0) await post(position.partition, position.offset, batch.bytes);
+    batch.clear();
   };
   // Keep the import alive, because scanning for transaction markers can be slow. The next request reports any failure.
   const timer = setInterval(
@@ -71,13 +77,13 @@ async function sendAll(
           onProgress,
           async take({ info: { index: partition } }, { bytes, firstOffset: offset }) {
             if (
-              partition !== position.partition || offset !== position.offset + waiting.count
+              partition !== position.partition || offset !== position.offset + batch.count
             ) await flush();
             for (const reader = new RecordReader(bytes); reader.next(); offset += reader.offsets) {
               const { end, offsets, recordStart } = reader;
-              if (waiting.lengthBytes + end - recordStart > REQUEST_BYTES) await flush();
-              if (waiting.count === 0) position = { partition, offset };
-              waiting.addPacked(bytes, recordStart, end, offsets);
+              if (batch.lengthBytes + end - recordStart > REQUEST_BYTES) await flush();
+              if (batch.count === 0) position = { partition, offset };
+              batch.addPacked(bytes, recordStart, end, offsets);
             }
           },
         }),

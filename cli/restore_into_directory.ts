@@ -6,8 +6,8 @@
 
 import {
   isUnfoldable,
-  leavingInBucket,
-  mustBeFree,
+  planInPlace,
+  requireEmpty,
   restore,
   RestoreError,
   type RestorePlan,
@@ -17,12 +17,21 @@ import { RealClock, RealRandom } from "../world/real/mod.ts";
 import { describeError, EXIT, FailureError } from "./common/mod.ts";
 import { prepareDataDirectory, volumeOf } from "./data_directory.ts";
 import type { RestoreDeps, RestoreFlags } from "./restore_command.ts";
-import { lossesOf, restorePointLine, suggestionOf, warningsOf, withPlan } from "./opened_backup.ts";
+import {
+  describeLosses,
+  restorePointLine,
+  suggestRestorePoint,
+  warningsOf,
+  withPlan,
+} from "./opened_backup.ts";
 import { withProgress } from "./download_progress.ts";
 import { bytesText, durationText } from "../world/units.ts";
 
-/** By default, backups up to this size are downloaded completely. That takes minutes, and the node needs no bucket. */
-const DOWNLOADED_BYTES_MAX = 16e9;
+/**
+ * By default, backups up to this size are downloaded completely. The download takes only minutes, and the restored
+ * node then doesn't depend on the bucket.
+ */
+const FULL_DOWNLOAD_BYTES_MAX = 16e9;
 
 /** Runs the restore and returns the exit code. @throws {FailureError | RestoreError | DiskError} */
 export async function restoreIntoDirectory(
@@ -35,13 +44,13 @@ export async function restoreIntoDirectory(
   return await withPlan(flags, deps, async (fullPlan) => {
     const disk = await openDisk({ directory: dataDir });
     try {
-      await mustBeFree(disk);
+      await requireEmpty(disk);
       output.out([restorePointLine(fullPlan), ...warningsOf(fullPlan)].join(""));
       const availableBytes = await freeSpaceOf(dataDir, disk);
-      const isQuick = fullPlan.bytes <= Math.min(availableBytes, DOWNLOADED_BYTES_MAX) &&
+      const isSmallBackup = fullPlan.bytes <= Math.min(availableBytes, FULL_DOWNLOAD_BYTES_MAX) &&
         isUnfoldable(fullPlan);
-      const isAll = flags.download === undefined ? isQuick : flags.download === "all";
-      const plan = isAll ? fullPlan : await leavingInBucket(fullPlan);
+      const downloadsAll = flags.download === undefined ? isSmallBackup : flags.download === "all";
+      const plan = downloadsAll ? fullPlan : await planInPlace(fullPlan);
       requireFreeSpace(plan, { dataDir, availableBytes });
       const world = { disk, clock: new RealClock(), random: new RealRandom(), crc32c: disk.crc32c };
       const { holes } = await withProgress(
@@ -55,8 +64,8 @@ export async function restoreIntoDirectory(
             "Run the same command again to resume it.",
         );
       });
-      const losses = lossesOf(plan, holes);
-      const how = losses.length > 0 ? "Restored all available data" : "Restored";
+      const losses = describeLosses(plan, holes);
+      const outcome = losses.length > 0 ? "Restored all available data" : "Restored";
       if (plan.inBucket?.size) {
         output.out(
           `${
@@ -66,13 +75,13 @@ export async function restoreIntoDirectory(
         );
       }
       output.out(
-        `${losses.join("")}${how} in ${durationText(performance.now() - startMs)}. ` +
+        `${losses.join("")}${outcome} in ${durationText(performance.now() - startMs)}. ` +
           `Start this node, then join the other nodes to it with empty disks:\n` +
           `  walrus serve --node-id ${nodeId} --data-dir ${dataDir} --bucket ${from}\n`,
       );
-      const offer = losses.length > 0 ? await suggestionOf(plan, flags.topic) : "";
-      if (offer !== "") {
-        output.out(`${offer}To use it instead, restore it into an empty directory.\n`);
+      const suggestion = losses.length > 0 ? await suggestRestorePoint(plan, flags.topic) : "";
+      if (suggestion !== "") {
+        output.out(`${suggestion}To use it instead, restore it into an empty directory.\n`);
       }
       return losses.length > 0 ? EXIT.failure : EXIT.ok;
     } finally {

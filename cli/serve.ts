@@ -57,7 +57,7 @@ import { processMetrics } from "./process_metrics.ts";
 const DEV_DATA_PREFIX = "walrus-dev-";
 
 /** Resources that are bundled in the executable, but loaded from files when running from source. */
-export interface BundledParts {
+export interface BundledResources {
   /** Returns the files of the web console. Called on the first browser request. */
   loadConsole: () => Promise<ConsoleFiles>;
   worker: WorkerSource;
@@ -72,7 +72,7 @@ export interface BundledParts {
 export async function serve(
   plan: ServePlan,
   signals: ProcessSignals,
-  { program, ...bundled }: BundledParts & { program: string },
+  { program, ...bundled }: BundledResources & { program: string },
 ): Promise<number> {
   // Prepare the directory first, because it may contain the log files.
   if (plan.dataDir !== null) {
@@ -88,9 +88,9 @@ export async function serve(
   signals.onKill((reason) => {
     logger.log("warn", "Forced exit; the next startup will run crash recovery", { reason });
   });
-  const parts = { ...log, ...bundled, signals };
+  const deps = { ...log, ...bundled, signals };
   if (plan.dataDir !== null) {
-    return await serveFrom({ ...plan, dataDir: plan.dataDir, suggested: null }, parts)
+    return await serveFrom({ ...plan, dataDir: plan.dataDir, hintProgram: null }, deps)
       .catch((error) => {
         // The caller writes the error to stderr, which may be unmonitored if there is a log file.
         const reason = describeError(error, { withStack: true });
@@ -103,8 +103,8 @@ export async function serve(
   const dataDir = await Deno.makeTempDir({ prefix: DEV_DATA_PREFIX });
   // This listener also runs when a second Ctrl-C forces an exit.
   globalThis.addEventListener("unload", () => removeDevData(dataDir));
-  logger.log("info", "--dev: the data directory is temporary, and is deleted at shutdown");
-  return await serveFrom({ ...plan, dataDir, suggested: program }, parts);
+  logger.log("info", "--dev: the data directory is temporary, and will be deleted at shutdown");
+  return await serveFrom({ ...plan, dataDir, hintProgram: program }, deps);
 }
 
 function removeDevData(directory: string): void {
@@ -118,12 +118,12 @@ function removeDevData(directory: string): void {
 interface ResolvedPlan extends ServePlan {
   dataDir: string;
   /** The program name for the getting-started hints, or `null` to log no hints. */
-  suggested: string | null;
+  hintProgram: string | null;
 }
 
 async function serveFrom(
   plan: ResolvedPlan,
-  { auditLog, loadConsole, logger, logFile, signals, worker }: Log & BundledParts & {
+  { auditLog, loadConsole, logger, logFile, signals, worker }: Log & BundledResources & {
     signals: ProcessSignals;
   },
 ): Promise<number> {
@@ -145,7 +145,7 @@ async function serveFrom(
       ...plan.bucket,
       dataDir,
     });
-  const ownerListener = await ownerSocket(dataDir, logger);
+  const ownerListener = await openOwnerSocket(dataDir, logger);
   const world: NodeWorld = {
     ...(ownerListener && { ownerListener }),
     clock,
@@ -164,9 +164,9 @@ async function serveFrom(
       { segmentEvents: openTraceFile(traceDirectory, plan.config.nodeId) }),
   };
   let endMs = tls && tls.certificateExpiryMs;
-  const reloaded: ReloadedFile[] = [];
-  if (logFile !== null) reloaded.push({ name: "log file", read: () => logFile.reopen() });
-  if (auditLog !== null) reloaded.push({ name: "audit log", read: () => auditLog.reopen() });
+  const reloadableFiles: ReloadedFile[] = [];
+  if (logFile !== null) reloadableFiles.push({ name: "log file", read: () => logFile.reopen() });
+  if (auditLog !== null) reloadableFiles.push({ name: "audit log", read: () => auditLog.reopen() });
   if (plan.tls !== null) {
     const files = plan.tls;
     const read = () => {
@@ -174,14 +174,14 @@ async function serveFrom(
       network.replaceTls(settings);
       endMs = certificateExpiryMs;
     };
-    reloaded.push({ name: "certificates", read });
+    reloadableFiles.push({ name: "certificates", read });
   }
   if (passwordFile !== null) {
     const read = () => passwords.replace(readPasswords(passwordFile));
-    reloaded.push({ name: "passwords", read });
+    reloadableFiles.push({ name: "passwords", read });
   }
   let reloadJob: BackgroundJob | null = null;
-  signals.onReload(() => reloadFiles(reloaded, { job: reloadJob, logger }));
+  signals.onReload(() => reloadFiles(reloadableFiles, { job: reloadJob, logger }));
   const certificateWatch = watchCertificate({ clock, endMs: () => endMs ?? Infinity, logger });
   try {
     logger.log("info", `Walrus ${VERSION}`, { node: plan.config.nodeId, dataDir });
@@ -195,7 +195,7 @@ async function serveFrom(
       loadConsole,
       passwords,
       ...(plan.proxies && { isProxy: (host: string) => plan.proxies!.has(host) }),
-      ...ownerToken(dataDir, logger),
+      ...createOwnerToken(dataDir, logger),
     };
     const node = await startNode(config, world, { signal: signals.stop });
     node.metrics.register({ metrics: processMetrics(() => endMs) });
@@ -224,7 +224,7 @@ async function serveFrom(
 }
 
 /** Creates the owner socket. The node runs without it if the disk is full, read-only or doesn't support sockets. */
-function ownerSocket(dataDir: string, logger: Logger): Promise<UnixListener | null> {
+function openOwnerSocket(dataDir: string, logger: Logger): Promise<UnixListener | null> {
   return listenOnOwnerSocket(dataDir).catch((error) => {
     logger.log("warn", "failed to create the owner socket; walrus cli --data-dir will not work", {
       reason: error.message,
@@ -234,7 +234,7 @@ function ownerSocket(dataDir: string, logger: Logger): Promise<UnixListener | nu
 }
 
 /** Writes the owner token. The node runs without it if the disk is full or read-only. */
-function ownerToken(dataDir: string, logger: Logger): { localToken?: string } {
+function createOwnerToken(dataDir: string, logger: Logger): { localToken?: string } {
   try {
     return { localToken: writeOwnerToken(dataDir) };
   } catch (error) {
@@ -263,7 +263,7 @@ function readTls(
 async function runNode(
   node: Node,
   logger: Logger,
-  { suggested: program, ...plan }: ResolvedPlan,
+  { hintProgram: program, ...plan }: ResolvedPlan,
 ): Promise<number> {
   const address = formatAddress(node.clientAddress);
   // `performance.now()` counts from process start.

@@ -211,18 +211,18 @@ export interface OtherListener {
  * `PORT=HOST:PORT` specifies a different listen port. The flag can be repeated, and the environment variable accepts a
  * comma-separated list.
  */
-function otherListeners(text: string, before: OtherListener[] = []): OtherListener[] {
-  return text.split(",").reduce((listeners, one) => {
-    const match = /^(?:(\d+)=)?(.*)$/.exec(one.trim())!;
+function otherListeners(text: string, previous: OtherListener[] = []): OtherListener[] {
+  return text.split(",").reduce((listeners, item) => {
+    const match = /^(?:(\d+)=)?(.*)$/.exec(item.trim())!;
     const advertised = address(match[2]!);
-    const own = match[1] === undefined ? advertised.port : port(match[1]);
-    return [...listeners, { port: own, advertised }];
-  }, before);
+    const listenPort = match[1] === undefined ? advertised.port : port(match[1]);
+    return [...listeners, { port: listenPort, advertised }];
+  }, previous);
 }
 
 /** Parses a comma-separated list of Raft addresses. */
 function raftAddresses(text: string): Address[] {
-  return text.split(",").map((one) => address(one.trim(), `db1:${RAFT_PORT_DEFAULT}`));
+  return text.split(",").map((item) => address(item.trim(), `db1:${RAFT_PORT_DEFAULT}`));
 }
 
 /** Validates the format of a join token. */
@@ -234,7 +234,7 @@ function joinToken(text: string): string {
 /** Parses a comma-separated list of IP addresses and networks. */
 function trustedProxies(text: string): TrustedProxies {
   try {
-    return new TrustedProxies(text.split(",").map((one) => one.trim()));
+    return new TrustedProxies(text.split(",").map((item) => item.trim()));
   } catch (error) {
     throw new InvalidArgumentError(`${(error as Error).message}.`);
   }
@@ -286,7 +286,7 @@ export function planServe(flags: ServeFlags, environment: Environment): ServePla
   const hasEntryLimit = NODE_SETTINGS.maxSegmentEntries.name in configured;
   const bucket = { everyMs: settings.backupIntervalMs, keepMs: settings.backupRetentionMs };
   const { disableUring, logThreshold } = PROCESS_SETTINGS;
-  const ofProcess = configuredValues({ disableUring, logThreshold }, null, environment);
+  const processValues = configuredValues({ disableUring, logThreshold }, null, environment);
   return {
     config: {
       ...settings,
@@ -314,8 +314,8 @@ export function planServe(flags: ServeFlags, environment: Environment): ServePla
     tls: tlsFiles(flags),
     passwordFile: flags.passwordFile || null,
     memoryBytes: flags.memory ?? null,
-    disableUring: valueOf(disableUring, ofProcess),
-    logThreshold: valueOf(logThreshold, ofProcess),
+    disableUring: valueOf(disableUring, processValues),
+    logThreshold: valueOf(logThreshold, processValues),
     logFile: flags.logFile ?? null,
     logFormat: flags.logFormat,
     auditLog: flags.auditLog || null,
@@ -360,10 +360,10 @@ function otherNodes(
   { join = [], raftHost, raftPort }: ServeFlags,
   advertiseHost: string,
 ): Pick<NodeConfig, "join" | "otherMembers"> {
-  const isOwn = ({ host, port }: Address) =>
+  const isSelf = ({ host, port }: Address) =>
     port === raftPort && [raftHost, advertiseHost].includes(host);
-  const isFirst = join.length === 0 || isOwn(join[0]!);
-  const others = join.filter((one) => !isOwn(one));
+  const isFirst = join.length === 0 || isSelf(join[0]!);
+  const others = join.filter((item) => !isSelf(item));
   const first = isFirst ? null : others.shift()!;
   return { join: first, ...(others.length > 0 && { otherMembers: others }) };
 }
@@ -397,10 +397,10 @@ function checkDev(flags: ServeFlags): void {
     );
   }
   // A cluster must not depend on a node whose data is temporary.
-  const clash = flags.dataDir !== undefined ? "--data-dir" : flags.join && "--join";
-  if (clash === undefined) return;
+  const conflictingFlag = flags.dataDir !== undefined ? "--data-dir" : flags.join && "--join";
+  if (conflictingFlag === undefined) return;
   throw new UsageError(
-    `--dev runs a single node with temporary data: omit ${clash}, or use --node-id <n> instead of --dev.`,
+    `--dev runs a single node with temporary data: omit ${conflictingFlag}, or use --node-id <n> instead of --dev.`,
   );
 }
 

@@ -31,7 +31,7 @@ export interface Sockets {
 class ReactorClock extends RealClock {
   override readonly scheduler: Scheduler;
   readonly #reactor: Reactor;
-  readonly #limits = new LazyTimers(new RealClock());
+  readonly #timers = new LazyTimers(new RealClock());
 
   constructor(reactor: Reactor) {
     super();
@@ -40,7 +40,7 @@ class ReactorClock extends RealClock {
   }
 
   override after(delayMs: number, task: () => void): Timer {
-    return this.#limits.after(delayMs, task);
+    return this.#timers.after(delayMs, task);
   }
 
   override soon(task: () => void): void {
@@ -51,10 +51,10 @@ class ReactorClock extends RealClock {
 /** Opens the reactor, or falls back to the runtime's sockets. @param options `isDisabled` forces the fallback. */
 export async function openSockets({ isDisabled }: { isDisabled: boolean }): Promise<Sockets> {
   const tcp = new TcpNetwork();
-  const without = (reason: string) => ({ reactor: null, clock: new ServerClock(), tcp, reason });
-  if (isDisabled) return without("disabled by configuration");
+  const fallback = (reason: string) => ({ reactor: null, clock: new ServerClock(), tcp, reason });
+  if (isDisabled) return fallback("disabled by configuration");
   const opened = await openShim();
-  if (!opened.ok) return without(opened.reason);
+  if (!opened.ok) return fallback(opened.reason);
   const { path } = opened.shim;
   opened.shim.close();
   try {
@@ -68,6 +68,6 @@ export async function openSockets({ isDisabled }: { isDisabled: boolean }): Prom
       reason: "",
     };
   } catch (error) {
-    return without((error as Error).message);
+    return fallback((error as Error).message);
   }
 }

@@ -75,7 +75,7 @@ function describe(report: VerifyReport): string {
   }
   for (const { log, firstPosition, endPosition, file, fileOffset, kind } of report.bad) {
     const what = kind === "torn"
-      ? `torn write at position ${firstPosition} after a crash (the next startup truncates it)`
+      ? `torn write at position ${firstPosition} after a crash (the next startup will truncate it)`
       : `positions ${firstPosition} to ${endPosition - 1} can't be read`;
     lines.push(`BAD  ${log}: ${what}, ${file} at byte ${fileOffset}`);
   }
@@ -94,13 +94,13 @@ function describe(report: VerifyReport): string {
   if (report.bad.some(({ log }) => log === COLD_LIST_NAME)) {
     lines.push(
       "Both copies of the index of sealed logs are corrupt, so the list above is incomplete. At startup the node " +
-        "drops the affected logs, or refuses to start. See docs/operating/runbooks/corrupt-data.md.",
+        "will drop the affected logs, or refuse to start. See docs/operating/runbooks/corrupt-data.md.",
     );
   }
   if (report.badIndex !== null) {
     lines.push(
       `BAD  ${report.badIndex} is corrupt or missing. No data is lost: the other index is intact, ` +
-        "and the next startup rewrites both.",
+        "and the next startup will rewrite both.",
     );
   }
   const files = `${report.files} data ${report.files === 1 ? "file" : "files"}`;

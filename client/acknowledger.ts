@@ -11,15 +11,15 @@ import { type Clock, sleep } from "../world/clock.ts";
 import type { Timer } from "../world/event_loop.ts";
 import { JobError } from "./errors.ts";
 import { isRetriable } from "./http_transport.ts";
-import { describeJobs, type JobResult, type TakenJob } from "./job.ts";
+import { type AcquiredJob, describeJobs, type JobResult } from "./job.ts";
 import type { WorkerReport } from "./queue_options.ts";
 import { type QueueRequests, REQUEST_JOBS_MAX, RETRY_MS } from "./queue_requests.ts";
 
 /** Maximum time that a result waits for earlier requests to complete. */
 const LINGER_MS = 50;
 const REQUESTS_IN_FLIGHT_MAX = 16;
-/** Minimum retry period for a result, in request timeouts. It leaves time to fail over from an unresponsive node. */
-const RETRY_TIMEOUTS = 3;
+/** Minimum retry period for a result, as a multiple of the request timeout. It leaves time for a failover. */
+const RETRY_TIMEOUT_FACTOR = 3;
 
 /** Dependencies of an {@link Acknowledger}. */
 export interface AcknowledgerDeps {
@@ -35,8 +35,8 @@ export interface AcknowledgerDeps {
 }
 
 interface Entry {
-  readonly taken: TakenJob;
-  readonly endedMs: number;
+  readonly taken: AcquiredJob;
+  readonly finishedMs: number;
   readonly resolve: (isConfirmed: boolean) => void;
 }
 
@@ -60,15 +60,15 @@ export class Acknowledger {
   }
 
   /** Queues a result. Resolves to whether a node confirmed it. */
-  add(taken: TakenJob, result: JobResult): Promise<boolean> {
+  add(taken: AcquiredJob, result: JobResult): Promise<boolean> {
     const { action, fields } = result;
     const key = action === "accept" ? action : `${action} ${JSON.stringify(fields)}`;
     const batch = this.#unsent.get(key) ?? { result, entries: [] };
     this.#unsent.set(key, batch);
     this.#unsettled++;
     this.#scheduleFlush();
-    const endedMs = this.#deps.clock.nowMs();
-    return new Promise((resolve) => batch.entries.push({ taken, endedMs, resolve }));
+    const finishedMs = this.#deps.clock.nowMs();
+    return new Promise((resolve) => batch.entries.push({ taken, finishedMs, resolve }));
   }
 
   #scheduleFlush(): void {
@@ -105,34 +105,37 @@ export class Acknowledger {
   /** Sends one request, and returns the entries to retry. */
   async #sendOnce(result: JobResult, entries: readonly Entry[]): Promise<readonly Entry[]> {
     const { onRejected, requests } = this.#deps;
-    let open = entries, cause: unknown;
+    let pending = entries, cause: unknown;
     try {
       const results = await requests.update(entries.map(({ taken }) => taken), result);
       const withCode = (code: string) => entries.filter((_, at) => results[at]!.code === code);
-      const isOpen = ({ code }: { code: string }) => code !== "done" && code !== "leaseLost";
-      open = entries.filter((_, at) => isOpen(results[at]!));
-      cause = results.find(isOpen)?.detail;
+      const isPending = ({ code }: { code: string }) => code !== "done" && code !== "leaseLost";
+      pending = entries.filter((_, at) => isPending(results[at]!));
+      cause = results.find(isPending)?.detail;
       this.#confirm(withCode("done"), result);
       this.#fail(withCode("leaseLost"), { result, outcome: "lost" });
     } catch (error) {
       cause = error;
       if (!isRetriable(error)) {
         onRejected(error);
-        this.#fail(open, { result, outcome: "unconfirmed", cause });
+        this.#fail(pending, { result, outcome: "unconfirmed", cause });
         return [];
       }
     }
     const nowMs = this.#deps.clock.nowMs();
     const isOverdue = (entry: Entry) => nowMs >= this.#deadlineMsOf(entry);
-    const retried = open.filter((entry) => !isOverdue(entry));
-    this.#fail(open.filter(isOverdue), { result, outcome: "unconfirmed", cause });
-    return retried;
+    const toRetry = pending.filter((entry) => !isOverdue(entry));
+    this.#fail(pending.filter(isOverdue), { result, outcome: "unconfirmed", cause });
+    return toRetry;
   }
 
   /** Returns the retry deadline. A stopping worker doesn't wait for lease expiry, which may be hours away. */
-  #deadlineMsOf({ endedMs, taken }: Entry): number {
+  #deadlineMsOf({ finishedMs, taken }: Entry): number {
     const { isStopping, timeoutMs } = this.#deps;
-    return Math.max(endedMs + RETRY_TIMEOUTS * timeoutMs, isStopping() ? 0 : taken.leaseEndMs);
+    return Math.max(
+      finishedMs + RETRY_TIMEOUT_FACTOR * timeoutMs,
+      isStopping() ? 0 : taken.leaseEndMs,
+    );
   }
 
   #confirm(entries: readonly Entry[], { kind }: JobResult): void {

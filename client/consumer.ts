@@ -116,8 +116,8 @@ export function requireEndOffset({ endOffset, ...offsets }: ListedOffsets): Part
 }
 
 function queryOf(values: Record<string, string | number | null | undefined>): string {
-  const explicit = Object.entries(values).filter(([, value]) =>
+  const definedEntries = Object.entries(values).filter(([, value]) =>
     value !== null && value !== undefined
   );
-  return `${new URLSearchParams(explicit.map(([name, value]) => [name, `${value}`]))}`;
+  return `${new URLSearchParams(definedEntries.map(([name, value]) => [name, `${value}`]))}`;
 }

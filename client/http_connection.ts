@@ -72,7 +72,7 @@ export class HttpConnection {
     const close = () => this.close();
     signal?.addEventListener("abort", close);
     this.#progressMs = this.#clock.nowMs();
-    this.#watch(timeoutMs);
+    this.#armTimeout(timeoutMs);
     // Read the response concurrently, because a node may reject a large request before reading all of it.
     let isWritten = false;
     this.#write(request).then(() => isWritten = true, () => {});
@@ -90,9 +90,9 @@ export class HttpConnection {
   }
 
   /** Closes the connection after `timeoutMs` without progress. */
-  #watch(timeoutMs: number): void {
+  #armTimeout(timeoutMs: number): void {
     const clock = this.#clock, sinceMs = this.#progressMs, atMs = sinceMs + timeoutMs;
-    const expire = () => this.#progressMs === sinceMs ? this.close() : this.#watch(timeoutMs);
+    const expire = () => this.#progressMs === sinceMs ? this.close() : this.#armTimeout(timeoutMs);
     this.#timer = clock.after(Math.max(0, atMs - clock.nowMs()), () => {
       // ⛔ A late timer means that this process was blocked, for example by a handler. Check for a response first.
       if (clock.nowMs() - atMs <= PROCESS_PAUSED_MS) expire();
@@ -142,13 +142,13 @@ export class HttpConnection {
     if (/^transfer-encoding:.*chunked/im.test(head)) return this.#readChunks();
     const [, length] = /^content-length:[ \t]*(\d+)/im.exec(head) ?? [];
     if (length !== undefined) return [await this.#readBytes(Number(length), BODY_BYTES_MAX)];
-    const parts: Uint8Array[] = [];
+    const chunks: Uint8Array[] = [];
     for (let capacity = BODY_BYTES_MAX; this.#unread.length > 0 || await this.#receive();) {
-      parts.push(await this.#readBytes(this.#unread.length, capacity));
-      capacity -= parts.at(-1)!.length;
+      chunks.push(await this.#readBytes(this.#unread.length, capacity));
+      capacity -= chunks.at(-1)!.length;
     }
     this.close();
-    return parts;
+    return chunks;
   }
 
   async #readChunks(): Promise<Uint8Array[]> {
@@ -181,9 +181,9 @@ export class HttpConnection {
     const bytes = new Uint8Array(length);
     for (let at = 0; at < length;) {
       if (this.#unread.length === 0) await this.#receiveOrThrow();
-      const part = this.#consume(length - at);
-      bytes.set(part, at);
-      at += part.length;
+      const chunk = this.#consume(length - at);
+      bytes.set(chunk, at);
+      at += chunk.length;
     }
     return bytes;
   }

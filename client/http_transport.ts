@@ -26,17 +26,17 @@ import { errorFrom } from "./response_values.ts";
 const IDLE_CONNECTIONS_MAX = 64;
 /** Maximum number of bulk requests in flight. Each needs a connection, and a topic may have 10,000 partitions. */
 const BULK_REQUESTS_MAX = 1024;
-/** Maximum number of those that are not stalled. A healthy cluster therefore sees only this many connections. */
+/** Maximum number of bulk requests that are not stalled. With a healthy cluster, this limits the connection count. */
 const ACTIVE_BULK_REQUESTS_MAX = 128;
 /**
  * A bulk request counts as stalled after this time. ⛔ A request for an offline partition waits for seconds. If it
  * stayed active, such requests would starve those for healthy partitions.
  */
-const STALLED_MS = 250;
-/** Statuses that mean the request had no effect and can go to another node. 408 closes an idle connection. */
-const STATUSES_TO_FAIL_OVER: readonly number[] = [408, 429, 503];
+const STALL_THRESHOLD_MS = 250;
+/** Statuses after which the request had no effect and can go to another node. 408 means an idle timeout. */
+const FAILOVER_STATUSES: readonly number[] = [408, 429, 503];
 /** Statuses that mean a proxy received no response from the node. */
-const STATUSES_OF_LOST_RESPONSE: readonly number[] = [502, 504];
+const LOST_RESPONSE_STATUSES: readonly number[] = [502, 504];
 
 /** Method and path, such as `GET /v1/topics?limit=10`. */
 export type HttpRequest = `${"GET" | "POST" | "PUT" | "PATCH" | "DELETE"} /${string}`;
@@ -86,11 +86,11 @@ type Decode = (response: HttpResponse) => unknown;
 export class HttpTransport {
   readonly #nodes: NodeSelector;
   readonly #options: HttpTransportOptions;
-  readonly #login: Readonly<Record<string, string>>;
+  readonly #authHeaders: Readonly<Record<string, string>>;
   /** Idle connections per node, with the most recently used last. */
   readonly #idle: Map<NodeState, HttpConnection[]> = new Map();
   /** Mutating requests in flight. */
-  readonly #changes: Set<Promise<unknown>> = new Set();
+  readonly #pendingMutations: Set<Promise<unknown>> = new Set();
   readonly #bulk = new Semaphore(BULK_REQUESTS_MAX);
   readonly #activeBulk = new Semaphore(ACTIVE_BULK_REQUESTS_MAX);
   #sweep: Timer | null = null;
@@ -99,7 +99,7 @@ export class HttpTransport {
   constructor(nodes: NodeSelector, options: HttpTransportOptions) {
     this.#nodes = nodes;
     this.#options = options;
-    this.#login = loginOf(options);
+    this.#authHeaders = authHeadersOf(options);
   }
 
   /**
@@ -115,8 +115,8 @@ export class HttpTransport {
       ? this.#sendBulk(request, options)
       : this.#send(request, options);
     if (isRead(request)) return response;
-    this.#changes.add(response);
-    return response.finally(() => this.#changes.delete(response));
+    this.#pendingMutations.add(response);
+    return response.finally(() => this.#pendingMutations.delete(response));
   }
 
   /** Closes idle connections and disables pooling. Resolves when all mutating requests have completed. */
@@ -124,7 +124,7 @@ export class HttpTransport {
     this.#isClosed = true;
     this.#sweep?.cancel();
     this.#closeUnusable();
-    await Promise.allSettled(this.#changes);
+    await Promise.allSettled(this.#pendingMutations);
   }
 
   #sendBulk<T>(request: HttpRequest, options: SendOptions<T>): Promise<T> {
@@ -147,7 +147,7 @@ export class HttpTransport {
     const { body, headers, signal, timeoutMs = this.#options.timeoutMs } = options;
     const { decode = jsonOf, isIdempotent = isRead(request) } = options;
     signal?.throwIfAborted();
-    const bytes = encodeRequest(request, { body, headers: { ...this.#login, ...headers } });
+    const bytes = encodeRequest(request, { body, headers: { ...this.#authHeaders, ...headers } });
     const limits = { signal, timeoutMs: timeoutMs + waitMsOf(request) };
     const candidates = this.#nodes.candidates();
     const failures: string[] = [];
@@ -272,7 +272,8 @@ export function isRetriable(error: unknown): boolean {
 
 function untilSettledOrStalled(response: Promise<unknown>, clock: Clock): Promise<void> {
   return new Promise((resolve) => {
-    const timer = clock.after(STALLED_MS, resolve), onSettled = () => resolve(timer.cancel());
+    const timer = clock.after(STALL_THRESHOLD_MS, resolve),
+      onSettled = () => resolve(timer.cancel());
     response.then(onSettled, onSettled);
   });
 }
@@ -287,13 +288,13 @@ function outcomeOf(
   if (status < 300) return parsed === null ? lost : { kind: "served", json: parsed.json };
   const { code = null, detail } = (parsed?.json ?? {}) as { code?: string; detail?: string };
   const summary = `${address} responded with status ${status}`;
-  if (STATUSES_TO_FAIL_OVER.includes(status)) {
+  if (FAILOVER_STATUSES.includes(status)) {
     return { kind: "unavailable", reason: detail ?? `unavailable: ${summary}` };
   }
   if (detail !== undefined) {
     return { kind: "failed", error: Object.assign(errorFrom(detail), { code }) };
   }
-  if (STATUSES_OF_LOST_RESPONSE.includes(status)) return lost;
+  if (LOST_RESPONSE_STATUSES.includes(status)) return lost;
   return { kind: "failed", error: new ProtocolError(`${summary}: is this a Walrus node?`) };
 }
 
@@ -318,7 +319,7 @@ function tryDecode(response: HttpResponse, decode: Decode): { json: unknown } | 
   }
 }
 
-function loginOf({ password, user = "" }: HttpTransportOptions): Record<string, string> {
+function authHeadersOf({ password, user = "" }: HttpTransportOptions): Record<string, string> {
   if (password === undefined) return {};
   const bytes = new TextEncoder().encode(`${user}:${password}`);
   return { authorization: `Basic ${btoa(String.fromCharCode(...bytes))}` };

@@ -59,7 +59,7 @@ export interface Delivery {
   readonly afterExpiry: boolean;
   readonly receivedMs: number;
   /** Sends the result. Resolves to whether it was confirmed. */
-  readonly acknowledge: (job: TakenJob, result: JobResult) => Promise<boolean>;
+  readonly acknowledge: (job: AcquiredJob, result: JobResult) => Promise<boolean>;
 }
 
 const ACCEPTED: JobResult = { kind: "accepted", action: "accept", fields: {} };
@@ -68,7 +68,7 @@ const RETURNED: JobResult = { kind: "returned", action: "release", fields: { sta
 const REASON_CHARS_MAX = 200;
 
 /** The worker's internal state for an acquired job. */
-export class TakenJob {
+export class AcquiredJob {
   /** The object that is passed to the handler. */
   readonly job: Job;
   readonly receipt: string;
@@ -131,9 +131,9 @@ class HandlerJob implements Job {
   readonly value: Uint8Array | null;
   readonly headers: Job["headers"];
   readonly attempt: number;
-  readonly #taken: TakenJob;
+  readonly #taken: AcquiredJob;
 
-  constructor(json: JobJson, taken: TakenJob) {
+  constructor(json: JobJson, taken: AcquiredJob) {
     this.topic = taken.delivery.topic;
     this.partition = json.partition;
     this.offset = json.offset;

@@ -14,7 +14,7 @@ const LONG_TEXT_CHARS = 1024;
 /** A key, a value or a header value. */
 export type JsonBytes = string | { base64: string } | null;
 
-/** Encodes bytes for JSON. Except for short strings, the result is at most 4/3 of the input size, the nodes' limit. */
+/** Encodes bytes for JSON. Nodes allow a size increase of 4/3, which only short strings can exceed. */
 export function encodeJsonBytes(bytes: Bytes | null): JsonBytes {
   if (bytes === null) return null;
   if (typeof bytes === "string") {

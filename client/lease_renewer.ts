@@ -7,11 +7,14 @@
 import type { Clock } from "../world/clock.ts";
 import type { Timer } from "../world/event_loop.ts";
 import { JobError } from "./errors.ts";
-import { describeJobs, type TakenJob } from "./job.ts";
+import { type AcquiredJob, describeJobs } from "./job.ts";
 import { type QueueRequests, REQUEST_JOBS_MAX, RETRY_MS } from "./queue_requests.ts";
 
-/** Fraction of its duration after which a lease is renewed. The same request renews all leases at least half as old. */
-const EXTEND_AFTER = 1 / 3;
+/**
+ * A lease is renewed after this fraction of its duration. The same request also renews all other leases that have
+ * reached half of this fraction.
+ */
+const RENEWAL_RATIO = 1 / 3;
 /** Per-node renewal timeout, as a fraction of the lease duration. It leaves time to try another node. */
 const TIMEOUT_FRACTION = 1 / 4;
 const TIMEOUT_MS_MIN = 500;
@@ -27,21 +30,21 @@ export interface LeaseRenewerDeps {
 /** Owns the renewal timer for the running jobs of one `QueueWorker`. */
 export class LeaseRenewer {
   readonly #deps: LeaseRenewerDeps;
-  readonly #jobs: Set<TakenJob> = new Set();
+  readonly #jobs: Set<AcquiredJob> = new Set();
   #timer: { timer: Timer; atMs: number } | null = null;
-  #isExtending = false;
+  #isRenewing = false;
 
   constructor(deps: LeaseRenewerDeps) {
     this.#deps = deps;
   }
 
   /** Renews the job's lease until {@link delete} is called. */
-  add(taken: TakenJob): void {
+  add(taken: AcquiredJob): void {
     this.#jobs.add(taken);
-    this.#arm(dueMsOf(taken, EXTEND_AFTER));
+    this.#arm(dueMsOf(taken, RENEWAL_RATIO));
   }
 
-  delete(taken: TakenJob): void {
+  delete(taken: AcquiredJob): void {
     this.#jobs.delete(taken);
   }
 
@@ -51,29 +54,29 @@ export class LeaseRenewer {
   }
 
   #arm(atMs: number): void {
-    if (this.#isExtending || (this.#timer !== null && this.#timer.atMs <= atMs)) return;
+    if (this.#isRenewing || (this.#timer !== null && this.#timer.atMs <= atMs)) return;
     const { clock } = this.#deps;
     this.#timer?.timer.cancel();
-    const timer = clock.after(Math.max(0, atMs - clock.nowMs()), () => this.#extendDue());
+    const timer = clock.after(Math.max(0, atMs - clock.nowMs()), () => this.#renewDue());
     this.#timer = { timer, atMs };
   }
 
-  async #extendDue(): Promise<void> {
+  async #renewDue(): Promise<void> {
     const { clock } = this.#deps, nowMs = clock.nowMs();
-    const due = [...this.#jobs].filter((taken) => dueMsOf(taken, EXTEND_AFTER / 2) <= nowMs);
+    const due = [...this.#jobs].filter((taken) => dueMsOf(taken, RENEWAL_RATIO / 2) <= nowMs);
     const requests: Promise<void>[] = [];
-    while (due.length > 0) requests.push(this.#extend(due.splice(0, REQUEST_JOBS_MAX)));
+    while (due.length > 0) requests.push(this.#renew(due.splice(0, REQUEST_JOBS_MAX)));
     this.#timer = null;
-    this.#isExtending = true;
+    this.#isRenewing = true;
     await Promise.all(requests);
-    this.#isExtending = false;
+    this.#isRenewing = false;
     for (const taken of this.#jobs) {
-      const retryMs = clock.nowMs() + Math.min(RETRY_MS, EXTEND_AFTER * taken.delivery.leaseMs);
-      this.#arm(Math.max(dueMsOf(taken, EXTEND_AFTER), retryMs));
+      const retryMs = clock.nowMs() + Math.min(RETRY_MS, RENEWAL_RATIO * taken.delivery.leaseMs);
+      this.#arm(Math.max(dueMsOf(taken, RENEWAL_RATIO), retryMs));
     }
   }
 
-  async #extend(jobs: readonly TakenJob[]): Promise<void> {
+  async #renew(jobs: readonly AcquiredJob[]): Promise<void> {
     const { clock, requests } = this.#deps, sentMs = clock.nowMs();
     const leaseMs = Math.max(...jobs.map(({ delivery }) => delivery.leaseMs));
     const timeoutMs = Math.min(
@@ -81,11 +84,13 @@ export class LeaseRenewer {
       Math.max(TIMEOUT_FRACTION * leaseMs, TIMEOUT_MS_MIN),
     );
     // Notify handlers of lease expiry even while this request is still trying other nodes.
-    const watch = () => {
-      for (const taken of jobs) if (clock.nowMs() >= taken.leaseEndMs) this.#lose(taken, undefined);
-      timer = clock.after(RETRY_MS, watch);
+    const checkExpiry = () => {
+      for (const taken of jobs) {
+        if (clock.nowMs() >= taken.leaseEndMs) this.#notifyExpired(taken, undefined);
+      }
+      timer = clock.after(RETRY_MS, checkExpiry);
     };
-    let timer = clock.after(TIMEOUT_MS_MIN, watch);
+    let timer = clock.after(TIMEOUT_MS_MIN, checkExpiry);
     // Ignore errors here. A persistent error is reported with the job's result.
     const results = await requests.update(jobs, {
       action: "extend",
@@ -97,7 +102,9 @@ export class LeaseRenewer {
     for (const [at, taken] of jobs.entries()) {
       const code = results[at]?.code;
       if (code === "done") taken.leasedMs = sentMs;
-      else if (code === "leaseLost" || clock.nowMs() >= taken.leaseEndMs) this.#lose(taken, code);
+      else if (code === "leaseLost" || clock.nowMs() >= taken.leaseEndMs) {
+        this.#notifyExpired(taken, code);
+      }
     }
   }
 
@@ -105,7 +112,7 @@ export class LeaseRenewer {
    * Notifies the handler that its lease has expired. Renewals continue unless the node returned `leaseLost`, because a
    * late renewal succeeds if no other worker has acquired the job.
    */
-  #lose(taken: TakenJob, code: string | undefined): void {
+  #notifyExpired(taken: AcquiredJob, code: string | undefined): void {
     if (!this.#jobs.has(taken)) return;
     if (code === "leaseLost") this.#jobs.delete(taken);
     if (taken.lost.signal.aborted) return;
@@ -114,6 +121,6 @@ export class LeaseRenewer {
   }
 }
 
-function dueMsOf({ delivery, leasedMs }: TakenJob, fraction: number): number {
+function dueMsOf({ delivery, leasedMs }: AcquiredJob, fraction: number): number {
   return leasedMs + fraction * delivery.leaseMs;
 }

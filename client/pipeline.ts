@@ -165,7 +165,7 @@ export class Pipeline {
         throw new ProtocolError("The node closed the connection.");
       }
     }
-    if (this.#responseCount >= COMPACT_AT_COMPLETED) {
+    if (this.#responseCount >= COMPACTION_THRESHOLD) {
       this.#inFlight = this.#inFlight.slice(this.#responseCount);
       this.#responseCount = 0;
     }
@@ -196,7 +196,7 @@ export class Pipeline {
 }
 
 /** Completed requests are removed from the front of the list in batches of this size. */
-const COMPACT_AT_COMPLETED = 1024;
+const COMPACTION_THRESHOLD = 1024;
 
 function unsolicitedError(response: Response): Error {
   // A node at its connection limit sends an error before it closes the connection.

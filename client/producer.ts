@@ -31,7 +31,11 @@ const SEQUENCE_MODULUS = 2 ** 31;
 /** Highest epoch that a client may use. The next one is reserved for the server. */
 const EPOCH_MAX = 32_766;
 /** Errors that a single call or the total batch size can cause. The batch is then split and retried. */
-const CODES_TO_SPLIT: readonly (string | null)[] = ["invalidRequest", "refused", "tooLarge"];
+const SPLITTABLE_ERROR_CODES: readonly (string | null)[] = [
+  "invalidRequest",
+  "refused",
+  "tooLarge",
+];
 
 /** Dependencies of a {@link Producer}. See `ClientOptions`. */
 export interface ProducerDeps {
@@ -72,7 +76,7 @@ export class Producer {
   /** See `WalrusClient.produce`. */
   async produce(name: string, messages: readonly (Bytes | NewMessage)[]): Promise<MessagePosition> {
     const { clock, maxFrameBytes, maxWaiting } = this.#deps;
-    const { partition: named, topic } = parseTopicPartition(name),
+    const { partition: explicitPartition, topic } = parseTopicPartition(name),
       nowMs = Math.round(clock.wallMs());
     const records = messages.map((message) => recordOf(message, nowMs));
     const lengthBytes = recordsBytesMax(records);
@@ -81,14 +85,14 @@ export class Producer {
     }
     if (lengthBytes > maxFrameBytes) {
       throw new InvalidRequestError(
-        `The batch for ${name} has ${lengthBytes} bytes, but the limit is ${maxFrameBytes}.`,
+        `The batch for ${name} has ${lengthBytes} bytes, but the limit is ${maxFrameBytes} bytes.`,
       );
     }
     if (this.#calls >= maxWaiting) throw new TooManyRequestsError(maxWaiting);
     this.#calls++;
     try {
       const { partitionCount, producerId } = await this.#metadataOf(topic);
-      const partition = named ??
+      const partition = explicitPartition ??
         this.#choosePartition({ records, lengthBytes }, { partitionCount, producerId });
       const path = `/v1/topics/${topic}/batches?partition=${partition}` as const;
       if (!this.#partitions.has(path)) {
@@ -146,18 +150,19 @@ export class Producer {
   ): number {
     let chosen: number | null = null;
     for (const { fields: [key] } of records) {
-      const own: number | null = key ? partitionOfKey(key, partitionCount) : chosen;
-      if (own !== (chosen ??= own)) {
-        const text = `The keys map to partitions ${chosen} and ${own}: produce them separately.`;
+      const keyPartition: number | null = key ? partitionOfKey(key, partitionCount) : chosen;
+      if (keyPartition !== (chosen ??= keyPartition)) {
+        const text =
+          `The keys map to partitions ${chosen} and ${keyPartition}: produce them separately.`;
         throw new InvalidRequestError(text);
       }
     }
     if (chosen !== null) return chosen;
     // Seed with the random producer id, so that short-lived clients don't all start with partition 0.
     this.#keylessBytes ||= STICKY_BYTES * Number(producerId.slice(-6));
-    const turn = Math.floor(this.#keylessBytes / STICKY_BYTES);
+    const stickyIndex = Math.floor(this.#keylessBytes / STICKY_BYTES);
     this.#keylessBytes += Math.min(lengthBytes, STICKY_BYTES);
-    return turn % partitionCount;
+    return stickyIndex % partitionCount;
   }
 }
 
@@ -186,8 +191,13 @@ class PartitionProducer {
     const waiting = this.#waiting;
     while (waiting.length > 0) {
       let bytes = 0;
-      const over = waiting.findIndex(({ lengthBytes }) => (bytes += lengthBytes) > BATCH_BYTES_MAX);
-      const calls = waiting.splice(0, over < 0 ? waiting.length : Math.max(over, 1));
+      const overflowIndex = waiting.findIndex(({ lengthBytes }) =>
+        (bytes += lengthBytes) > BATCH_BYTES_MAX
+      );
+      const calls = waiting.splice(
+        0,
+        overflowIndex < 0 ? waiting.length : Math.max(overflowIndex, 1),
+      );
       await this.#send(calls).catch((cause) => {
         // Fail the queued calls too. Otherwise each later batch would wait for a full timeout.
         const error = new UnavailableError(
@@ -216,7 +226,7 @@ class PartitionProducer {
       this.#bumpEpoch();
       const code = error instanceof ServerError ? error.code : null;
       if (code === "outOfOrderSequence") return await this.#send(calls);
-      if (calls.length > 1 && CODES_TO_SPLIT.includes(code)) {
+      if (calls.length > 1 && SPLITTABLE_ERROR_CODES.includes(code)) {
         await this.#send(calls.slice(0, calls.length >> 1));
         return await this.#send(calls.slice(calls.length >> 1));
       }

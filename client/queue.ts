@@ -51,18 +51,18 @@ export interface QueueDeps {
 export class Queue implements AsyncIterable<Job> {
   readonly #topic: string;
   readonly #options: QueueOptions;
-  readonly #parts: QueueDeps;
+  readonly #deps: QueueDeps;
   readonly #requests: QueueRequests;
   readonly #total = emptyReport();
 
   /** Use `client.queue()`. */
-  constructor(options: QueueOptions & { topic: string; name: string }, parts: QueueDeps) {
+  constructor(options: QueueOptions & { topic: string; name: string }, deps: QueueDeps) {
     validateRange("prefetchMax", options.prefetchMax ?? 0, { min: 0, max: REQUEST_JOBS_MAX });
     validateRange("drainMs", options.drainMs ?? 0, { min: 0, max: DRAIN_MS_MAX });
     this.#topic = options.topic;
     this.#options = options;
-    this.#parts = parts;
-    this.#requests = new QueueRequests(parts.transport, options);
+    this.#deps = deps;
+    this.#requests = new QueueRequests(deps.transport, options);
   }
 
   /** Job outcomes so far, across all loops on this object. The counts are final once the loops have ended. */
@@ -126,7 +126,7 @@ export class Queue implements AsyncIterable<Job> {
    * @throws {ServerError} if the queue doesn't exist, or a partition is unavailable.
    */
   async purge(): Promise<number> {
-    return (await this.#parts.http<{ purged: number }>(`POST ${this.#requests.path}/purge`)).purged;
+    return (await this.#deps.http<{ purged: number }>(`POST ${this.#requests.path}/purge`)).purged;
   }
 
   /**
@@ -142,7 +142,7 @@ export class Queue implements AsyncIterable<Job> {
       ? { offset: to }
       : { to };
     const request = `POST ${this.#requests.path}/seek` as const;
-    return (await this.#parts.http<{ changes: SeekChange[] }>(request, { ...options, ...position }))
+    return (await this.#deps.http<{ changes: SeekChange[] }>(request, { ...options, ...position }))
       .changes;
   }
 
@@ -153,7 +153,7 @@ export class Queue implements AsyncIterable<Job> {
    */
   async *deadLetters(): AsyncGenerator<DeadLetter, void, undefined> {
     for (let from: number | null = 0; from !== null;) {
-      const page: { deadLetters: DeadLetter[]; next: number | null } = await this.#parts.http(
+      const page: { deadLetters: DeadLetter[]; next: number | null } = await this.#deps.http(
         `GET ${this.#requests.path}/dead-letters?from=${from}`,
       );
       yield* page.deadLetters;
@@ -167,7 +167,7 @@ export class Queue implements AsyncIterable<Job> {
    * @throws {ServerError} if the dead letter doesn't exist, or has already been redriven.
    */
   async redrive({ deadLetterOffset }: Pick<DeadLetter, "deadLetterOffset">): Promise<void> {
-    await this.#parts.http(`POST ${this.#requests.path}/dead-letters/${deadLetterOffset}/redrive`);
+    await this.#deps.http(`POST ${this.#requests.path}/dead-letters/${deadLetterOffset}/redrive`);
   }
 
   /**
@@ -176,11 +176,11 @@ export class Queue implements AsyncIterable<Job> {
    * @throws {ServerError} as for {@link purge}.
    */
   redriveAll(): Promise<RedriveResult> {
-    return this.#parts.http(`POST ${this.#requests.path}/redrive`);
+    return this.#deps.http(`POST ${this.#requests.path}/redrive`);
   }
 
   #startWorker(concurrency: number): QueueWorker {
-    const { clock, timeoutMs, workers } = this.#parts;
+    const { clock, timeoutMs, workers } = this.#deps;
     const worker = new QueueWorker({
       topic: this.#topic,
       requests: this.#requests,

@@ -5,7 +5,7 @@
  */
 
 import type { HttpTransport } from "./http_transport.ts";
-import type { JobJson, JobResult, TakenJob } from "./job.ts";
+import type { AcquiredJob, JobJson, JobResult } from "./job.ts";
 import type { QueueOptions } from "./queue_options.ts";
 
 /** Maximum number of jobs or receipts in one request. */
@@ -56,7 +56,7 @@ export class QueueRequests {
 
   /** Acknowledges jobs or renews their leases. Idempotent. Returns one result per job, in order. */
   async update(
-    jobs: readonly TakenJob[],
+    jobs: readonly AcquiredJob[],
     { action, fields, ...limit }: {
       action: JobResult["action"] | "extend";
       fields: object;

@@ -22,7 +22,7 @@ import type { Timer } from "../world/event_loop.ts";
 import { JobError } from "./errors.ts";
 import { isRetriable } from "./http_transport.ts";
 import { Acknowledger } from "./acknowledger.ts";
-import { type Delivery, describeJobs, TakenJob } from "./job.ts";
+import { AcquiredJob, type Delivery, describeJobs } from "./job.ts";
 import { LeaseRenewer } from "./lease_renewer.ts";
 import { Prefetch } from "./prefetch.ts";
 import { emptyReport, type QueueOptions, type WorkerReport } from "./queue_options.ts";
@@ -64,7 +64,7 @@ export interface QueueWorkerDeps {
 
 /** A job that a handler is processing. */
 export interface RunningJob {
-  readonly taken: TakenJob;
+  readonly taken: AcquiredJob;
   readonly startedMs: number;
 }
 
@@ -79,7 +79,7 @@ export class QueueWorker {
   readonly #acknowledger: Acknowledger;
   readonly #leases: LeaseRenewer;
   /** Unstarted jobs in reverse order, so that `pop()` returns the next one. */
-  #prefetched: TakenJob[] = [];
+  #prefetched: AcquiredJob[] = [];
   #hold: { timer: Timer; untilMs: number } | null = null;
   readonly #running: Set<RunningJob> = new Set();
   /** Handlers that are waiting for a job. */
@@ -140,9 +140,9 @@ export class QueueWorker {
   ): Promise<unknown> | undefined {
     const { startedMs, taken } = running, { job } = taken;
     this.#prefetch.onHandled(this.#deps.clock.nowMs() - startedMs);
-    const isReported = failure !== null && (!taken.hasResult || "cause" in failure);
+    const shouldReport = failure !== null && (!taken.hasResult || "cause" in failure);
     const result = failure === null ? job.accept() : job.release({ reason: failure.reason });
-    if (isReported) {
+    if (shouldReport) {
       const message = `Attempt ${job.attempt} of ${describeJobs([job])} failed: ${failure.reason}`;
       this.#notify(new JobError(message, { jobs: [job], outcome: "failed", cause: failure.cause }));
     }
@@ -222,12 +222,12 @@ export class QueueWorker {
   }
 
   async #take(): Promise<void> {
-    const ahead = this.#attemptsMax > 1 ? this.#prefetch.count : 0;
+    const prefetchCount = this.#attemptsMax > 1 ? this.#prefetch.count : 0;
     this.#isTaking = true;
     try {
       // Let other handlers become idle in this event loop turn.
       await Promise.resolve();
-      const count = Math.min(this.#idle.length + ahead, REQUEST_JOBS_MAX);
+      const count = Math.min(this.#idle.length + prefetchCount, REQUEST_JOBS_MAX);
       if (!this.#isStopping) this.#receive(await this.#deps.requests.take(count));
     } catch (error) {
       this.#handleTakeError(error);
@@ -258,9 +258,9 @@ export class QueueWorker {
     };
     this.#isOutageReported = false;
     this.#attemptsMax = attemptsMax;
-    const all = jobs.map((json) => new TakenJob(json, delivery));
+    const all = jobs.map((json) => new AcquiredJob(json, delivery));
     // There are more final attempts than idle handlers only if `share.delivery.count.limit` was just lowered.
-    const isLeftOver = (taken: TakenJob, at: number) =>
+    const isLeftOver = (taken: AcquiredJob, at: number) =>
       at >= this.#idle.length && taken.isLastAttempt;
     this.#giveBack(all.filter(isLeftOver));
     this.#separateRetries(all.filter(({ hasResult, isRetry }) => isRetry && !hasResult));
@@ -275,7 +275,7 @@ export class QueueWorker {
    * ⛔ Keeps final retries isolated, because any job can crash the process. New retries go back to the queue if a final
    * retry is running, or if they include a final retry and another job has started recently.
    */
-  #separateRetries(retries: readonly TakenJob[]): void {
+  #separateRetries(retries: readonly AcquiredJob[]): void {
     if (retries.length === 0) return;
     const running = [...this.#running];
     if (running.some(({ taken }) => taken.isLastRetry)) {
@@ -297,7 +297,7 @@ export class QueueWorker {
     this.#endHold();
   }
 
-  #giveBack(jobs: readonly TakenJob[]): void {
+  #giveBack(jobs: readonly AcquiredJob[]): void {
     for (const { job } of jobs) job.giveBack();
   }
 
@@ -334,7 +334,7 @@ export class QueueWorker {
   }
 }
 
-function isolationMsOf({ delivery }: TakenJob): number {
+function isolationMsOf({ delivery }: AcquiredJob): number {
   return delivery.afterExpiry ? ISOLATION_AFTER_EXPIRY_MS_MAX : ISOLATION_MS_MAX;
 }
 

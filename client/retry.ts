@@ -31,7 +31,7 @@ export async function retry<T>(send: () => Promise<T>, options: RetryOptions): P
     try {
       return await send();
     } catch (error) {
-      // This error means that no attempt was committed, because the node checks the idempotency key before the offsets.
+      // No attempt was committed. Otherwise the node would have recognized the idempotency key, which it checks first.
       if (error instanceof PositionMovedError) throw error;
       if (error instanceof OutcomeUnknownError) unknown = error;
       const failingMs = clock.nowMs() - (sinceMs ??= clock.nowMs());

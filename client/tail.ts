@@ -16,11 +16,11 @@ import { retry } from "./retry.ts";
 /** Long-poll time of a fetch. The client can detect a dead host only after this time. */
 const WAIT_MS = 5_000;
 /** Auto-commit interval. After a crash, the messages of the last interval are redelivered. */
-const COMMIT_EVERY_MS = 1000;
+const COMMIT_INTERVAL_MS = 1000;
 /** Maximum number of fetches in flight, each with its own connection. Further partitions are fetched round-robin. */
 export const FETCHES_MAX = 1024;
 /** Total memory for the fetches of one tail. */
-const SHARED_BYTES = 128 * 1024 * 1024;
+const TOTAL_FETCH_BYTES = 128 * 1024 * 1024;
 const FETCH_BYTES_MAX = 1024 * 1024;
 
 /** The start in each partition: an offset, −n for the last n messages, or an array with one offset per partition. */
@@ -71,44 +71,44 @@ type Delivery = Fetched & { position: Position; trimmed?: OffsetRange };
 
 /** See `WalrusClient.tail`. */
 export function tail(
-  parts: TailDeps,
+  deps: TailDeps,
   name: string,
   options: TailOptions,
 ): AsyncGenerator<Message, void, undefined> {
-  return untilReturned((ending) => new Tail(parts, { ...options, ending, name }).messages());
+  return untilReturned((ending) => new Tail(deps, { ...options, ending, name }).messages());
 }
 
 /** Owns the positions and fetches of one `tail()` loop. */
 class Tail {
-  readonly #parts: TailDeps;
+  readonly #deps: TailDeps;
   readonly #options: TailOptions & { name: string; ending: AbortController };
   readonly #topic: string;
   /** Aborts when the loop ends for any reason. */
   readonly #signal: AbortSignal;
   readonly #positions: Position[] = [];
   /** Partitions that are waiting for their next fetch. */
-  readonly #due: Position[] = [];
+  readonly #fetchQueue: Position[] = [];
   /** Settled fetches that the loop hasn't consumed yet. */
-  readonly #ready: Promise<Delivery>[] = [];
+  readonly #completedFetches: Promise<Delivery>[] = [];
   /** Number of fetches that are in flight or ready. */
   #fetches = 0;
   #topicId = "";
   #wake = (): void => {};
 
-  constructor(parts: TailDeps, options: TailOptions & { name: string; ending: AbortController }) {
-    this.#parts = parts;
+  constructor(deps: TailDeps, options: TailOptions & { name: string; ending: AbortController }) {
+    this.#deps = deps;
     this.#options = options;
     this.#topic = parseTopicPartition(options.name).topic;
-    const signals = [options.ending.signal, parts.consumer.closed, options.signal ?? []];
+    const signals = [options.ending.signal, deps.consumer.closed, options.signal ?? []];
     this.#signal = AbortSignal.any(signals.flat());
   }
 
   async *messages(): AsyncGenerator<Message, void, undefined> {
     const { ending, signal: callerSignal } = this.#options, signal = this.#signal;
-    let committing = Promise.resolve(), hasFailed = false;
+    let autoCommit = Promise.resolve(), hasFailed = false;
     try {
       await this.#begin();
-      committing = this.#autoCommit();
+      autoCommit = this.#autoCommit();
       for (let delivery; (delivery = await this.#next()) !== null;) {
         for (const message of delivery.messages) {
           signal.throwIfAborted();
@@ -122,8 +122,8 @@ class Tail {
       if (hasFailed) throw error;
     } finally {
       ending.abort();
-      await committing;
-      await retry(() => this.#commit(), this.#parts).catch((error) => {
+      await autoCommit;
+      await retry(() => this.#commit(), this.#deps).catch((error) => {
         if (!hasFailed) throw error; // Otherwise the first error takes precedence.
       });
     }
@@ -132,7 +132,7 @@ class Tail {
   async #begin(): Promise<void> {
     const { follow = true, from = "beginning", group, name, topicId } = this.#options;
     const positions = await this.#retry(async () => {
-      const all = await this.#parts.consumer.offsets(name, group);
+      const all = await this.#deps.consumer.offsets(name, group);
       this.#topicId = topicId ?? all[0]!.topicId;
       // ⛔ Apply `from` only to a new group. Otherwise it would skip messages in a partition added between two runs.
       const start = all.some((each) => each.committedOffset !== null) ? "beginning" : from;
@@ -155,7 +155,7 @@ class Tail {
   #add(position: Position): void {
     this.#positions.push(position);
     // Fetch even beyond the end, so that the node reports the error.
-    if (position.offset !== position.endOffset) this.#due.push(position);
+    if (position.offset !== position.endOffset) this.#fetchQueue.push(position);
   }
 
   /** Returns the next completed fetch, or `null` if all partitions have reached their end. */
@@ -163,17 +163,25 @@ class Tail {
     const { follow = true, name, onTrimmed, onUnreadable } = this.#options;
     this.#beginFetches();
     if (this.#fetches === 0) return null;
-    if (this.#ready.length === 0) await new Promise<void>((resolve) => this.#wake = resolve);
-    const delivery = await this.#ready.shift()!, { nextOffset, position, trimmed } = delivery;
+    if (this.#completedFetches.length === 0) {
+      await new Promise<void>((resolve) => this.#wake = resolve);
+    }
+    const delivery = await this.#completedFetches.shift()!,
+      { nextOffset, position, trimmed } = delivery;
     this.#signal.throwIfAborted();
     this.#fetches--;
     const hasMore = nextOffset > position.fetchOffset && nextOffset < position.endOffset;
     position.fetchOffset = nextOffset;
-    if (follow || hasMore) this.#due.push(position);
+    if (follow || hasMore) this.#fetchQueue.push(position);
     // Read added partitions from offset 0, because all their messages are new.
-    const added = { endOffset: Infinity, fetchOffset: 0, offset: 0, committedOffset: null };
+    const initialPosition = {
+      endOffset: Infinity,
+      fetchOffset: 0,
+      offset: 0,
+      committedOffset: null,
+    };
     while (follow && name === this.#topic && this.#positions.length < delivery.partitionCount) {
-      this.#add({ partition: this.#positions.length, ...added });
+      this.#add({ partition: this.#positions.length, ...initialPosition });
     }
     this.#beginFetches();
     if (trimmed !== undefined) onTrimmed!(trimmed);
@@ -182,8 +190,8 @@ class Tail {
   }
 
   #beginFetches(): void {
-    for (; this.#fetches < FETCHES_MAX && this.#due.length > 0; this.#fetches++) {
-      const position = this.#due.shift()!;
+    for (; this.#fetches < FETCHES_MAX && this.#fetchQueue.length > 0; this.#fetches++) {
+      const position = this.#fetchQueue.shift()!;
       this.#deliver(this.#retry(() => this.#fetch(position)));
     }
   }
@@ -191,29 +199,32 @@ class Tail {
   /** Queues the result or error for the loop once it settles. */
   #deliver(result: Promise<Delivery>): void {
     const onSettled = () => {
-      this.#ready.push(result);
+      this.#completedFetches.push(result);
       this.#wake();
     };
     result.then(onSettled, onSettled);
   }
 
   async #fetch(position: Position): Promise<Delivery> {
-    const { consumer } = this.#parts, { follow = true, onTrimmed } = this.#options;
+    const { consumer } = this.#deps, { follow = true, onTrimmed } = this.#options;
     const { fetchOffset: offset, partition } = position, name = `${this.#topic}/${partition}`;
-    const share = Math.floor(SHARED_BYTES / Math.min(this.#positions.length, FETCHES_MAX));
-    const { maxBytes = Math.min(share, FETCH_BYTES_MAX) } = this.#options, topicId = this.#topicId;
+    const bytesPerFetch = Math.floor(
+      TOTAL_FETCH_BYTES / Math.min(this.#positions.length, FETCHES_MAX),
+    );
+    const { maxBytes = Math.min(bytesPerFetch, FETCH_BYTES_MAX) } = this.#options,
+      topicId = this.#topicId;
     try {
       const options = { maxBytes, topicId, waitMs: follow ? WAIT_MS : 0, signal: this.#signal };
       return { ...await consumer.fetch(name, offset, options), position };
     } catch (error) {
-      const mayBeTrimmed = error instanceof OffsetOutOfRangeError &&
+      const isOutOfRange = error instanceof OffsetOutOfRangeError &&
         !(error instanceof TopicRecreatedError);
-      if (!mayBeTrimmed || onTrimmed === undefined) throw error;
-      const { startOffset: nextOffset, ...now } = (await consumer.offsets(name, undefined))[0]!;
-      if (nextOffset <= offset || now.topicId !== topicId) throw error;
+      if (!isOutOfRange || onTrimmed === undefined) throw error;
+      const { startOffset: nextOffset, ...current } = (await consumer.offsets(name, undefined))[0]!;
+      if (nextOffset <= offset || current.topicId !== topicId) throw error;
       const trimmed = { partition, offset, count: nextOffset - offset };
-      const nothing = { messages: [], unreadable: [], partitionCount: 0 };
-      return { ...nothing, nextOffset, topicId, position, trimmed };
+      const emptyFetch = { messages: [], unreadable: [], partitionCount: 0 };
+      return { ...emptyFetch, nextOffset, topicId, position, trimmed };
     }
   }
 
@@ -221,7 +232,7 @@ class Tail {
   async #autoCommit(): Promise<void> {
     try {
       while (this.#options.group !== undefined) {
-        await sleep(this.#parts.clock, COMMIT_EVERY_MS, this.#signal);
+        await sleep(this.#deps.clock, COMMIT_INTERVAL_MS, this.#signal);
         await this.#retry(() => this.#commit());
       }
     } catch (error) {
@@ -231,19 +242,21 @@ class Tail {
 
   async #commit(): Promise<void> {
     const { group } = this.#options;
-    const moved = this.#positions.filter((each) => each.offset !== each.committedOffset);
-    if (group === undefined || moved.length === 0) return;
-    const offsets = moved.map(({ offset, partition }) => ({ partition, offset }));
-    await this.#parts.consumer.commit(group, {
+    const uncommitted = this.#positions.filter((each) => each.offset !== each.committedOffset);
+    if (group === undefined || uncommitted.length === 0) return;
+    const offsets = uncommitted.map(({ offset, partition }) => ({ partition, offset }));
+    await this.#deps.consumer.commit(group, {
       topic: this.#topic,
       topicId: this.#topicId,
       offsets,
     });
-    for (const [i, position] of moved.entries()) position.committedOffset = offsets[i]!.offset;
+    for (const [i, position] of uncommitted.entries()) {
+      position.committedOffset = offsets[i]!.offset;
+    }
   }
 
   #retry<T>(send: () => Promise<T>): Promise<T> {
-    const { follow = true, onRetry } = this.#options, { clock, timeoutMs } = this.#parts;
+    const { follow = true, onRetry } = this.#options, { clock, timeoutMs } = this.#deps;
     const signal = this.#signal;
     return retry(send, { clock, onRetry, signal, timeoutMs: follow ? Infinity : timeoutMs });
   }

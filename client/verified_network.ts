@@ -66,21 +66,21 @@ export class VerifiedNetwork implements Pick<Network, "connect"> {
     const action = `Can't connect to ${formatAddress(address)}`;
     const endMs = this.#clock.nowMs() + timeoutMs;
     const connection = await this.#network.connect(address, { timeoutMs });
-    let isLate = false;
+    let hasTimedOut = false;
     const timer = this.#clock.after(Math.max(0, endMs - this.#clock.nowMs()), () => {
-      isLate = true;
+      hasTimedOut = true;
       connection.close(); // This interrupts the pending read.
     });
-    const rejection = await this.#rejectionOf(connection).catch((error: Error) => error.message);
+    const rejection = await this.#handshake(connection).catch((error: Error) => error.message);
     timer.cancel();
-    if (rejection === null && !isLate) return connection;
+    if (rejection === null && !hasTimedOut) return connection;
     connection.close();
-    if (!isLate) throw new NetworkError("Other", `${action}: ${rejection}`);
+    if (!hasTimedOut) throw new NetworkError("Other", `${action}: ${rejection}`);
     throw new NetworkError("Timeout", `${action}: no response within ${timeoutMs} ms.`);
   }
 
   /** Sends the initial requests. Returns `null` if the node accepts the client, otherwise the reason. */
-  async #rejectionOf(connection: Connection): Promise<string | null> {
+  async #handshake(connection: Connection): Promise<string | null> {
     const request = new RequestWriter();
     for (const command of this.#commands) request.addTextFrame(command);
     await connection.write(request.bytes);

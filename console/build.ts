@@ -15,14 +15,14 @@ const CONSOLE = fileURLToPath(new URL(".", import.meta.url));
 const ENTRY = fileURLToPath(new URL("main.tsx", import.meta.url));
 const OUTPUT = fileURLToPath(new URL("../dist/console", import.meta.url));
 /** Files that are copied unchanged. */
-const PLAIN = ["icon.svg", "index.html"] as const;
+const STATIC_FILES = ["icon.svg", "index.html"] as const;
 /** Moved into place last, so its presence means that the build is complete. */
 const SCRIPT = "main.js";
-const NAMES = [...PLAIN, "main.css", SCRIPT] as const;
+const NAMES = [...STATIC_FILES, "main.css", SCRIPT] as const;
 
 /** Returns the console's files, after rebuilding them if they are stale. Requires the `deno` command. */
 export async function loadConsole(): Promise<ConsoleFiles> {
-  if (await newestMs(CONSOLE) > await builtMs()) await build();
+  if (await latestModifiedMs(CONSOLE) > await lastBuildMs()) await build();
   const files = await Promise.all(NAMES.map(async (name) => {
     const bytes = gzipSync(await Deno.readFile(`${OUTPUT}/${name}`), {
       level: constants.Z_BEST_COMPRESSION,
@@ -33,18 +33,20 @@ export async function loadConsole(): Promise<ConsoleFiles> {
 }
 
 /** Returns the latest modification time of any file under a directory. */
-async function newestMs(directory: string): Promise<number> {
+async function latestModifiedMs(directory: string): Promise<number> {
   let newest = 0;
   for await (const { isDirectory, name } of Deno.readDir(directory)) {
     const path = `${directory}/${name}`;
-    const ms = isDirectory ? await newestMs(path) : (await Deno.stat(path)).mtime!.getTime();
+    const ms = isDirectory
+      ? await latestModifiedMs(path)
+      : (await Deno.stat(path)).mtime!.getTime();
     newest = Math.max(newest, ms);
   }
   return newest;
 }
 
 /** Returns the time of the last build, or 0 if there is none. */
-async function builtMs(): Promise<number> {
+async function lastBuildMs(): Promise<number> {
   try {
     return (await Deno.stat(`${OUTPUT}/${SCRIPT}`)).mtime!.getTime();
   } catch (error) {
@@ -75,7 +77,9 @@ async function build(): Promise<void> {
     if (!success) {
       throw new Error(`Failed to build the console: ${new TextDecoder().decode(stderr).trim()}`);
     }
-    for (const name of PLAIN) await Deno.copyFile(`${CONSOLE}/${name}`, `${directory}/${name}`);
+    for (const name of STATIC_FILES) {
+      await Deno.copyFile(`${CONSOLE}/${name}`, `${directory}/${name}`);
+    }
     await Deno.mkdir(OUTPUT, { recursive: true });
     for (const name of NAMES) await Deno.rename(`${directory}/${name}`, `${OUTPUT}/${name}`);
   } finally {

@@ -25,7 +25,7 @@ const CLUSTER_REFRESH_MS = 5000;
 const SESSION_REFRESH_MS = 30_000;
 
 function Console(): JSX.Element {
-  const { path: [section = "topics", name, part = ""] } = useRoute();
+  const { path: [section = "topics", name, subpath = ""] } = useRoute();
   const session = usePolled<Session>(apiPath(["session"]), SESSION_REFRESH_MS);
   const cluster = usePolled<Cluster>(apiPath(["cluster"]), CLUSTER_REFRESH_MS);
   useClusterHistory(cluster.value);
@@ -44,21 +44,22 @@ function Console(): JSX.Element {
   const isSuperuser = acls.some(({ operation, resource }) =>
     operation === "alter" && resource === "cluster"
   );
-  // Offer a login if anonymous access is limited: the node won't demand one. A cluster without users has no login.
-  const mayLogIn = session.value !== null && user === null && !isSuperuser;
+  // Offer a login to anonymous users with limited access, because the node doesn't ask them to log in. A cluster
+  // without users has no login.
+  const canLogIn = session.value !== null && user === null && !isSuperuser;
   return (
     <Shell
       cluster={cluster}
       section={section}
       user={user}
       title={name ?? section}
-      onLogIn={mayLogIn ? () => setLoggingIn(true) : null}
+      onLogIn={canLogIn ? () => setLoggingIn(true) : null}
       onLogOut={logOut}
     >
       <Page
         cluster={cluster}
         name={name}
-        part={part}
+        subpath={subpath}
         section={section}
         canDescribeAll={session.value === null || isSuperuser}
       />
@@ -67,12 +68,12 @@ function Console(): JSX.Element {
 }
 
 function Page(
-  { cluster, name, part, section, canDescribeAll }: {
+  { cluster, name, subpath, section, canDescribeAll }: {
     cluster: Polled<Cluster>;
     /** Segments of the route. */
     section: string;
     name: string | undefined;
-    part: string;
+    subpath: string;
     /** Whether the user is authorized to list all topics and groups. */
     canDescribeAll: boolean;
   },
@@ -81,7 +82,7 @@ function Page(
     case "topics":
       return name === undefined
         ? <TopicsPage canDescribeAll={canDescribeAll} />
-        : <TopicPage key={name} name={name} tab={part} />;
+        : <TopicPage key={name} name={name} tab={subpath} />;
     case "groups":
       return name === undefined
         ? <GroupsPage canDescribeAll={canDescribeAll} />
@@ -89,7 +90,7 @@ function Page(
     case "queues":
       return name === undefined
         ? <QueuesPage />
-        : <QueuePage key={`${name}/${part}`} topic={name} name={part} />;
+        : <QueuePage key={`${name}/${subpath}`} topic={name} name={subpath} />;
     case "transactions":
       return <TransactionsPage />;
     case "cluster":

@@ -43,10 +43,10 @@ const encoder = new TextEncoder();
  *
  * @param options.defines Preprocessor definitions for tests, such as `MAX_TRANSFER_BYTES=1000u`.
  * @param options.isRecording Include `tests/helpers/ffi/recorder.h` before each source.
- * @param options.isAnew Rebuild even if the file exists.
+ * @param options.force Rebuild even if the file exists.
  */
 export async function buildShim(
-  options: { defines?: string[]; isRecording?: boolean; isAnew?: boolean } = {},
+  options: { defines?: string[]; isRecording?: boolean; force?: boolean } = {},
 ): Promise<BuildResult> {
   const flags = [...CC_FLAGS, ...(options.defines ?? []).map((define) => `-D${define}`)];
   const here = new URL(".", import.meta.url);
@@ -54,17 +54,17 @@ export async function buildShim(
   const paths = SOURCES.map((name) => fileURLToPath(new URL(name, here)));
   const included = options.isRecording ? [fileURLToPath(new URL(RECORDER, here))] : [];
   flags.push(...included.flatMap((path) => ["-include", path]));
-  const ingredients: Uint8Array<ArrayBuffer>[] = [
+  const hashInputs: Uint8Array<ArrayBuffer>[] = [
     encoder.encode([...flags, ...LIBRARIES].join(" ")),
   ];
   try {
-    for (const path of [...paths, ...included]) ingredients.push(await Deno.readFile(path));
+    for (const path of [...paths, ...included]) hashInputs.push(await Deno.readFile(path));
   } catch {
     return { ok: false, reason: "the shim's source files were not found" };
   }
   const directory = fileURLToPath(new URL("build", here));
-  const path = `${directory}/walrus_shim_${Deno.build.arch}_${await hashOf(ingredients)}.so`;
-  if (!options.isAnew && existsSync(path)) return { ok: true, path, built: false };
+  const path = `${directory}/walrus_shim_${Deno.build.arch}_${await hashOf(hashInputs)}.so`;
+  if (!options.force && existsSync(path)) return { ok: true, path, built: false };
 
   let temporary: string;
   try {
@@ -83,7 +83,7 @@ export async function buildShim(
     if (!output.success) {
       return { ok: false, reason: explain(new TextDecoder().decode(output.stderr)) };
     }
-    await finish(temporary);
+    await chmodAndSync(temporary);
     await Deno.rename(temporary, path);
     return { ok: true, path, built: true };
   } catch (error) {
@@ -102,7 +102,7 @@ function runCompiler(args: string[]): Promise<Deno.CommandOutput> {
 /**
  * Makes the file world-readable and syncs it before the rename, so that a power failure cannot leave an empty file.
  */
-async function finish(path: string): Promise<void> {
+async function chmodAndSync(path: string): Promise<void> {
   await Deno.chmod(path, 0o755);
   // ⛔ No `using` here: the package imports this file, and Node 20 can't parse that syntax.
   const file = await Deno.open(path);
@@ -114,9 +114,9 @@ async function finish(path: string): Promise<void> {
 }
 
 /** Uses Web Crypto, because loading node:crypto would add 30 ms to every startup. */
-async function hashOf(parts: readonly Uint8Array<ArrayBuffer>[]): Promise<string> {
-  const whole = new Uint8Array(await new Blob([...parts]).arrayBuffer());
-  const digest = await crypto.subtle.digest("SHA-256", whole);
+async function hashOf(chunks: readonly Uint8Array<ArrayBuffer>[]): Promise<string> {
+  const joined = new Uint8Array(await new Blob([...chunks]).arrayBuffer());
+  const digest = await crypto.subtle.digest("SHA-256", joined);
   return new Uint8Array(digest, 0, HASH_BYTES).toHex();
 }
 

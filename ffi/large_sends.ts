@@ -44,7 +44,7 @@ export class LargeSends {
 
   /** Must be called before a socket is closed. */
   recordClose(fd: number): void {
-    if (this.#open.delete(fd) && this.#holdsMore(fd)) this.#closedMs.push(this.#clock.nowMs());
+    if (this.#open.delete(fd) && this.#exceedsDefault(fd)) this.#closedMs.push(this.#clock.nowMs());
   }
 
   get #isFull(): boolean {
@@ -52,12 +52,12 @@ export class LargeSends {
   }
 
   #releaseDrained(): void {
-    for (const fd of this.#open) if (!this.#holdsMore(fd)) this.#open.delete(fd);
-    const oldMs = this.#clock.nowMs() - CLOSED_LINGER_MS;
-    while ((this.#closedMs[0] ?? Infinity) <= oldMs) this.#closedMs.shift();
+    for (const fd of this.#open) if (!this.#exceedsDefault(fd)) this.#open.delete(fd);
+    const cutoffMs = this.#clock.nowMs() - CLOSED_LINGER_MS;
+    while ((this.#closedMs[0] ?? Infinity) <= cutoffMs) this.#closedMs.shift();
   }
 
-  #holdsMore(fd: number): boolean {
+  #exceedsDefault(fd: number): boolean {
     return this.#unsentBytesOf(fd) > UNSENT_BYTES_MAX;
   }
 }

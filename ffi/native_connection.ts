@@ -124,9 +124,9 @@ export class NativeConnection implements Connection, DirectConnection {
     if (sent < 0) return Promise.reject(this.#errorFrom(sent));
     // Only the first write of a turn resolves immediately. This lets later writes be coalesced, and keeps a write loop
     // to a fast client from starving other clients.
-    const { scheduler } = this.#reactor;
-    const isFirst = this.#writeTurn !== scheduler;
-    this.#writeTurn = scheduler;
+    const { turns } = this.#reactor;
+    const isFirst = this.#writeTurn !== turns;
+    this.#writeTurn = turns;
     if (isFirst && sent === bytes.length) return DONE;
     return new Promise((resolve, reject) => {
       this.#write = { bytes: bytes as Uint8Array<ArrayBuffer>, at: sent, resolve, reject };

@@ -49,7 +49,7 @@ export class NativeNetwork implements Network {
   async listen(address: Address): Promise<Listener> {
     const port = Int32Array.of(address.port);
     const { sockets } = this.#reactor;
-    const fd = sockets.walrus_listen(terminated(address.host), port, this.#keepAliveSeconds);
+    const fd = sockets.walrus_listen(cString(address.host), port, this.#keepAliveSeconds);
     if (fd < 0) throw errorFrom(fd, `Can't listen on ${formatAddress(address)}`);
     return new NativeListener(this.#reactor, fd, { host: address.host, port: port[0]! });
   }
@@ -62,8 +62,8 @@ export class NativeNetwork implements Network {
     for (let index = 0; found !== "late" && index < found.count; index++) {
       const at = index * ADDRESS_BYTES;
       // ⛔ Divide the timeout among the addresses. A stale DNS record must leave time to try the others.
-      const shareMs = (deadlineMs - this.#clock.nowMs()) / (found.count - index);
-      const next = await this.#connectTo(found.addresses.subarray(at, at + ADDRESS_BYTES), shareMs);
+      const limitMs = (deadlineMs - this.#clock.nowMs()) / (found.count - index);
+      const next = await this.#connectTo(found.addresses.subarray(at, at + ADDRESS_BYTES), limitMs);
       if (typeof next === "object") return next;
       // Report "connection refused" only if every address refuses.
       const isRefused = next !== "late" && errorFrom(next, action).code === "Refused";
@@ -87,7 +87,7 @@ export class NativeNetwork implements Network {
   async #resolveHost(
     address: Address,
   ): Promise<{ host: Uint8Array; addresses: Uint8Array<ArrayBuffer>; count: number }> {
-    const host = terminated(address.host);
+    const host = cString(address.host);
     const addresses = new Uint8Array(ADDRESSES_MAX * ADDRESS_BYTES);
     const { walrus_find: find } = this.#reactor.sockets;
     const count = await find(host, address.port, addresses, ADDRESSES_MAX);
@@ -150,7 +150,7 @@ class NativeListener implements Listener {
       const error = errnoName(-fd);
       if (error === "EAGAIN") this.#isReady = false;
       // These errors affect only the new connection, for example if the client has closed it. Keep listening.
-      else if (!LOST_CLIENT.includes(error)) {
+      else if (!CONNECTION_ERRORS.includes(error)) {
         throw errorFrom(fd, `Can't accept on ${formatAddress(this.address)}`);
       }
     }
@@ -167,7 +167,7 @@ class NativeListener implements Listener {
 }
 
 /** Errors of accept(2) that apply to the new connection, not to the listener. */
-const LOST_CLIENT: readonly string[] = [
+const CONNECTION_ERRORS: readonly string[] = [
   "ECONNABORTED",
   "ECONNRESET",
   "EPROTO",
@@ -181,7 +181,7 @@ const LOST_CLIENT: readonly string[] = [
 ];
 
 /** Encodes a NUL-terminated C string. */
-function terminated(text: string): Uint8Array<ArrayBuffer> {
+function cString(text: string): Uint8Array<ArrayBuffer> {
   return encoder.encode(`${text}\0`);
 }
 

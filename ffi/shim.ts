@@ -103,9 +103,9 @@ export class Shim {
 
   /** Allocates a zeroed, garbage-collected buffer that is aligned to `alignmentBytes`. */
   newAlignedBuffer(lengthBytes: number, alignmentBytes: number): Uint8Array<ArrayBuffer> {
-    const whole = new ArrayBuffer(lengthBytes + alignmentBytes);
-    const skip = (alignmentBytes - this.#addressOf(whole) % alignmentBytes) % alignmentBytes;
-    return new Uint8Array(whole, skip, lengthBytes);
+    const backing = new ArrayBuffer(lengthBytes + alignmentBytes);
+    const skip = (alignmentBytes - this.#addressOf(backing) % alignmentBytes) % alignmentBytes;
+    return new Uint8Array(backing, skip, lengthBytes);
   }
 
   /** Like `target.set(source, at)`, but bypasses the CPU caches. The ranges must not overlap. */
@@ -178,8 +178,8 @@ export async function openShim(options: { path?: string } = {}): Promise<OpenShi
   const build = await buildShim();
   if (!build.ok) return build;
   let library = tryLoad(build.path);
-  const mayBeCorrupt = library instanceof Error && !(library instanceof Deno.errors.NotCapable);
-  if (mayBeCorrupt && !build.built && (await buildShim({ isAnew: true })).ok) {
+  const isLoadFailure = library instanceof Error && !(library instanceof Deno.errors.NotCapable);
+  if (isLoadFailure && !build.built && (await buildShim({ force: true })).ok) {
     library = tryLoad(build.path);
   }
   return open(build.path, library);

@@ -172,8 +172,8 @@ export class RaftCore {
     const state = this.#state;
     if (message.type === "VoteRequest") {
       if (isLeaseHeld(state, message)) {
-        const isKept = message.preVote && state.config.voters.includes(message.from);
-        if (isKept) this.#ignoredPreVotes.set(message.from, message);
+        const isVoterPreVote = message.preVote && state.config.voters.includes(message.from);
+        if (isVoterPreVote) this.#ignoredPreVotes.set(message.from, message);
         return false;
       }
       if (message.preVote) return true;

@@ -85,13 +85,13 @@ const FULL_DISK_RETRY_MS = 500;
 const READ_BYTES = 4 * 1024 * 1024;
 
 /** The part of a `Persist` that is stored. */
-type Stored = Omit<Persist, "completion">;
+type PersistData = Omit<Persist, "completion">;
 
 /** One `Persist` that is being written. */
 interface PendingWrite {
   /** The batches to append, in order. The last one contains the `Persist` itself, and the others snapshot chunks. */
   readonly batches: readonly RecordBatch[];
-  readonly persist: Stored;
+  readonly persist: PersistData;
   /** Index of the first entry's record in the last batch. */
   readonly firstEntryRecord: number;
   resolve(): void;
@@ -165,7 +165,7 @@ export class DurableRaftLog {
    *
    * @throws {StoreFailedError | LogClosedError}
    */
-  persist(persist: Stored): Promise<void> {
+  persist(persist: PersistData): Promise<void> {
     if (this.#closed) return Promise.reject(new LogClosedError("The Raft log is closed."));
     return new Promise((resolve, reject) => {
       const pending = { ...this.#encode(persist), persist, resolve, reject };
@@ -182,7 +182,7 @@ export class DurableRaftLog {
     this.#fail(new LogClosedError("The Raft log was closed before the write was durable."));
   }
 
-  #encode(persist: Stored): { batches: RecordBatch[]; firstEntryRecord: number } {
+  #encode(persist: PersistData): { batches: RecordBatch[]; firstEntryRecord: number } {
     const batches: RecordBatch[] = [];
     const builder = this.#builder;
     builder.clear();
@@ -336,7 +336,7 @@ export class DurableRaftLog {
  */
 export async function beginWithSnapshot(
   store: LogStore,
-  { id, snapshot: data, voters = [id], ...parts }: {
+  { id, snapshot: data, voters = [id], ...deps }: {
     id: number;
     voters?: readonly number[];
     snapshot: Uint8Array;
@@ -344,7 +344,7 @@ export async function beginWithSnapshot(
     logger: Logger;
   },
 ): Promise<void> {
-  const { log, state } = await DurableRaftLog.open(store, parts);
+  const { log, state } = await DurableRaftLog.open(store, deps);
   assert(state === null, "a new group's log is empty");
   const snapshot = { index: 1, term: 1, config: configurationOf(voters), data };
   await log.persist({

@@ -123,8 +123,8 @@ export function handleVoteRequest(state: CoreState, request: VoteRequest): void 
 
 /** Handles a vote reply. The core has already checked its term. */
 export function handleVoteReply(state: CoreState, reply: VoteReply): void {
-  const running = reply.preVote ? "preCandidate" : "candidate";
-  if (state.role !== running) return;
+  const expectedRole = reply.preVote ? "preCandidate" : "candidate";
+  if (state.role !== expectedRole) return;
   // Ignore a grant for an earlier request, which was for another term.
   if (reply.preVote && reply.granted && reply.term !== state.term + 1) return;
   if (!state.votes.has(reply.from)) state.votes.set(reply.from, reply.granted);

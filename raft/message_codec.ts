@@ -150,9 +150,9 @@ function checkSnapshotChunk(chunk: SnapshotChunk): void {
  */
 function checkedEntries({ entries, prevIndex, prevTerm, term }: AppendRequest): Entry[] {
   return entries.map((entry, i) => {
-    const before = entries[i - 1]?.term ?? prevTerm;
-    if (entry.term < before || entry.term > term) {
-      throw new MalformedError(`invalid entry term ${entry.term}: expected ${before} to ${term}`);
+    const minTerm = entries[i - 1]?.term ?? prevTerm;
+    if (entry.term < minTerm || entry.term > term) {
+      throw new MalformedError(`invalid entry term ${entry.term}: expected ${minTerm} to ${term}`);
     }
     if (entry.data.length > MAX_COMMAND_BYTES) {
       throw new MalformedError(

@@ -144,7 +144,7 @@ export class RaftNode {
   #isEncoding = false;
   #isDecoding = false;
   /** A decoded snapshot that is ready to install. `#drain` clears it. */
-  #prepared: { index: number; restore: () => void } | null = null;
+  #preparedRestore: { index: number; restore: () => void } | null = null;
   #drainScheduled = false;
   #stopped = false;
   #failure: Error | null = null;
@@ -255,8 +255,8 @@ export class RaftNode {
       const { config: { voters }, term } = core.state;
       const before = voters.filter((voter) => voter > this.#options.id && voter !== id).length;
       const campaign = () => {
-        const isOpen = core.term === term && core.role === "follower" && core.leader === null;
-        if (isOpen) this.#guard(() => core.campaign());
+        const hasNoLeader = core.term === term && core.role === "follower" && core.leader === null;
+        if (hasNoLeader) this.#guard(() => core.campaign());
         this.#schedule();
       };
       this.#campaignTimer?.cancel();
@@ -309,7 +309,7 @@ export class RaftNode {
     this.#isDecoding = true;
     this.#runSteps(steps, (restore) => {
       this.#isDecoding = false;
-      this.#prepared = { index, restore };
+      this.#preparedRestore = { index, restore };
       this.#step({ ...chunk, data: data!.subarray(chunk.offset) });
     });
   }
@@ -379,7 +379,7 @@ export class RaftNode {
   #waitApplied(index: number, deadlineMs: number): Promise<void> {
     if (this.#stopped) return Promise.reject(this.#stoppedError());
     if (this.#core.state.log.applied >= index) return Promise.resolve();
-    this.#arm();
+    this.#scheduleTick();
     return this.#conditions.wait(() => this.#core.state.log.applied >= index, {
       deadlineMs,
       what: `entry ${index} to be applied`,
@@ -529,7 +529,7 @@ export class RaftNode {
   }
 
   /** Schedules the next tick unless one is scheduled. Ticks that were missed during a process pause are skipped. */
-  #arm(): void {
+  #scheduleTick(): void {
     if (this.#stopped) return;
     this.#tick ??= this.#options.clock.after(TICK_MS, () => this.#onTick());
   }
@@ -544,7 +544,7 @@ export class RaftNode {
     this.#proposals.expire(nowMs);
     this.#conditions.expire(nowMs);
     this.#drain();
-    if (!this.#isQuiescent()) this.#arm();
+    if (!this.#isQuiescent()) this.#scheduleTick();
   }
 
   /** An idle single-node group needs no ticks. Any new call restarts them. */
@@ -556,7 +556,7 @@ export class RaftNode {
 
   /** Schedules processing of the core's output. All inputs in one event loop turn share a `Ready`. */
   #schedule(): void {
-    this.#arm();
+    this.#scheduleTick();
     if (this.#drainScheduled || this.#stopped) return;
     this.#drainScheduled = true;
     this.#options.clock.soon(() => {
@@ -575,7 +575,7 @@ export class RaftNode {
         this.#handle(ready);
         this.#maybeCompact();
       }
-      this.#prepared = null;
+      this.#preparedRestore = null;
       this.#contact.onProgress(this.#core, nowMs);
       this.#reads.sendRequests(this.#core);
       this.#conditions.check();
@@ -603,7 +603,7 @@ export class RaftNode {
     if (ready.persist !== null) this.#persist(ready.persist, ready.messagesWhenDurable);
     else if (ready.messagesWhenDurable.length > 0) this.#sendWhenDurable(ready.messagesWhenDurable);
     if (ready.install !== null) {
-      if (this.#prepared?.index === ready.install.index) this.#prepared.restore();
+      if (this.#preparedRestore?.index === ready.install.index) this.#preparedRestore.restore();
       else this.#options.stateMachine.restore(ready.install.data, ready.install.index);
       this.#proposals.onInstalled(ready.install.index);
       this.#snapshots.restart();

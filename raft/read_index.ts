@@ -68,7 +68,7 @@ function enqueue(state: CoreState, read: { from: number; requestId: number }): v
 
 /** Grants the reads that the last confirmed round covers. Starts the next round if more reads are pending. */
 export function confirmReads(state: CoreState): void {
-  const before = state.quorumRound;
+  const previousRound = state.quorumRound;
   state.quorumRound = Math.min(
     state.round,
     quorumValue(
@@ -76,7 +76,7 @@ export function confirmReads(state: CoreState): void {
       (id) => id === state.id ? state.round : state.progress.get(id)?.ackedRound ?? 0,
     ),
   );
-  if (state.quorumRound > before) {
+  if (state.quorumRound > previousRound) {
     state.fastestPeers = [...state.progress.keys()]
       .filter((id) => state.progress.get(id)!.ackedRound >= state.quorumRound);
   }

@@ -27,7 +27,7 @@ const RETRY_TICKS = 4;
 /** Batches, retries and expires the read index requests of one `RaftNode`. */
 export class ReadQueue {
   #nextId: number;
-  #fresh: Reader[] = [];
+  #unsent: Reader[] = [];
   #requests = new Map<number, Request>();
   #count = 0;
 
@@ -46,21 +46,21 @@ export class ReadQueue {
 
   add(reader: Reader): void {
     this.#count++;
-    this.#fresh.push(reader);
+    this.#unsent.push(reader);
   }
 
   /** Sends new requests, and resends those that went to a former leader. */
   sendRequests(core: RaftCore): void {
-    if (this.#fresh.length > 0) {
+    if (this.#unsent.length > 0) {
       const id = this.#nextId++;
       this.#requests.set(id, {
         id,
-        readers: this.#fresh,
+        readers: this.#unsent,
         sentToLeader: null,
         sentInTerm: 0,
         ageTicks: 0,
       });
-      this.#fresh = [];
+      this.#unsent = [];
     }
     for (const request of this.#requests.values()) {
       if (request.sentToLeader === core.leader && request.sentInTerm === core.term) continue;
@@ -94,9 +94,9 @@ export class ReadQueue {
     for (const request of this.#requests.values()) {
       for (const reader of request.readers) reader.reject(error);
     }
-    for (const reader of this.#fresh) reader.reject(error);
+    for (const reader of this.#unsent) reader.reject(error);
     this.#requests.clear();
-    this.#fresh = [];
+    this.#unsent = [];
     this.#count = 0;
   }
 

@@ -164,8 +164,8 @@ export function handleAppend(state: CoreState, request: AppendRequest): void {
       hintTerm: hint.term,
     });
   }
-  const fresh = dropConflicts(state, request.entries);
-  state.appendEntries(fresh);
+  const newEntries = dropConflicts(state, request.entries);
+  state.appendEntries(newEntries);
   const last = request.prevIndex + request.entries.length;
   // Entries after `last` may come from a former leader. This message does not confirm them.
   log.commitTo(Math.min(request.committed, last));

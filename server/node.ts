@@ -374,7 +374,7 @@ class RunningNode implements Node {
 
   /** Releases the resources of a failed start. */
   async abandon(): Promise<void> {
-    await this.#closeParts();
+    await this.#closeAll();
     if (!this.#isAnnounced) await this.#epochs?.undo();
     this.#resolveStopped(null);
   }
@@ -545,9 +545,9 @@ class RunningNode implements Node {
     if (!isUnknownNode()) return;
     // The rollback may be deliberate, with the other node left running by mistake. The advice covers that case.
     const why = rolledBackText(this.nodeId, `node ${nodeId} join since`);
-    const there = formatAddress(raftAddress);
+    const peerAddress = formatAddress(raftAddress);
     this.#rejectDirectory(
-      `${why}. To continue with this directory as a single node, stop node ${nodeId} at ${there}`,
+      `${why}. To continue with this directory as a single node, stop node ${nodeId} at ${peerAddress}`,
     );
   }
 
@@ -729,7 +729,7 @@ class RunningNode implements Node {
     this.#broker = unavailableBroker("node is shutting down: connect to another node");
     await this.#clients?.drain(DRAIN_TIMEOUT_MS);
     if (this.#rejection === null) await this.#handOverRemaining();
-    await this.#closeParts().catch((error) => failure = error);
+    await this.#closeAll().catch((error) => failure = error);
     this.#resolveStopped(failure);
   }
 
@@ -756,7 +756,7 @@ class RunningNode implements Node {
     await this.#services.availability.awaitDrained();
   }
 
-  async #closeParts(): Promise<void> {
+  async #closeAll(): Promise<void> {
     this.#clients?.close();
     this.#services?.stop();
     this.#services = null;

@@ -133,7 +133,7 @@ export class Services {
     this.#fences = fences;
     const { config, jobs, logger, machine, memory, peers, raft, self, store, world } = deps;
     const { id: nodeId, nodeEpoch } = self, { random, crc32c = crc32cByTables } = world;
-    const clock = new ClusterClock(world.clock, { othersMs: () => peers.wallsMs(), logger });
+    const clock = new ClusterClock(world.clock, { othersMs: () => peers.wallClocksMs(), logger });
     const metadata = this.#metadata = new Metadata({ ...deps, clock });
     const settings = new NodeSettings(config, metadata);
     const meter = new AppendMeter();
@@ -206,7 +206,7 @@ export class Services {
       copyBytesMax: memory.bytesOf("copies"),
       isEnded: (target) => machine.isPermanentlyEnded(target),
       onFenced: (partition, segment) => segments.fenced(partition, segment),
-      mustHaveSpaceForRewrite: (partition) => compaction.mustHaveCapacity(partition),
+      requireSpaceForRewrite: (partition) => compaction.mustHaveCapacity(partition),
       isDeleteDeferred: (name) => backup.isDeleteDeferred(name),
     });
     const producerBudget = new ProducerBudget(clock, memory.bytesOf("producers"));

@@ -23,7 +23,7 @@ function gapOf(positions: number): RecordBatchBuilder {
 }
 
 /** Reads the entire log, and checks that each result contains the positions that it reports. */
-async function mustHold(log: Log, positions: number): Promise<void> {
+async function requireReplica(log: Log, positions: number): Promise<void> {
   assert.equal(log.endPosition, positions);
   for (let position = 0; position < positions;) {
     const read = await log.read(position, { maxBytes: 2 ** 24 });
@@ -53,11 +53,11 @@ for (const [name, cycles] of Object.entries(SCHEDULES)) {
     const total = cycles.flat().reduce((sum, positions) => sum + positions);
     let store = await open(drive, { limits: LIMITS });
     for (const gaps of cycles) await appendTogether(store, gaps);
-    await mustHold(store.get("log")!, total);
+    await requireReplica(store.get("log")!, total);
     // The records come from the journal after a crash, and from the extents after a clean shutdown.
     for (const _ of ["crash", "clean stop"]) {
       store = await open(drive, { limits: LIMITS });
-      await mustHold(store.get("log")!, total);
+      await requireReplica(store.get("log")!, total);
       await store.close();
     }
   });
@@ -92,6 +92,6 @@ Deno.test("LogStore rejects appends to new logs when its log ids are exhausted, 
   store = await reopenAt(store, 2 ** 32 - 1);
   assert.throws(() => store.create("one more"), rejection);
   await store.get("last")!.append(entry);
-  await mustHold(store.get("last")!, 2);
+  await requireReplica(store.get("last")!, 2);
   await store.close();
 });

@@ -152,11 +152,11 @@ export class WalStore implements LogStore {
       newLogImage(CATALOG_LOG_ID, "catalog", null);
     const log = new LogState(last, { files, durability: "each" });
     for (const state of [...this.#logs.values(), log]) {
-      for (const extent of state.extents) files.claim(extent.range);
+      for (const extent of state.extents) files.markAllocated(extent.range);
     }
     for (const { fileNumber, sizeBytes, start } of options.coldRanges) {
       const file = files.get(fileNumber);
-      files.claim({ file, start, length: sizeBytes });
+      files.markAllocated({ file, start, length: sizeBytes });
       file.cold.release(start, start + sizeBytes);
     }
     const allocator = new FrameAllocator(deps);
@@ -192,7 +192,7 @@ export class WalStore implements LogStore {
     });
     if (recovered.journaled.size === 0) return;
     const byId = new Map([...this.#logs.values()].map((state) => [state.id, state]));
-    for (const [logId, data] of recovered.journaled) this.#adopt(byId.get(logId)!, data);
+    for (const [logId, data] of recovered.journaled) this.#restoreJournaled(byId.get(logId)!, data);
   }
 
   get failure(): Error | null {
@@ -261,7 +261,7 @@ export class WalStore implements LogStore {
   create(name: string, options: LogOptions = {}): Log {
     this.#assertOpen();
     validateLogName(name);
-    if (this.#nextLogId >= U32_MAX) throw noLogIds();
+    if (this.#nextLogId >= U32_MAX) throw logIdsExhaustedError();
     if (this.#logs.has(name)) throw new LogExistsError(`A log named ${name} already exists.`);
     const { records } = this.#commit.filling;
     const deletedId = this.#deletions.unlogged(name);
@@ -303,22 +303,22 @@ export class WalStore implements LogStore {
     const isControl = batch.entryCount === 0;
     // Avoid reading the name if possible. With thousands of logs, that would be a CPU cache miss.
     const mayUseReserve = isControl || log.isCriticalLog || this.#reserve.hasUrgent;
-    const share = mayUseReserve ? this.#reserve.accessFor(log.name, isControl) : null;
+    const access = mayUseReserve ? this.#reserve.accessFor(log.name, isControl) : null;
     this.#commit.append(log, batch, payloadBytes);
     this.#commit.filling.addWaiter(
       log,
       position,
-      share === null ? waiter : this.#watched(waiter, share),
+      access === null ? waiter : this.#watchReserve(waiter, access),
     );
   }
 
   /** Wraps the waiter of an append that may use reserved space, so that a disk-full error also reaches the reserve. */
-  #watched(
+  #watchReserve(
     waiter: AppendWaiter,
-    share: NonNullable<ReturnType<Reserve["accessFor"]>>,
+    access: NonNullable<ReturnType<Reserve["accessFor"]>>,
   ): AppendWaiter {
     const appended = Promise.withResolvers<number>();
-    this.#reserve.watch(share, appended.promise).then(
+    this.#reserve.watch(access, appended.promise).then(
       (position) => waiter.resolve(position),
       (error) => waiter.reject(error),
     );
@@ -471,7 +471,7 @@ export class WalStore implements LogStore {
     if (this.#commit.failure !== null) return this.#commit.failure;
     if (log.isClosed || this.#isClosed) return new LogClosedError(`Log ${log.name} is closed.`);
     if (log.isSealed) return new LogClosedError(`Log ${log.name} is sealed.`);
-    if (log.id > WRITABLE_LOG_ID_MAX && !log.isCriticalLog) return noLogIds();
+    if (log.id > WRITABLE_LOG_ID_MAX && !log.isCriticalLog) return logIdsExhaustedError();
     const bytes = batch.bytes.length;
     const { batchBytesMax: bytesMax } = this.#deps.limits;
     if (bytes > bytesMax) {
@@ -495,8 +495,8 @@ export class WalStore implements LogStore {
     this.#eraser.recordTruncation(log);
     const { filling } = this.#commit;
     // A truncation at the start of an extent removes the entire extent.
-    const kept = usedBytes === 0 ? extentIndex : extentIndex + 1;
-    this.#release(filling, log.extents.splice(kept));
+    const retainedCount = usedBytes === 0 ? extentIndex : extentIndex + 1;
+    this.#release(filling, log.extents.splice(retainedCount));
     const { tail } = log;
     if (tail !== undefined) {
       const before = tail.range;
@@ -531,17 +531,17 @@ export class WalStore implements LogStore {
     log.changes++;
     this.#cold.makeWarm(log);
     this.#deps.mark.preserve(log);
-    const isAll = point.position === log.extentsWritten.position &&
+    const trimsAll = point.position === log.extentsWritten.position &&
       log.laidOut.position === point.position;
-    const keptFrom = isAll && !log.isDirty ? log.extents.length : log.extentAt(point.position);
-    this.#release(filling, log.extents.splice(0, keptFrom));
+    const trimCount = trimsAll && !log.isDirty ? log.extents.length : log.extentAt(point.position);
+    this.#release(filling, log.extents.splice(0, trimCount));
     log.start = { ...point };
     log.damaged = log.damaged.filter(({ next }) => next.position > point.position);
     filling.records.push({
       kind: "headTrimmed",
       logId: log.id,
       start: { ...point },
-      extents: keptFrom,
+      extents: trimCount,
     });
     await this.#commit.sync();
   }
@@ -560,13 +560,13 @@ export class WalStore implements LogStore {
   }
 
   /** Registers the records that recovery found only in the journal. */
-  #adopt(log: LogState, data: readonly DataRecords[]): void {
+  #restoreJournaled(log: LogState, data: readonly DataRecords[]): void {
     const { journaled } = this.#deps;
     for (const records of data) {
       const { bytes, count, entryCount, position } = records;
       assert(position === log.writtenPosition, "journaled records follow the log's end");
-      const held = { chunk: new Chunk(bytes), bodyStart: 0, end: bytes.length, count, entryCount };
-      const frame = journaled.newFrame({ ...held, payloadBytes: payloadBytesOf(records)! });
+      const body = { chunk: new Chunk(bytes), bodyStart: 0, end: bytes.length, count, entryCount };
+      const frame = journaled.newFrame({ ...body, payloadBytes: payloadBytesOf(records)! });
       journaled.add(log, frame, true);
     }
     log.rollBackUnwritten(); // Sets the log's end to its written end, which now includes these records.
@@ -651,7 +651,7 @@ export class WalStore implements LogStore {
   }
 }
 
-function noLogIds(): DiskFullError {
+function logIdsExhaustedError(): DiskFullError {
   return new DiskFullError(
     `This data directory has exhausted its ${WRITABLE_LOG_ID_MAX} log ids. Move its data to a new directory.`,
   );

@@ -89,10 +89,10 @@ export async function openLogStore(
   const { durability = "each", bootId = "" } = options;
   const limits = resolveLimits(options.limits);
   const files = await DataFiles.open(disk, limits);
-  const parts = { ...world, logger, crc, limits, bootId };
+  const deps = { ...world, logger, crc, limits, bootId };
   try {
     const { checkpoint, recovered } = await recoverAndWriteBack(files, {
-      ...parts,
+      ...deps,
       newImage: () => {
         if (options.mustExist) throw new MissingFileError([NO_CHECKPOINT]);
         return newStoreImage(random, durability);
@@ -103,7 +103,7 @@ export async function openLogStore(
       addEmptyLog(image, options.powerLossMarker(report.durability));
     }
     const store = new WalStore({
-      ...parts,
+      ...deps,
       durability,
       files,
       recovered,
@@ -134,18 +134,18 @@ async function recoverAndWriteBack(
   const { disk, clock, crc, newImage } = world;
   let { bootId } = world;
   for (let attempt = 1;; attempt++) {
-    const checkpoint = await readCheckpoint(disk, crc) ?? noCheckpoint(newImage(), world);
+    const checkpoint = await readCheckpoint(disk, crc) ?? emptyCheckpoint(newImage(), world);
     const recovered = await recover(checkpoint, files, { ...world, bootId });
     const { report, unsyncedFrames, image } = recovered;
     if (report.clean) return { checkpoint, recovered };
     const startMs = clock.nowMs();
     if (!report.powerMayHaveFailed) await clearBootId(checkpoint, image, { disk, crc });
     // A file that contains only cold logs was synced before the checkpoint and has not been written since.
-    const written = [...files.all()].filter(({ number, sizeBytes }) =>
+    const warmFiles = [...files.all()].filter(({ number, sizeBytes }) =>
       sizeBytes === 0 || checkpoint.cold.bytesIn(number) < sizeBytes
     );
     // ⛔ Drop the cached pages before the first write to these files. See docs/internals/crash-recovery.md.
-    await disk.reload(written.map((file) => file.disk!));
+    await disk.reload(warmFiles.map((file) => file.disk!));
     const bytes = await writeBack(unsyncedFrames, { disk, files, key: { crc, salt: image.salt } });
     if (bytes !== null) {
       report.bytesWrittenBack = bytes;
@@ -159,7 +159,7 @@ async function recoverAndWriteBack(
   }
 }
 
-function noCheckpoint(
+function emptyCheckpoint(
   image: StoreImage,
   { crc, disk }: { crc: Crc32c; disk: Disk },
 ): FoundCheckpoint {
@@ -176,10 +176,10 @@ async function clearBootId(
   image: StoreImage,
   { disk, crc }: { disk: Disk; crc: Crc32c },
 ): Promise<void> {
-  const isEach = [image, ...image.logs].every(({ durability }) =>
+  const syncsEveryWrite = [image, ...image.logs].every(({ durability }) =>
     (durability ?? "each") === "each"
   );
-  if (isEach || file === null) return;
+  if (syncsEveryWrite || file === null) return;
   const unknownBoot = changeCheckpoint(file, { crc, isClean: false, bootId: "" });
   await disk.writeSmall(file.name, unknownBoot).catch((error) => {
     if (!isNoSpace(error)) throw error;

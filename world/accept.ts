@@ -92,28 +92,28 @@ export class PendingConnections {
   add(connection: Connection): void {
     if (this.isFull) this.closeOne();
     const host = networkOf(connection);
-    const ofHost = this.#byHost.get(host) ?? new Set();
-    this.#byHost.set(host, ofHost.add(connection));
+    const connections = this.#byHost.get(host) ?? new Set();
+    this.#byHost.set(host, connections.add(connection));
     this.#count++;
   }
 
   /** Removes a connection that is closed or no longer pending. Idempotent. */
   delete(connection: Connection): void {
     const host = networkOf(connection);
-    const ofHost = this.#byHost.get(host);
-    if (!ofHost?.delete(connection)) return;
+    const connections = this.#byHost.get(host);
+    if (!connections?.delete(connection)) return;
     this.#count--;
-    if (ofHost.size === 0) this.#byHost.delete(host);
+    if (connections.size === 0) this.#byHost.delete(host);
   }
 
   /** Closes the oldest connection of the host that has the most. Returns false if there is none. */
   closeOne(): boolean {
-    let most: Set<Connection> | null = null;
-    for (const ofHost of this.#byHost.values()) {
-      if (most === null || ofHost.size > most.size) most = ofHost;
+    let largestSet: Set<Connection> | null = null;
+    for (const connections of this.#byHost.values()) {
+      if (largestSet === null || connections.size > largestSet.size) largestSet = connections;
     }
-    if (most === null) return false;
-    const [oldest] = most;
+    if (largestSet === null) return false;
+    const [oldest] = largestSet;
     this.delete(oldest!);
     oldest!.close();
     return true;

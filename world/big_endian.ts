@@ -38,7 +38,7 @@ export function putInt32(bytes: Uint8Array, at: number, value: number): void {
 
 /** Writes an integer. 2^63 is written as 2^63 − 1, which {@link getInt64} rounds back to 2^63. */
 export function putInt64(bytes: Uint8Array, at: number, value: number): void {
-  const isOver = asInt64(value) === TWO_63;
-  putInt32(bytes, at, isOver ? INT32_MAX : Math.floor(value / TWO_32));
-  putInt32(bytes, at + 4, isOver ? -1 : wrapInt32(value));
+  const overflows = asInt64(value) === TWO_63;
+  putInt32(bytes, at, overflows ? INT32_MAX : Math.floor(value / TWO_32));
+  putInt32(bytes, at + 4, overflows ? -1 : wrapInt32(value));
 }

@@ -156,7 +156,7 @@ export class ByteWriter {
 
   u8(value: number): this {
     asU8(value);
-    const at = this.#take(1); // a separate statement, because it may replace the buffer
+    const at = this.#reserve(1); // a separate statement, because it may replace the buffer
     this.#bytes[at] = value;
     return this;
   }
@@ -167,21 +167,21 @@ export class ByteWriter {
 
   u16(value: number): this {
     asU16(value);
-    const at = this.#take(2);
+    const at = this.#reserve(2);
     this.#bytes[at] = value;
     this.#bytes[at + 1] = value >>> 8;
     return this;
   }
 
   u32(value: number): this {
-    const at = this.#take(4);
+    const at = this.#reserve(4);
     putU32(this.#bytes, at, value);
     return this;
   }
 
   u64(value: number): this {
     asU53(value);
-    const at = this.#take(8);
+    const at = this.#reserve(8);
     putU32(this.#bytes, at, wrapU32(value));
     putU32(this.#bytes, at + 4, Math.floor(value / TWO_32));
     return this;
@@ -189,7 +189,7 @@ export class ByteWriter {
 
   /** Writes a lowercase UUID string as 16 bytes. */
   uuid(value: string): this {
-    const at = this.#take(UUID_BYTES);
+    const at = this.#reserve(UUID_BYTES);
     putUuid(this.#bytes, at, value);
     return this;
   }
@@ -199,7 +199,7 @@ export class ByteWriter {
   }
 
   string(value: string): this {
-    const at = this.#take(4 + value.length * UTF8_BYTES_MAX);
+    const at = this.#reserve(4 + value.length * UTF8_BYTES_MAX);
     const written = this.#putText(value, at + 4);
     putU32(this.#bytes, at, written);
     this.#length = at + 4 + written;
@@ -207,7 +207,7 @@ export class ByteWriter {
   }
 
   raw(value: Uint8Array): this {
-    const at = this.#take(value.length);
+    const at = this.#reserve(value.length);
     this.#bytes.set(value, at);
     return this;
   }
@@ -225,7 +225,7 @@ export class ByteWriter {
   }
 
   /** Reserves `count` bytes and returns their position. May replace the buffer. */
-  #take(count: number): number {
+  #reserve(count: number): number {
     const at = this.#length;
     if (at + count > this.#bytes.length) {
       const grown = new Uint8Array(Math.max(at + count, this.#bytes.length * 2));
@@ -297,7 +297,7 @@ export class ByteReader {
     const length = this.u32();
     if (length > maxBytes) {
       throw new MalformedError(
-        `The length ${length} at byte ${this.place} exceeds the limit of ${maxBytes}.`,
+        `The length ${length} at byte ${this.place} exceeds the limit of ${maxBytes} bytes.`,
       );
     }
     return this.raw(length);
@@ -310,7 +310,7 @@ export class ByteReader {
     const text = DECODER.decode(bytes);
     // Strict decoding is three times slower, so validate only strings that contain the replacement character.
     if (text.includes(REPLACEMENT) && !isUtf8(bytes)) {
-      throw new MalformedError(`The string before byte ${this.place} is not valid UTF-8.`);
+      throw new MalformedError(`The string near byte ${this.place} is not valid UTF-8.`);
     }
     return text;
   }
@@ -375,20 +375,20 @@ function isUtf8(bytes: Uint8Array): boolean {
 
 /** Copies all parts into one new buffer, and returns a view of each. */
 export function copyToSharedBuffer(parts: readonly Uint8Array[]): Uint8Array[] {
-  const whole = concatBytes(parts);
+  const combined = concatBytes(parts);
   let at = 0;
-  return parts.map(({ length }) => whole.subarray(at, at += length));
+  return parts.map(({ length }) => combined.subarray(at, at += length));
 }
 
 /** Concatenates all parts into one new buffer. */
 export function concatBytes(parts: readonly Uint8Array[]): Uint8Array {
-  const whole = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0));
+  const combined = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0));
   let at = 0;
   for (const part of parts) {
-    whole.set(part, at);
+    combined.set(part, at);
     at += part.length;
   }
-  return whole;
+  return combined;
 }
 
 /** Like {@link concatBytes}, but returns a single part without copying it. */

@@ -40,11 +40,11 @@ export class ExactNumber {
  */
 export function parseExactJson(text: string): unknown {
   if (!INEXACT_NUMBER.test(text)) return JSON.parse(text);
-  const exactly = (_name: string, value: unknown, context?: { source?: string }) => {
+  const reviver = (_name: string, value: unknown, context?: { source?: string }) => {
     const source = typeof value === "number" ? context?.source : undefined;
     return source === undefined || source === `${value}` ? value : new ExactNumber(source);
   };
-  return JSON.parse(text, exactly as Reviver);
+  return JSON.parse(text, reviver as Reviver);
 }
 
 /** An arbitrary-precision decimal number. */
@@ -58,15 +58,15 @@ export interface Decimal {
 
 /** Parses a JSON number. Returns `null` if the string is not one. */
 export function decimalFrom(text: string): Decimal | null {
-  const [, minus, whole, fraction = "", exponent = "0"] = NUMBER.exec(text) ?? [];
-  if (whole === undefined) return null;
-  const all = whole + fraction;
-  let start = 0, end = all.length;
-  while (start < end && all[start] === "0") start++;
-  while (end > start && all[end - 1] === "0") end--;
+  const [, minus, integerDigits, fraction = "", exponent = "0"] = NUMBER.exec(text) ?? [];
+  if (integerDigits === undefined) return null;
+  const allDigits = integerDigits + fraction;
+  let start = 0, end = allDigits.length;
+  while (start < end && allDigits[start] === "0") start++;
+  while (end > start && allDigits[end - 1] === "0") end--;
   if (start === end) return { sign: 0, place: 0, digits: "" };
-  const place = Number(exponent) + whole.length - start;
-  return { sign: minus === "-" ? -1 : 1, place, digits: all.slice(start, end) };
+  const place = Number(exponent) + integerDigits.length - start;
+  return { sign: minus === "-" ? -1 : 1, place, digits: allDigits.slice(start, end) };
 }
 
 /** Returns a negative number if `a` < `b`, 0 if they are equal, and a positive number otherwise. */

@@ -107,7 +107,7 @@ class LaneState {
   /** Work that was reported in this turn. */
   spentMs = 0;
   /** Accumulated pause that is still below the minimum. */
-  owedMs = 0;
+  pauseDebtMs = 0;
   /** End of the current pause, or `null` if the lane is not paused. */
   pausedUntilMs: number | null = null;
   hasTimer = false;
@@ -143,9 +143,9 @@ class LaneState {
  * ```ts
  * import { RealClock } from "./real/mod.ts";
  *
- * const { turns } = new RealClock();
+ * const { scheduler } = new RealClock();
  * for (let step = 0; step < 1000; step++) {
- *   if (turns.isTimeUp) await turns.next("background");
+ *   if (scheduler.isTimeUp) await scheduler.next("background");
  * }
  * ```
  */
@@ -154,11 +154,11 @@ export class Scheduler {
   readonly #lanes = Object.fromEntries(
     Object.entries<LaneRules>(LANES).map(([name, rules]) => [name, new LaneState(rules)]),
   ) as Record<Lane, LaneState>;
-  readonly #all = Object.values(this.#lanes);
-  readonly #urgent = this.#all.filter(({ isUrgent }) => isUrgent);
+  readonly #allLanes = Object.values(this.#lanes);
+  readonly #urgentLanes = this.#allLanes.filter(({ isUrgent }) => isUrgent);
   /** The non-urgent lanes, least recently served first. */
-  readonly #rotation = this.#all.filter(({ isUrgent }) => !isUrgent);
-  #resting: (() => void)[] = [];
+  readonly #rotation = this.#allLanes.filter(({ isUrgent }) => !isUrgent);
+  #nextTurnWaiters: (() => void)[] = [];
   /** Start of the scheduled work in this turn, or `null` if there has been none. */
   #startMs: number | null = null;
   #isTurnScheduled = false;
@@ -195,7 +195,7 @@ export class Scheduler {
   /** Yields until the next turn, without queuing in a lane. */
   rest(): Promise<void> {
     this.#scheduleTurn();
-    return new Promise((resolve) => this.#resting.push(resolve));
+    return new Promise((resolve) => this.#nextTurnWaiters.push(resolve));
   }
 
   /**
@@ -240,7 +240,7 @@ export class Scheduler {
   /** Stops or resumes the allocation-heavy lanes until the next call, so that the garbage collector can catch up. */
   throttle({ afterLargeStepMs, isStopped }: Throttle): void {
     const nowMs = this.#clock.nowMs();
-    for (const state of this.#all) {
+    for (const state of this.#allLanes) {
       const isOn = state.allocates && (isStopped || nowMs < state.largeStepMs + afterLargeStepMs);
       if (state.isThrottled && !isOn) this.#scheduleTurn();
       state.isThrottled = isOn;
@@ -296,10 +296,10 @@ export class Scheduler {
     if (wasLong && !this.#isLaneDelayed) this.#recoveryEndMs = nowMs + RECOVERY_MS;
     else if (nowMs >= (this.#recoveryEndMs ?? Infinity)) this.#recoveryEndMs = null;
     this.#startMs = null;
-    for (const state of this.#all) this.#settle(state);
-    if (this.#resting.length > 0) {
-      for (const resume of this.#resting) resume();
-      this.#resting = [];
+    for (const state of this.#allLanes) this.#endLaneTurn(state);
+    if (this.#nextTurnWaiters.length > 0) {
+      for (const resume of this.#nextTurnWaiters) resume();
+      this.#nextTurnWaiters = [];
     }
     // Serve one non-urgent lane first. Urgent lanes always run, and could otherwise use up the turn's budget.
     const at = this.#rotation.findIndex(this.#isReady);
@@ -310,7 +310,7 @@ export class Scheduler {
       this.#rotation.push(state);
       this.#serve(state);
     }
-    for (const state of this.#urgent) if (state.waiters.length > 0) this.#serve(state);
+    for (const state of this.#urgentLanes) if (state.waiters.length > 0) this.#serve(state);
   };
 
   readonly #isReady = (state: LaneState): boolean =>
@@ -333,12 +333,12 @@ export class Scheduler {
   }
 
   /** Ends a lane's turn, and converts any work beyond its budget into a pause. */
-  #settle(state: LaneState): void {
-    state.owedMs += state.pauseFactor * Math.max(0, state.spentMs - state.budgetMs);
+  #endLaneTurn(state: LaneState): void {
+    state.pauseDebtMs += state.pauseFactor * Math.max(0, state.spentMs - state.budgetMs);
     state.spentMs = state.reservedMs = 0;
-    if (state.owedMs >= PAUSE_MS_MIN) {
-      state.pausedUntilMs = this.#clock.nowMs() + Math.min(state.owedMs, PAUSE_MS_MAX);
-      state.owedMs = 0;
+    if (state.pauseDebtMs >= PAUSE_MS_MIN) {
+      state.pausedUntilMs = this.#clock.nowMs() + Math.min(state.pauseDebtMs, PAUSE_MS_MAX);
+      state.pauseDebtMs = 0;
     }
     if (!this.#isPaused(state) || state.waiters.length === 0 || state.hasTimer) return;
     state.hasTimer = true;

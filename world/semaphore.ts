@@ -6,22 +6,22 @@
 
 /** Limits the number of concurrent tasks. Waiting tasks run in FIFO order. */
 export class Semaphore {
-  #free: number;
+  #permits: number;
   readonly #queue: (() => void)[] = [];
 
   constructor(count: number) {
-    this.#free = count;
+    this.#permits = count;
   }
 
   /** Runs `work` once a permit is available. */
   async take<T>(work: () => Promise<T>): Promise<T> {
-    if (this.#free > 0) this.#free--;
+    if (this.#permits > 0) this.#permits--;
     else await new Promise<void>((resolve) => this.#queue.push(resolve));
     try {
       return await work();
     } finally {
       const next = this.#queue.shift();
-      if (next === undefined) this.#free++;
+      if (next === undefined) this.#permits++;
       else next();
     }
   }

@@ -30,20 +30,20 @@ export class SharedTimers {
   after(delayMs: number, task: () => void): Timer {
     if (delayMs < 2 * RESOLUTION_MS) return this.#clock.after(delayMs, task);
     const nowMs = this.#clock.nowMs();
-    const due = Math.ceil((nowMs + delayMs) / RESOLUTION_MS);
-    let tasks = this.#tasks.get(due);
+    const slot = Math.ceil((nowMs + delayMs) / RESOLUTION_MS);
+    let tasks = this.#tasks.get(slot);
     if (tasks === undefined) {
       tasks = new Set();
-      this.#tasks.set(due, tasks);
-      this.#clock.after(due * RESOLUTION_MS - nowMs, () => this.#run(due));
+      this.#tasks.set(slot, tasks);
+      this.#clock.after(slot * RESOLUTION_MS - nowMs, () => this.#run(slot));
     }
-    const own = tasks.add(task);
-    return { cancel: () => void own.delete(task) };
+    const slotTasks = tasks.add(task);
+    return { cancel: () => void slotTasks.delete(task) };
   }
 
-  #run(due: number): void {
-    const tasks = this.#tasks.get(due)!;
-    this.#tasks.delete(due);
+  #run(slot: number): void {
+    const tasks = this.#tasks.get(slot)!;
+    this.#tasks.delete(slot);
     for (const task of tasks) {
       tasks.delete(task);
       task();

@@ -9,14 +9,14 @@
  * `return` would wait for the pending `next`.
  */
 export function untilReturned<T>(
-  make: (ending: AbortController) => AsyncGenerator<T, void, undefined>,
+  create: (ending: AbortController) => AsyncGenerator<T, void, undefined>,
 ): AsyncGenerator<T, void, undefined> {
   const ending = new AbortController();
-  const values = make(ending);
-  const leave = values.return.bind(values);
+  const values = create(ending);
+  const originalReturn = values.return.bind(values);
   values.return = (value) => {
     ending.abort();
-    return leave(value);
+    return originalReturn(value);
   };
   return values;
 }

@@ -7,18 +7,18 @@
  */
 
 /** Maximum length of the excerpt in an error message, in UTF-16 code units. */
-const SHOWN_LENGTH_MAX = 60;
+const EXCERPT_LENGTH_MAX = 60;
 
 /** Returns an error message if the string cannot be encoded as UTF-8, or `null` if it can. */
 export function textProblem(text: string, what: string): string | null {
   if (text.isWellFormed()) return null;
   const at = text.search(/\p{Surrogate}/u);
-  const from = Math.max(0, at - SHOWN_LENGTH_MAX / 2);
-  const to = Math.min(text.length, from + SHOWN_LENGTH_MAX);
-  const shown = `${from > 0 ? "…" : ""}${JSON.stringify(text.slice(from, to))}${
+  const from = Math.max(0, at - EXCERPT_LENGTH_MAX / 2);
+  const to = Math.min(text.length, from + EXCERPT_LENGTH_MAX);
+  const excerpt = `${from > 0 ? "…" : ""}${JSON.stringify(text.slice(from, to))}${
     to < text.length ? "…" : ""
   }`;
-  return `${what} cannot be encoded as UTF-8: ${shown} has a lone surrogate at index ${at}. ` +
+  return `${what} cannot be encoded as UTF-8: ${excerpt} has a lone surrogate at index ${at}. ` +
     `Split strings at code points ([...text]), or call toWellFormed() first.`;
 }
 

@@ -25,19 +25,19 @@ export interface OpenLoadOptions {
 }
 
 /** Maximum number of requests per write. */
-const GROUP_MAX = 64;
+const WRITE_REQUESTS_MAX = 64;
 
 /** Sends the due requests on each `pump()`, until `stop()` is called. `run()` reads the responses. */
 export class OpenLoad {
   /** Number of `OK` responses. The first `EMPTY` response stops the load. */
   responseCount = 0;
   readonly #options: OpenLoadOptions;
-  /** Concatenated requests for one write: up to `GROUP_MAX` copies. */
+  /** Concatenated requests for one write: up to `WRITE_REQUESTS_MAX` copies. */
   readonly #requests: Uint8Array;
   readonly #reader: FrameReader;
   #sent = 0;
   /** Number of requests that have received a response. */
-  #settled = 0;
+  #completed = 0;
   #isWriting = false;
   #isStopped = false;
   #failure: Error | null = null;
@@ -45,7 +45,7 @@ export class OpenLoad {
   constructor(options: OpenLoadOptions) {
     this.#options = options;
     const { bytes, isBigEndian } = options.request;
-    this.#requests = repeated(bytes, GROUP_MAX);
+    this.#requests = repeated(bytes, WRITE_REQUESTS_MAX);
     this.#reader = new FrameReader({ isBigEndian });
   }
 
@@ -57,15 +57,15 @@ export class OpenLoad {
   /** Resolves after `stop()` and the last response. @throws {FailureError} on an error response. */
   async run(): Promise<void> {
     const { connection, clock } = this.#options;
-    while (!this.#isStopped || this.#settled < this.#sent) {
+    while (!this.#isStopped || this.#completed < this.#sent) {
       const count = await connection.read(this.#reader.space());
       if (this.#failure !== null) throw this.#failure;
       if (count === null) {
-        if (this.#isStopped && this.#settled === this.#sent) return;
+        if (this.#isStopped && this.#completed === this.#sent) return;
         throw closedError(connection);
       }
       this.#reader.filled(count);
-      this.#settle(this.#countResponses(), clock.nowMs());
+      this.#recordLatencies(this.#countResponses(), clock.nowMs());
     }
   }
 
@@ -73,10 +73,10 @@ export class OpenLoad {
   stop(): void {
     this.#isStopped = true;
     // No response is outstanding, so close the connection to interrupt the read.
-    if (this.#settled === this.#sent) this.#options.connection.close();
+    if (this.#completed === this.#sent) this.#options.connection.close();
   }
 
-  #due(nowMs: number): number {
+  #dueCount(nowMs: number): number {
     const { startMs, intervalMs } = this.#options;
     return nowMs < startMs ? 0 : Math.floor((nowMs - startMs) / intervalMs) + 1;
   }
@@ -86,9 +86,13 @@ export class OpenLoad {
     this.#isWriting = true;
     try {
       while (!this.#isStopped) {
-        const capacity = inFlightMax - (this.#sent - this.#settled);
-        const most = this.#requests.length / request.length;
-        const count = Math.min(this.#due(clock.nowMs()) - this.#sent, capacity, most);
+        const capacity = inFlightMax - (this.#sent - this.#completed);
+        const requestsPerWrite = this.#requests.length / request.length;
+        const count = Math.min(
+          this.#dueCount(clock.nowMs()) - this.#sent,
+          capacity,
+          requestsPerWrite,
+        );
         if (count <= 0) break;
         this.#sent += count;
         await connection.write(this.#requests.subarray(0, count * request.length));
@@ -114,21 +118,21 @@ export class OpenLoad {
   }
 
   /** Records latencies. Responses arrive in request order, so a response's index gives its scheduled send time. */
-  #settle(responses: number, nowMs: number): void {
+  #recordLatencies(responses: number, nowMs: number): void {
     const { startMs, intervalMs, sink } = this.#options;
     for (let i = 0; i < responses; i++) {
-      sink.record(nowMs - (startMs + this.#settled++ * intervalMs), 1);
+      sink.record(nowMs - (startMs + this.#completed++ * intervalMs), 1);
     }
   }
 }
 
-/** Calls `turn` in each event loop turn until it is stopped. */
+/** Calls `task` in each event loop turn until it is stopped. */
 export class Pacer {
-  readonly #turn: () => void;
+  readonly #task: () => void;
   #isStopped = false;
 
-  constructor(turn: () => void) {
-    this.#turn = turn;
+  constructor(task: () => void) {
+    this.#task = task;
   }
 
   /**
@@ -137,7 +141,7 @@ export class Pacer {
    */
   async run(): Promise<void> {
     while (!this.#isStopped) {
-      this.#turn();
+      this.#task();
       await new Promise<void>((resolve) => setImmediate(resolve));
     }
   }

@@ -32,9 +32,9 @@ export class FailureError extends Error {
 }
 
 /** Error classes whose messages are written for users. */
-const EXPLAINED_ERRORS = [ClientError, DiskError, FailureError, NetworkError, UsageError];
+const USER_ERRORS = [ClientError, DiskError, FailureError, NetworkError, UsageError];
 /** More such classes, listed by name because not every command loads their modules. */
-const EXPLAINED_NAMES: ReadonlySet<string> = new Set([
+const USER_ERROR_NAMES: ReadonlySet<string> = new Set([
   "CorruptionError",
   "DiskFullError",
   "DirectoryRejectedError",
@@ -93,9 +93,9 @@ export function describeError(error: unknown, options: { withStack: boolean }): 
 function textOf(error: unknown, options: { withStack: boolean }): string {
   if (!(error instanceof Error)) return `internal error: ${String(error)}`;
   const line = error.message.replace(/\s*[\r\n]+\s*/g, " ").replaceAll(LOGIN_NEEDED, LOGIN_HINT);
-  const isExplained = EXPLAINED_ERRORS.some((type) => error instanceof type) ||
-    EXPLAINED_NAMES.has(error.name);
-  if (isExplained) {
+  const isUserError = USER_ERRORS.some((type) => error instanceof type) ||
+    USER_ERROR_NAMES.has(error.name);
+  if (isUserError) {
     const hint = error instanceof ClientError && HINTS.find(([words]) => line.includes(words));
     return hint ? line + hint[1] : line;
   }

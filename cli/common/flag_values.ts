@@ -49,8 +49,8 @@ export function addresses(text: string): Address[] {
 export function bucketUrl(text: string): string {
   const url = text.replace(/\/+$/, "");
   if (/^(s3:\/\/[\w.-]{3,255}(\/[\w=+@-][\w=+@.-]*)*|file:\/\/\/.+)$/.test(url)) return url;
-  const meant = text.startsWith("/") ? `file://${text}` : "file:///mnt/nas/walrus";
-  throw new InvalidArgumentError(`Expected a URL such as s3://backups/prod or ${meant}.`);
+  const suggestion = text.startsWith("/") ? `file://${text}` : "file:///mnt/nas/walrus";
+  throw new InvalidArgumentError(`Expected a URL such as s3://backups/prod or ${suggestion}.`);
 }
 
 /** An inclusive range of segment numbers. */
@@ -72,9 +72,9 @@ export function segmentRange(text: string): SegmentRange {
 
 /** Creates a repeatable `--config` option, as in the Kafka tools. Its value maps setting names to values. */
 export function configOption(description: string): Option {
-  return new Option("--config <name=value>", description).argParser((text, before?: object) => {
+  return new Option("--config <name=value>", description).argParser((text, previous?: object) => {
     const [, name, value] = /^([^=]+)=(.*)$/.exec(text) ?? [];
-    if (name !== undefined) return { ...before, [name]: value };
+    if (name !== undefined) return { ...previous, [name]: value };
     throw new InvalidArgumentError("Expected NAME=VALUE.");
   });
 }

@@ -10,8 +10,8 @@ const EDITS_MAX = 2;
 /** Returns the candidate most similar to `word`, ignoring case, or `undefined` if none is similar. */
 export function nearest(word: string, candidates: readonly string[]): string | undefined {
   const lower = word.toLowerCase();
-  const completed = candidates.filter((candidate) => candidate.toLowerCase().startsWith(lower));
-  if (completed.length > 0 && lower !== "") return completed[0];
+  const prefixMatches = candidates.filter((candidate) => candidate.toLowerCase().startsWith(lower));
+  if (prefixMatches.length > 0 && lower !== "") return prefixMatches[0];
   let best: string | undefined;
   let bestEdits = EDITS_MAX + 1;
   for (const candidate of candidates) {
@@ -30,8 +30,8 @@ function editDistance(from: string, to: string): number {
   for (let i = 1; i <= from.length; i++) {
     const next = [i];
     for (let j = 1; j <= to.length; j++) {
-      const replaced = row[j - 1]! + (from[i - 1] === to[j - 1] ? 0 : 1);
-      next.push(Math.min(replaced, row[j]! + 1, next[j - 1]! + 1));
+      const substitutionCost = row[j - 1]! + (from[i - 1] === to[j - 1] ? 0 : 1);
+      next.push(Math.min(substitutionCost, row[j]! + 1, next[j - 1]! + 1));
     }
     row = next;
   }

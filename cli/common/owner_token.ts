@@ -46,11 +46,13 @@ export function readOwnerToken(dataDir: string): string {
  * a link to a file that only root can read.
  */
 function readRegularFile(path: string): string {
-  const named = Deno.lstatSync(path);
-  if (!named.isFile) throw new Error("not a regular file");
+  const pathStat = Deno.lstatSync(path);
+  if (!pathStat.isFile) throw new Error("not a regular file");
   using file = Deno.openSync(path);
   const { dev, ino } = file.statSync();
-  if (dev !== named.dev || ino !== named.ino) throw new Error("the file was replaced concurrently");
+  if (dev !== pathStat.dev || ino !== pathStat.ino) {
+    throw new Error("the file was replaced concurrently");
+  }
   const bytes = new Uint8Array(FILE_BYTES_MAX);
   return new TextDecoder().decode(bytes.subarray(0, file.readSync(bytes) ?? 0));
 }

@@ -49,11 +49,11 @@ export function prepare(command: Command, { output, printError }: ParserOutput):
 }
 
 /** Internal name of the root command in the interactive shell. Users never type it. */
-export const UNTYPED_ROOT = "(prompt)";
+export const SHELL_ROOT_NAME = "(prompt)";
 
 /** Returns the full command path: `walrus cli put`, or `put` in the interactive shell. */
 export function pathOf(command: Command): string {
-  if (command.name() === UNTYPED_ROOT) return "";
+  if (command.name() === SHELL_ROOT_NAME) return "";
   const parent = command.parent === null ? "" : pathOf(command.parent);
   return `${parent} ${command.name()}`.trim();
 }
@@ -74,12 +74,12 @@ function oneLine(text: string): string {
 
 /** Returns a command's name and arguments for the command list, without the upper-case alias. */
 function termOf(command: Command): string {
-  const words = command.commands.length > 0 ? [] : command.registeredArguments.map(wordOf);
+  const words = command.commands.length > 0 ? [] : command.registeredArguments.map(formatArgument);
   return [command.name(), ...words].join(" ");
 }
 
 /** Formats an argument for the help text: `<topic>`, `[message...]`. */
-export function wordOf(argument: Argument): string {
+export function formatArgument(argument: Argument): string {
   const name = `${argument.name()}${argument.variadic ? "..." : ""}`;
   return argument.required ? `<${name}>` : `[${name}]`;
 }

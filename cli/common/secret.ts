@@ -18,7 +18,7 @@ const CTRL_U = "\x15";
 export function promptSecretAtTerminal(output: Pick<Output, "error">, question: string): string {
   const keys = new Uint8Array(KEY_BYTES_MAX);
   const decoder = new TextDecoder();
-  let typed: string[] = [];
+  let characters: string[] = [];
   Deno.stdin.setRaw(true);
   try {
     // Print the prompt only after echo is disabled, so that fast input is never displayed.
@@ -27,11 +27,11 @@ export function promptSecretAtTerminal(output: Pick<Output, "error">, question: 
       const count = Deno.stdin.readSync(keys);
       const text = count === null ? CTRL_D : decoder.decode(keys.subarray(0, count), STREAM);
       for (const key of text) {
-        if (ENTER.includes(key)) return typed.join("");
+        if (ENTER.includes(key)) return characters.join("");
         if (key === CTRL_C || key === CTRL_D) throw new FailureError("Cancelled.");
-        if (key === CTRL_U) typed = [];
-        else if (ERASE.includes(key)) typed.pop();
-        else typed.push(key);
+        if (key === CTRL_U) characters = [];
+        else if (ERASE.includes(key)) characters.pop();
+        else characters.push(key);
       }
     }
   } finally {

@@ -29,8 +29,8 @@ export const TIME_FORMS = "2h (ago), 10:30, 2026-12-20 or 2026-12-20T10:30Z";
 export function parseTime(text: string, nowMs: number): number | null {
   const agoMs = parseDuration(text.replace(/ ago$/, ""));
   if (agoMs !== null) return Math.max(0, nowMs - agoMs);
-  const clock = /^\d{1,2}:\d{2}(:\d{2})?$/.test(text);
-  const [, day, time = "00:00"] = clock
+  const isTimeOfDay = /^\d{1,2}:\d{2}(:\d{2})?$/.test(text);
+  const [, day, time = "00:00"] = isTimeOfDay
     ? ["", localDay(nowMs), text.replace(/^\d:/, "0$&")]
     : /^(\d{4}-\d{2}-\d{2})(?:[ T](\d{2}:\d{2}\S*))?$/.exec(text) ?? [];
   // Always append a time, because `Date.parse` treats a bare date as UTC.

@@ -39,28 +39,28 @@ import { grouped } from "../../world/units.ts";
 const WITHIN_SECONDS_MAX = 86_400;
 const INTERVAL_SECONDS_MAX = 3600;
 
-const SECRETS_OF_REMOVED_NODE =
-  "The cluster secret is then rotated, which invalidates the node's copy and all earlier join tokens.\n" +
+const SECRET_ROTATION_NOTE =
+  "The cluster secret will then be rotated, which invalidates the node's copy and all earlier join tokens.\n" +
   "If the node has a --password-file or a TLS key, replace those manually.\n";
 
 /** Creates the commands, in the order in which the help lists them. */
-export function clusterCommands(parts: ShellDeps): Command[] {
+export function clusterCommands(deps: ShellDeps): Command[] {
   return [
-    stateCommand(parts),
-    topicsCommand(parts),
-    nodesCommand(parts),
-    metricsCommand(parts),
-    checkCommand(parts),
-    watchCommand(parts),
-    removeNodeCommand(parts),
-    newBackupPrefixCommand(parts),
-    deleteCommand(parts),
-    trimCommand(parts),
+    stateCommand(deps),
+    topicsCommand(deps),
+    nodesCommand(deps),
+    metricsCommand(deps),
+    checkCommand(deps),
+    watchCommand(deps),
+    removeNodeCommand(deps),
+    newBackupPrefixCommand(deps),
+    deleteCommand(deps),
+    trimCommand(deps),
   ];
 }
 
-function topicsCommand(parts: ShellDeps): Command {
-  return shellCommand(parts, {
+function topicsCommand(deps: ShellDeps): Command {
+  return shellCommand(deps, {
     name: "topics",
     summary: "List all topics.",
     note: '"unread" is the number of messages that get has not returned yet. For consumer\n' +
@@ -72,34 +72,34 @@ function topicsCommand(parts: ShellDeps): Command {
         .conflicts("json"),
     )
     .action(async (flags: JsonFlag & { settings?: boolean }) => {
-      if (!flags.settings) return await printList(parts, flags, "topics", topicsTable);
+      if (!flags.settings) return await printList(deps, flags, "topics", topicsTable);
       const { settingsTable } = await import("./settings_table.ts");
-      printTable(parts, null, { json: false, table: settingsTable });
+      printTable(deps, null, { json: false, table: settingsTable });
     })
-    .addCommand(replicationCommand(parts));
+    .addCommand(replicationCommand(deps));
 }
 
-function stateCommand(parts: ShellDeps): Command {
-  return shellCommand(parts, {
+function stateCommand(deps: ShellDeps): Command {
+  return shellCommand(deps, {
     name: "state",
     summary: "Show a topic's segments and leaders as JSON.",
     examples: ["state logs", "state logs --json"],
   }).argument("<topic>", "", partitionOrTopic)
     .option("--json", "print compact JSON on one line")
     .clientAction(async (client, topic: string, flags: JsonFlag) =>
-      printJson(parts, await client.state(topic), flags)
+      printJson(deps, await client.state(topic), flags)
     );
 }
 
-function metricsCommand(parts: ShellDeps): Command {
-  return shellCommand(parts, {
+function metricsCommand(deps: ShellDeps): Command {
+  return shellCommand(deps, {
     name: "metrics",
     summary: "Show a node's Raft metrics, or all metrics.",
     examples: ["metrics", "metrics --all"],
   }).option("--all", "show all metrics that the node exports to Prometheus")
     .option("--json", "print compact JSON on one line")
     .clientAction(async (client, flags: JsonFlag & { all?: boolean }) =>
-      printJson(parts, await (flags.all ? client.http("GET /v1/metrics") : client.metrics()), flags)
+      printJson(deps, await (flags.all ? client.http("GET /v1/metrics") : client.metrics()), flags)
     );
 }
 
@@ -107,33 +107,33 @@ function printJson({ output }: ShellDeps, report: unknown, { json }: JsonFlag): 
   output.out(`${json ? printableJson(report) : showJson(report, output.paint)}\n`);
 }
 
-function nodesCommand(parts: ShellDeps): Command {
-  return shellCommand(parts, {
+function nodesCommand(deps: ShellDeps): Command {
+  return shellCommand(deps, {
     name: "nodes",
     summary: "List nodes, with leader and replica counts.",
     examples: ["nodes", "nodes --json"],
   }).option("--json", "print JSON with more details")
     .action((flags: JsonFlag) =>
-      printList(parts, flags, "nodes", (nodes) => nodesTable(nodes, parts.output.paint))
+      printList(deps, flags, "nodes", (nodes) => nodesTable(nodes, deps.output.paint))
     )
-    .addCommand(expectNodesCommand(parts))
-    .addCommand(rotateSecretCommand(parts));
+    .addCommand(expectNodesCommand(deps))
+    .addCommand(rotateSecretCommand(deps));
 }
 
 function printList<Name extends "nodes" | "topics">(
-  parts: ShellDeps,
+  deps: ShellDeps,
   { json }: JsonFlag,
   name: Name,
   table: (items: Awaited<ReturnType<typeof listOf<Name>>>) => string[],
 ): Promise<void> {
-  return parts.withClient(async (client) => {
+  return deps.withClient(async (client) => {
     const [items, nodeMetrics] = await Promise.all([
       listOf(client, name),
       ifAuthorized(client.http<LocalNode>("GET /v1/node")),
     ]);
     const failure = nodeMetrics && storageFailureOf(nodeMetrics);
-    if (failure !== null) parts.warn(problemLine(failure));
-    printTable(parts, { [name]: items }, { json, table: () => table(items) });
+    if (failure !== null) deps.warn(problemLine(failure));
+    printTable(deps, { [name]: items }, { json, table: () => table(items) });
   });
 }
 
@@ -145,8 +145,8 @@ function ifAuthorized<T>(response: Promise<T>): Promise<T | null> {
   });
 }
 
-function checkCommand(parts: ShellDeps): Command {
-  return shellCommand(parts, {
+function checkCommand(deps: ShellDeps): Command {
+  return shellCommand(deps, {
     name: "check",
     summary: "Check nodes, replicas and background jobs.",
     note: "Prints one line per problem. Exits with 0 if the cluster is healthy, else 1.",
@@ -161,16 +161,16 @@ function checkCommand(parts: ShellDeps): Command {
     .option("--jobs", "list each background job's last success and last error")
     .action(({ jobs, nodes, within }: { within: number; nodes?: number; jobs?: boolean }) => {
       const endMs = performance.now() + within * 1000;
-      const options = { endMs, nodesMin: nodes, listsJobs: jobs, output: parts.output };
-      return parts.withClient(
-        (client) => parts.interruptible((signal) => checkCluster(client, { ...options, signal })),
+      const options = { endMs, nodesMin: nodes, listsJobs: jobs, output: deps.output };
+      return deps.withClient(
+        (client) => deps.interruptible((signal) => checkCluster(client, { ...options, signal })),
         { connectUntilMs: endMs },
       );
     });
 }
 
-function watchCommand(parts: ShellDeps): Command {
-  return shellCommand(parts, {
+function watchCommand(deps: ShellDeps): Command {
+  return shellCommand(deps, {
     name: "watch",
     summary: "Monitor nodes, topics and message rates.",
     note: "Press q or Ctrl-C to quit. Without a terminal, each update is one line.",
@@ -184,15 +184,15 @@ function watchCommand(parts: ShellDeps): Command {
     .option("-n, --count <n>", "stop after n updates", positiveInteger)
     .option("--json", "print each update as a JSON object on one line")
     .clientAction((client, flags: WatchFlags) =>
-      parts.interruptible(
-        (signal) => watchCluster(client, { flags, signal, output: parts.output }),
+      deps.interruptible(
+        (signal) => watchCluster(client, { flags, signal, output: deps.output }),
         { key: "q" },
       )
     );
 }
 
-function deleteCommand(parts: ShellDeps): Command {
-  return shellCommand(parts, {
+function deleteCommand(deps: ShellDeps): Command {
+  return shellCommand(deps, {
     name: "delete",
     summary: "Delete a topic and all its messages.",
     note: "Prompts for confirmation if standard input is a terminal.",
@@ -204,15 +204,15 @@ function deleteCommand(parts: ShellDeps): Command {
       // The message count is unknown if a partition has no leader, but the topic can still be deleted.
       const count = messages === null ? "" : `${grouped(messages)} `;
       const question = `Delete ${topic} and all its ${count}messages?`;
-      await requireConfirmation(parts, { question, cancelMessage: "Nothing was deleted.", yes });
+      await requireConfirmation(deps, { question, cancelMessage: "Nothing was deleted.", yes });
       // Pass the topic id, so that a re-created topic with the same name isn't deleted.
       await client.http(`DELETE /v1/topics/${topic}?id=${id}`);
-      printOk(parts.output);
+      printOk(deps.output);
     });
 }
 
-function trimCommand(parts: ShellDeps): Command {
-  return shellCommand(parts, {
+function trimCommand(deps: ShellDeps): Command {
+  return shellCommand(deps, {
     name: "trim",
     summary: "Delete the messages before an offset.",
     note: "Disk space is freed only when a complete segment is deleted (see state).",
@@ -226,19 +226,20 @@ function trimCommand(parts: ShellDeps): Command {
     .clientAction(async (client, name: string, offset: number) => {
       const { partition, topic } = splitPartition(name)!;
       const path = `/v1/topics/${topic}` as const;
-      const firstOf = ({ partitions }: TopicDetails) => partitions[partition ?? 0]!.firstOffset;
-      const before = firstOf(await client.http(`GET ${path}`));
+      const startOffsetOf = ({ partitions }: TopicDetails) =>
+        partitions[partition ?? 0]!.firstOffset;
+      const before = startOffsetOf(await client.http(`GET ${path}`));
       const query = `before=${offset}${partition === null ? "" : `&partition=${partition}`}`;
-      const first = firstOf(await client.http(`DELETE ${path}/messages?${query}`));
+      const first = startOffsetOf(await client.http(`DELETE ${path}/messages?${query}`));
       printOk(
-        parts.output,
+        deps.output,
         ` ${first - before} messages deleted: ${name} now starts at offset ${first}`,
       );
     });
 }
 
-function expectNodesCommand(parts: ShellDeps): Command {
-  return shellCommand(parts, {
+function expectNodesCommand(deps: ShellDeps): Command {
+  return shellCommand(deps, {
     name: "expect",
     summary: "Set the expected number of nodes.",
     note: "With fewer nodes, check fails if topics are under-replicated.\n" +
@@ -247,12 +248,12 @@ function expectNodesCommand(parts: ShellDeps): Command {
   }).argument("<count>", "", integerBetween(1, 2 ** 31 - 1))
     .clientAction(async (client, count: number) => {
       await client.http("PUT /v1/cluster/expected-nodes", { count });
-      printOk(parts.output, ` expected nodes: ${count}`);
+      printOk(deps.output, ` expected nodes: ${count}`);
     });
 }
 
-function newBackupPrefixCommand(parts: ShellDeps): Command {
-  return shellCommand(parts, {
+function newBackupPrefixCommand(deps: ShellDeps): Command {
+  return shellCommand(deps, {
     name: "new-backup-prefix",
     summary: "Continue the backup under a new prefix.",
     note: "Run this on the original cluster if a clone of it has blocked the backup, if the\n" +
@@ -264,18 +265,18 @@ function newBackupPrefixCommand(parts: ShellDeps): Command {
     .clientAction(async (client, { yes }: YesFlag) => {
       const question =
         "Confirm that this is the original cluster. Move its backup to a new prefix?";
-      await requireConfirmation(parts, { question, yes });
-      const moved = await client.http<BackupPrefix>("POST /v1/backup/prefixes");
+      await requireConfirmation(deps, { question, yes });
+      const prefixes = await client.http<BackupPrefix>("POST /v1/backup/prefixes");
       printOk(
-        parts.output,
-        ` the backup continues in ${moved.prefix}. Keep ${moved.previousPrefix} ` +
-          `while ${parts.prefix}check reports it as in use, or while you need its restore points`,
+        deps.output,
+        ` the backup continues in ${prefixes.prefix}. Keep ${prefixes.previousPrefix} ` +
+          `while ${deps.prefix}check reports it as in use, or while you need its restore points`,
       );
     });
 }
 
-function removeNodeCommand(parts: ShellDeps): Command {
-  return shellCommand(parts, {
+function removeNodeCommand(deps: ShellDeps): Command {
+  return shellCommand(deps, {
     name: "remove-node",
     summary: "Drain a node and remove it from the cluster.",
     note: "Draining runs in the background. Run nodes to see the remaining replicas.",
@@ -284,17 +285,17 @@ function removeNodeCommand(parts: ShellDeps): Command {
     .option("--accept-loss", "declare the node lost, even if it has the only copy of some messages")
     .clientAction(async (client, id: number, flags: { acceptLoss?: boolean }) => {
       await client.http(`DELETE /v1/nodes/${id}?acceptLoss=${flags.acceptLoss === true}`);
-      const nodes = `${parts.prefix}nodes`;
+      const nodes = `${deps.prefix}nodes`;
       printOk(
-        parts.output,
+        deps.output,
         ` node ${id} will be removed after its replicas have moved: see ${nodes}`,
       );
-      parts.output.out(SECRETS_OF_REMOVED_NODE);
+      deps.output.out(SECRET_ROTATION_NOTE);
     });
 }
 
-function rotateSecretCommand(parts: ShellDeps): Command {
-  return shellCommand(parts, {
+function rotateSecretCommand(deps: ShellDeps): Command {
+  return shellCommand(deps, {
     name: "rotate-secret",
     summary: "Rotate the cluster secret that authenticates nodes.",
     note: "Existing join tokens become invalid. Clients are not interrupted.\n" +
@@ -304,9 +305,9 @@ function rotateSecretCommand(parts: ShellDeps): Command {
     const { generation, unreachableNodes } = await client.http<SecretRotation>(
       "POST /v1/cluster/secret-rotations",
     );
-    printOk(parts.output, ` rotated the cluster secret (generation ${generation})`);
+    printOk(deps.output, ` rotated the cluster secret (generation ${generation})`);
     for (const id of unreachableNodes) {
-      parts.warn(`node ${id} is unreachable: it will receive the new secret when it reconnects`);
+      deps.warn(`node ${id} is unreachable: it will receive the new secret when it reconnects`);
     }
   });
 }

@@ -70,9 +70,9 @@ const NAME_CHARS_MIN = 20;
 /** Returns the table of topics. Shortens long names to fit into `columns`, so that the numbers stay visible. */
 export function topicsTable(topics: readonly Topic[], columns = Infinity): string[] {
   const lines = topicsTableWith(topics, Infinity);
-  const excess = longestOf(lines) - columns;
+  const excess = maxLength(lines) - columns;
   if (excess <= 0) return lines;
-  const longest = longestOf(topics.map(({ name }) => name));
+  const longest = maxLength(topics.map(({ name }) => name));
   return topicsTableWith(topics, Math.max(NAME_CHARS_MIN, longest - excess));
 }
 
@@ -80,7 +80,7 @@ function topicsTableWith(topics: readonly Topic[], nameCharsMax: number): string
   const counts = ["partitions", "segments", "messages", "unread", "MB", "replicas"];
   const head = ["topic", "leader", ...counts, "fsync"];
   const rows = topics.map((topic) => [
-    shortened(topic.name, nameCharsMax),
+    elideMiddle(topic.name, nameCharsMax),
     topic.leaders.length > 1 ? `${topic.leaders.length} nodes` : `node ${topic.leaders[0]}`,
     String(topic.partitionCount),
     String(topic.segments),
@@ -94,7 +94,7 @@ function topicsTableWith(topics: readonly Topic[], nameCharsMax: number): string
 }
 
 /** Elides the middle of a name, because generated names often differ only in their suffix. */
-function shortened(name: string, charsMax: number): string {
+function elideMiddle(name: string, charsMax: number): string {
   if (name.length <= charsMax) return name;
   const end = Math.floor((charsMax - 1) / 2);
   return `${name.slice(0, charsMax - 1 - end)}…${name.slice(-end)}`;
@@ -107,20 +107,20 @@ export function clusterScreen(
 ): string[] {
   const { cluster: { nodes, topicCount }, topics } = change.now;
   const rowsMax = Math.max(0, rows - nodes.length - FIXED_LINES);
-  const shown = topics.slice(0, rowsMax);
-  const hidden = topicCount - shown.length;
+  const visibleTopics = topics.slice(0, rowsMax);
+  const omittedCount = topicCount - visibleTopics.length;
   const lines = [
-    paint("bold", cut(clusterLine(change), columns)),
+    paint("bold", truncate(clusterLine(change), columns)),
     "",
     ...nodesTable(nodes, painterFor(false), change).map((line, i) =>
-      styled(cut(line, columns), { i, paint, isAlarm: nodes[i - 1]?.isLive === false })
+      styleRow(truncate(line, columns), { i, paint, isDown: nodes[i - 1]?.isLive === false })
     ),
     "",
-    ...topicsTable(shown, columns).map((line, i) =>
-      styled(cut(line, columns), { i, paint, isAlarm: false })
+    ...topicsTable(visibleTopics, columns).map((line, i) =>
+      styleRow(truncate(line, columns), { i, paint, isDown: false })
     ),
   ];
-  if (hidden > 0) lines.push(cut(`… and ${hidden} more topics`, columns));
+  if (omittedCount > 0) lines.push(truncate(`… and ${omittedCount} more topics`, columns));
   return lines.slice(0, rows);
 }
 
@@ -171,7 +171,7 @@ export function alignedTable(
   { right = [] }: { right?: readonly string[] } = {},
 ): string[] {
   const all = [head, ...rows.map((row) => row.map(printableText))];
-  const widths = head.map((_, i) => longestOf(all.map((row) => row[i]!)));
+  const widths = head.map((_, i) => maxLength(all.map((row) => row[i]!)));
   return all.map((row) =>
     row.map((cell, i) =>
       right.includes(head[i]!) ? cell.padStart(widths[i]!) : cell.padEnd(widths[i]!)
@@ -179,8 +179,8 @@ export function alignedTable(
   );
 }
 
-/** Returns the longest string's length. Avoids `Math.max(...)`, because the topics can exceed the argument limit. */
-function longestOf(texts: readonly string[]): number {
+/** Returns the longest string's length. `Math.max(...)` would exceed the argument limit if there are many topics. */
+function maxLength(texts: readonly string[]): number {
   return texts.reduce((longest, { length }) => Math.max(longest, length), 0);
 }
 
@@ -194,14 +194,14 @@ export function isoTimeText(time: string | null): string {
   return time === null ? NONE : timeText(Date.parse(time));
 }
 
-function cut(line: string, columns: number): string {
+function truncate(line: string, columns: number): string {
   return line.length > columns ? `${line.slice(0, Math.max(0, columns - 1))}…` : line;
 }
 
-function styled(
+function styleRow(
   line: string,
-  { i, paint, isAlarm }: { i: number; paint: Paint; isAlarm: boolean },
+  { i, paint, isDown }: { i: number; paint: Paint; isDown: boolean },
 ): string {
   if (i === 0) return paint("dim", line);
-  return isAlarm ? paint("red", line) : line;
+  return isDown ? paint("red", line) : line;
 }

@@ -31,22 +31,25 @@ export function complete(
   const name = words[0]!.toLowerCase();
   let command = commands.find((command) => command.name() === name);
   if (command === undefined) return [[], last];
-  let before = words.slice(1, -1);
-  for (let below; (below = command.commands.find((child) => child.name() === before[0]));) {
-    command = below;
-    before = before.slice(1);
+  let precedingWords = words.slice(1, -1);
+  for (
+    let subcommand;
+    (subcommand = command.commands.find((child) => child.name() === precedingWords[0]));
+  ) {
+    command = subcommand;
+    precedingWords = precedingWords.slice(1);
   }
-  const candidates = candidatesFor(command, before, last, { commands, available });
+  const candidates = candidatesFor(command, precedingWords, last, { commands, available });
   return [candidates.filter((candidate) => candidate.startsWith(last)), last];
 }
 
 function candidatesFor(
   command: Command,
-  before: readonly string[],
+  precedingWords: readonly string[],
   last: string,
   { commands, available }: { commands: readonly Command[]; available: CompletionNames },
 ): string[] {
-  const previous = before.at(-1);
+  const previous = precedingWords.at(-1);
   const option = command.options.find(({ short, long }) =>
     previous !== undefined && (previous === short || previous === long)
   );
@@ -56,12 +59,12 @@ function candidatesFor(
   }
   if (last.startsWith("-")) {
     const flags = command.options.flatMap(({ long }) => long ?? []).filter((flag) =>
-      !before.includes(flag)
+      !precedingWords.includes(flag)
     );
     return [...flags, "--help"].map(completeWord);
   }
   // Count the positional arguments. A flag's value is miscounted as an argument, which only suppresses a suggestion.
-  const argumentIndex = before.filter((word) => !word.startsWith("-")).length;
+  const argumentIndex = precedingWords.filter((word) => !word.startsWith("-")).length;
   if (argumentIndex > 0) return [];
   if (command.commands.length > 0) {
     return command.commands.map((child) => completeWord(child.name()));

@@ -33,11 +33,11 @@ export function saveHistory(path: string, newestFirst: readonly string[]): void 
   const text = newestFirst.slice(0, HISTORY_LINES_MAX).reverse().map((line) => `${line}\n`).join(
     "",
   );
-  const unfinished = `${path}.${Deno.pid}`;
+  const tempPath = `${path}.${Deno.pid}`;
   try {
     Deno.mkdirSync(path.slice(0, path.lastIndexOf("/")), { recursive: true });
-    Deno.writeTextFileSync(unfinished, text, { mode: FILE_MODE });
-    Deno.renameSync(unfinished, path);
+    Deno.writeTextFileSync(tempPath, text, { mode: FILE_MODE });
+    Deno.renameSync(tempPath, path);
   } catch {
     // Without a writable home directory, the shell works but doesn't persist its history.
   }

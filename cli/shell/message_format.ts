@@ -47,7 +47,7 @@ const NUL = Uint8Array.of(0);
 const NO_BYTES = new Uint8Array(0);
 const HEX_ROW_BYTES = 16;
 /** Maximum length of an unparsable line when it is quoted in an error. */
-const SHOWN_LENGTH_MAX = 60;
+const EXCERPT_LENGTH_MAX = 60;
 
 /** Adds the format flags to a command. */
 export function addFormatFlags<Target extends Command>(command: Target): Target {
@@ -64,16 +64,16 @@ export function addFormatFlags<Target extends Command>(command: Target): Target 
 /** Returns a function that prints messages to `output` in the selected format. */
 export function messagePrinter(
   output: MessageOutput,
-  { raw, json, hex, null: isNulEnded }: FormatFlags,
+  { raw, json, hex, null: isNulTerminated }: FormatFlags,
 ): (message: PrintedMessage) => void {
   if (json) return (message) => output.out(`${jsonOf(message)}\n`);
   if (hex) return ({ value }) => output.out(hexOf(value ?? NO_BYTES));
-  if (output.isTerminal && !raw && !isNulEnded) {
+  if (output.isTerminal && !raw && !isNulTerminated) {
     return ({ value }) => output.out(`${printable(value ?? NO_BYTES)}\n`);
   }
   return ({ value }) => {
     output.outBytes(value ?? NO_BYTES);
-    if (!raw) output.outBytes(isNulEnded ? NUL : LINE_FEED);
+    if (!raw) output.outBytes(isNulTerminated ? NUL : LINE_FEED);
   };
 }
 
@@ -82,16 +82,16 @@ function jsonOf({ partition, offset, timestampMs, key, headers, value }: Printed
     partition,
     offset,
     timestamp_ms: timestampMs ?? undefined,
-    ...key && inJson(key, ["key", "key_base64"]),
+    ...key && toJsonField(key, ["key", "key_base64"]),
     headers: headers?.length
-      ? headers.map((header) => ({ name: header.name, ...inJson(header.value) }))
+      ? headers.map((header) => ({ name: header.name, ...toJsonField(header.value) }))
       : undefined,
-    ...inJson(value),
+    ...toJsonField(value),
   });
 }
 
 /** Encodes bytes as a text field, or as a Base64 field if they are not valid UTF-8. */
-function inJson(
+function toJsonField(
   bytes: Uint8Array | null,
   [textName, base64Name]: readonly [string, string] = ["text", "base64"],
 ): Record<string, string | null> {
@@ -108,28 +108,28 @@ function inJson(
 export function messageOfJson(line: string): NewMessage {
   try {
     const { text, base64, key, key_base64, headers, timestamp_ms } = JSON.parse(line);
-    const value = fromJson(text, base64);
+    const value = fromJsonField(text, base64);
     if (value !== undefined) {
       return {
         value,
-        key: fromJson(key, key_base64) ?? null,
+        key: fromJsonField(key, key_base64) ?? null,
         headers: (headers ?? []).map((header: Record<string, unknown>) => ({
           name: header.name,
-          value: fromJson(header.text, header.base64),
+          value: fromJsonField(header.text, header.base64),
         })),
         timestampMs: timestamp_ms ?? null,
       };
     }
   } catch { /* Fall through to the error below. */ }
-  const shown = line.length > SHOWN_LENGTH_MAX ? `${line.slice(0, SHOWN_LENGTH_MAX)}…` : line;
+  const excerpt = line.length > EXCERPT_LENGTH_MAX ? `${line.slice(0, EXCERPT_LENGTH_MAX)}…` : line;
   throw new FailureError(
-    `${JSON.stringify(shown)} is not a message in the format of tail --json: ` +
+    `${JSON.stringify(excerpt)} is not a message in the format of tail --json: ` +
       `expected {"text":"…"} or {"base64":"…"}.`,
   );
 }
 
 /** Decodes a text or Base64 field. Returns `undefined` if neither is present. */
-function fromJson(text: unknown, base64: unknown): Uint8Array | null | undefined {
+function fromJsonField(text: unknown, base64: unknown): Uint8Array | null | undefined {
   if (text === null) return null;
   if (typeof text === "string" && text.isWellFormed()) return new TextEncoder().encode(text);
   return typeof base64 === "string" ? Uint8Array.fromBase64(base64) : undefined;

@@ -105,8 +105,8 @@ export function unknownCommandError(
 ): UsageError {
   const names = commands.map((command) => command.name());
   const synonyms = Object.hasOwn(SYNONYMS, word) ? SYNONYMS[word]! : [];
-  const near = synonyms.find((name) => names.includes(name)) ?? nearest(word, names);
-  const hint = near === undefined ? `See ${helpHint}.` : `Did you mean ${near}?`;
+  const suggestion = synonyms.find((name) => names.includes(name)) ?? nearest(word, names);
+  const hint = suggestion === undefined ? `See ${helpHint}.` : `Did you mean ${suggestion}?`;
   return new UsageError(`Unknown command ${JSON.stringify(word)}. ${hint}`);
 }
 
@@ -121,8 +121,8 @@ export function printTable<T>(
 }
 
 /** Prints `OK`, followed by optional details. */
-export function printOk(output: Output, more = ""): void {
-  output.out(`${output.paint("green", "OK")}${more}\n`);
+export function printOk(output: Output, details = ""): void {
+  output.out(`${output.paint("green", "OK")}${details}\n`);
 }
 
 /** Parses a topic name or a partition name. @throws {UsageError} */

@@ -5,27 +5,27 @@
  */
 
 import type { Command } from "commander";
-import { type Output, wordOf } from "../common/mod.ts";
+import { formatArgument, type Output } from "../common/mod.ts";
 import { shellCommand, type ShellDeps, unknownCommandError } from "./parts.ts";
 import { shellCommands } from "./shell_commands.ts";
 
 /** Creates the commands. `exit` and `quit` call `onExit`. */
-export function promptCommands(parts: ShellDeps, onExit: () => void): Command[] {
-  const commands = shellCommands(parts);
-  const leave = (name: string, summary: string) =>
-    shellCommand(parts, { name, summary, examples: ["exit", "quit"] }).action(onExit);
-  const help = shellCommand(parts, {
+export function promptCommands(deps: ShellDeps, onExit: () => void): Command[] {
+  const commands = shellCommands(deps);
+  const exitCommand = (name: string, summary: string) =>
+    shellCommand(deps, { name, summary, examples: ["exit", "quit"] }).action(onExit);
+  const help = shellCommand(deps, {
     name: "help",
     summary: "List the commands, or show help for one command.",
     examples: ["help", "help put"],
   }).argument("[command]").action((name: string | undefined) => {
-    if (name === undefined) return parts.output.out(listOf(commands, parts.output));
+    if (name === undefined) return deps.output.out(listOf(commands, deps.output));
     requireCommand(commands, name).outputHelp();
   });
   commands.push(
     help,
-    leave("exit", "Exit the shell (same as Ctrl-D)."),
-    leave("quit", "Exit the shell."),
+    exitCommand("exit", "Exit the shell (same as Ctrl-D)."),
+    exitCommand("quit", "Exit the shell."),
   );
   return commands;
 }
@@ -39,7 +39,7 @@ export function requireCommand(commands: readonly Command[], name: string): Comm
 
 function listOf(commands: readonly Command[], { paint }: Output): string {
   const rows = commands.map((command) => {
-    const words = command.registeredArguments.map(wordOf);
+    const words = command.registeredArguments.map(formatArgument);
     return { usage: [command.name(), ...words].join(" "), summary: command.description() };
   });
   const width = Math.max(...rows.map(({ usage }) => usage.length));

@@ -9,7 +9,7 @@ import type { Bytes, NewMessage } from "../../client/mod.ts";
 import { FailureError } from "../common/mod.ts";
 import { consecutiveRanges } from "./show.ts";
 
-/** Maximum number of messages in flight. With more, their state outlives young collections, which costs more CPU. */
+/** Maximum number of messages in flight. With more, their state would survive young collections and cost more CPU. */
 export const IN_FLIGHT_MAX = 2048;
 /**
  * Maximum number of bytes in flight. It limits the number of large messages, so that a slow link can transfer them
@@ -51,12 +51,12 @@ class Sender<M extends Bytes | NewMessage> {
   #inFlight = 0;
   #bytesInFlight = 0;
   /** Input numbers of the failed messages. At most `IN_FLIGHT_MAX` entries. */
-  readonly #rejected: number[] = [];
+  readonly #failedNumbers: number[] = [];
   #unknownOutcome: Error | null = null;
   /** The failure with the lowest input number. */
   #failure: { number: number; error: Error } | null = null;
   /** Resolves when the next message is acknowledged or fails. */
-  #settled: PromiseWithResolvers<void> | null = null;
+  #nextCompletion: PromiseWithResolvers<void> | null = null;
 
   constructor(put: Put<M>) {
     this.#put = put;
@@ -69,7 +69,7 @@ class Sender<M extends Bytes | NewMessage> {
         if (this.#failure !== null) return;
         this.#send(message);
         while (this.#inFlight >= IN_FLIGHT_MAX || this.#bytesInFlight >= BYTES_IN_FLIGHT_MAX) {
-          await (this.#settled ??= Promise.withResolvers()).promise;
+          await (this.#nextCompletion ??= Promise.withResolvers()).promise;
         }
       }
     } catch (error) {
@@ -80,17 +80,19 @@ class Sender<M extends Bytes | NewMessage> {
 
   /** Waits for the messages in flight, and returns the total count. @throws {FailureError} */
   async finish(unit: string): Promise<number> {
-    while (this.#inFlight > 0) await (this.#settled ??= Promise.withResolvers()).promise;
+    while (this.#inFlight > 0) await (this.#nextCompletion ??= Promise.withResolvers()).promise;
     if (this.#failure === null) return this.#sent;
-    const { error, number } = this.#failure, sent = this.#sent, rejected = this.#rejected;
+    const { error, number } = this.#failure, sent = this.#sent, failedNumbers = this.#failedNumbers;
     // Client errors end with a period, but server errors don't.
     const reason = /[.!?]$/.test(error.message) ? error.message : `${error.message}.`;
     const caveat = ` The unacknowledged ${unit}s may or may not have been written.`;
     // Messages after the first failure may still be acknowledged, so list the numbers of all failed messages.
-    const numbers = rejected.length > 1 ? `: ${rangesText(rejected)}` : "";
+    const numbers = failedNumbers.length > 1 ? `: ${rangesText(failedNumbers)}` : "";
     throw new FailureError(
       `${unit[0]!.toUpperCase()}${unit.slice(1)} ${number}: ${reason} Of ${sent} ${unit}s sent, ` +
-        `${sent - rejected.length} were acknowledged and ${rejected.length} were not${numbers}.` +
+        `${
+          sent - failedNumbers.length
+        } were acknowledged and ${failedNumbers.length} were not${numbers}.` +
         (this.#unknownOutcome === null ? "" : caveat),
       { cause: this.#unknownOutcome ?? error },
     );
@@ -101,7 +103,7 @@ class Sender<M extends Bytes | NewMessage> {
     this.#inFlight++;
     this.#bytesInFlight += length;
     this.#put(message).then(() => this.#handleSettled(length), (error) => {
-      this.#rejected.push(number);
+      this.#failedNumbers.push(number);
       this.#handleFailure(number, error);
       this.#handleSettled(length);
     });
@@ -110,8 +112,8 @@ class Sender<M extends Bytes | NewMessage> {
   #handleSettled(length: number): void {
     this.#inFlight--;
     this.#bytesInFlight -= length;
-    this.#settled?.resolve();
-    this.#settled = null;
+    this.#nextCompletion?.resolve();
+    this.#nextCompletion = null;
   }
 
   #handleFailure(number: number, error: Error): void {
@@ -132,6 +134,6 @@ function rangesText(numbers: readonly number[]): string {
   const ranges = consecutiveRanges(numbers.toSorted((a, b) => a - b));
   const shown = ranges.slice(0, RANGES_SHOWN_MAX)
     .map(({ first, last }) => first === last ? `${first}` : `${first} to ${last}`);
-  const more = ranges.length - shown.length;
-  return shown.join(", ") + (more > 0 ? ` and ${more} more ranges` : "");
+  const omittedCount = ranges.length - shown.length;
+  return shown.join(", ") + (omittedCount > 0 ? ` and ${omittedCount} more ranges` : "");
 }

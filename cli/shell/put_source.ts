@@ -45,8 +45,8 @@ export function sourceOf(
     throw new UsageError("Specify either a message or --file <path>, not both.");
   }
   if (words.length === 0 && !isStream) {
-    const orInput = standardInput === null ? "" : ", or - to read standard input";
-    throw new UsageError(`Missing message. Specify a message or --file <path>${orInput}.`);
+    const stdinHint = standardInput === null ? "" : ", or - to read standard input";
+    throw new UsageError(`Missing message. Specify a message or --file <path>${stdinHint}.`);
   }
   if (!isStream) {
     if (flags.null || flags.json || flags.whole) {
@@ -93,8 +93,8 @@ export function withFlags(
   { key, header }: Pick<PutFlags, "key" | "header">,
 ): Bytes | NewMessage {
   if (key === undefined && header === undefined) return message;
-  const whole = typeof message !== "string" && "value" in message ? message : { value: message };
-  return { ...whole, ...key !== undefined && { key }, ...header && { headers: header } };
+  const fields = typeof message !== "string" && "value" in message ? message : { value: message };
+  return { ...fields, ...key !== undefined && { key }, ...header && { headers: header } };
 }
 
 /** Opens a file for reading. @throws {FailureError} */
@@ -109,16 +109,16 @@ export async function openFile(path: string): Promise<AsyncIterable<Uint8Array>>
 }
 
 async function readWhole(stream: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
-  const parts: Uint8Array<ArrayBuffer>[] = [];
+  const chunks: Uint8Array<ArrayBuffer>[] = [];
   let lengthBytes = 0;
-  for await (const part of stream) {
-    parts.push(part.slice());
-    lengthBytes += part.length;
+  for await (const chunk of stream) {
+    chunks.push(chunk.slice());
+    lengthBytes += chunk.length;
     if (lengthBytes > MESSAGE_BYTES_MAX) {
       throw new FailureError(
         `The message exceeds ${MESSAGE_BYTES_MAX} bytes: omit --whole to send each line as a message.`,
       );
     }
   }
-  return await new Blob(parts).bytes();
+  return await new Blob(chunks).bytes();
 }

@@ -18,7 +18,7 @@ import {
   OutputError,
   pathOf,
   prepare,
-  UNTYPED_ROOT,
+  SHELL_ROOT_NAME,
   withSubcommands,
   YES_OR_NO,
 } from "../common/mod.ts";
@@ -100,7 +100,7 @@ class ReplSession {
   #editor: readline.Interface | null = null;
   #nodes: number[] = [];
   /** Aborts the running command on Ctrl-C. `null` if no interruptible command is running. */
-  #running: AbortController | null = null;
+  #currentCommand: AbortController | null = null;
 
   constructor({ client, output, isInteractive }: ReplOptions) {
     this.#client = client;
@@ -148,8 +148,8 @@ class ReplSession {
 
   /** Aborts the running command. Returns whether there was one. */
   interrupt(): boolean {
-    this.#running?.abort();
-    return this.#running !== null;
+    this.#currentCommand?.abort();
+    return this.#currentCommand !== null;
   }
 
   /** Runs commands until `exit`, `quit` or the end of input. */
@@ -171,7 +171,9 @@ class ReplSession {
       const { words: [name, ...words], isQuoted: [, ...isQuoted] } = splitWords(line);
       if (name === undefined) return;
       const command = requireCommand(this.#commands(), name);
-      const root = new Command(UNTYPED_ROOT).exitOverride().helpCommand(false).addCommand(command);
+      const root = new Command(SHELL_ROOT_NAME).exitOverride().helpCommand(false).addCommand(
+        command,
+      );
       const args = withEndOfOptions(command, { words, isQuoted });
       await root.parseAsync([command.name(), ...args], { from: "user" });
       this.#cacheTopic(command, words[0]);
@@ -203,9 +205,9 @@ class ReplSession {
   }
 
   async #interruptible<T>(action: Interruptible<T>, { key }: { key?: string } = {}): Promise<T> {
-    const controller = this.#running = new AbortController();
-    const onKey = (typed: string | undefined) => {
-      if (typed !== key) return;
+    const controller = this.#currentCommand = new AbortController();
+    const onKey = (pressedKey: string | undefined) => {
+      if (pressedKey !== key) return;
       controller.abort();
       this.#editor!.write(null, { ctrl: true, name: "u" }); // remove the key from the next input line
     };
@@ -215,7 +217,7 @@ class ReplSession {
       return await action(controller.signal);
     } finally {
       process.stdin.off("keypress", onKey);
-      this.#running = null;
+      this.#currentCommand = null;
     }
   }
 

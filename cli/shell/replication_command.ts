@@ -28,25 +28,25 @@ export function replicationCommand(deps: ShellDeps): Command {
         // The parent command `topics` also has --json, and parses it first.
         const flags = command.optsWithGlobals<{ json?: boolean; yes?: boolean }>();
         const path = `/v1/topics/${encodeURIComponent(topic)}/replication` as const;
-        let now = await client.http<Replication>(`GET ${path}`);
+        let status = await client.http<Replication>(`GET ${path}`);
         if (factor !== undefined) {
           const question =
-            `Lower the replication factor of ${topic} from ${now.replicationFactor} ` +
+            `Lower the replication factor of ${topic} from ${status.replicationFactor} ` +
             `to ${factor} and delete the excess replicas?`;
-          const yes = flags.yes || factor >= now.replicationFactor;
+          const yes = flags.yes || factor >= status.replicationFactor;
           await requireConfirmation(deps, { question, yes });
           await client.http(`PUT ${path}`, { replicationFactor: factor });
-          now = await client.http<Replication>(`GET ${path}`);
+          status = await client.http<Replication>(`GET ${path}`);
         }
-        if (flags.json) deps.output.out(`${printableJson(now)}\n`);
-        else if (factor === undefined) deps.output.out(`${replicationText(now)}\n`);
-        else printOk(deps.output, ` ${replicationText(now)}`);
+        if (flags.json) deps.output.out(`${printableJson(status)}\n`);
+        else if (factor === undefined) deps.output.out(`${replicationText(status)}\n`);
+        else printOk(deps.output, ` ${replicationText(status)}`);
       },
     );
 }
 
-function replicationText(now: Replication): string {
-  const { assignedPartitions, partitionsInProgress, replicationFactor, segmentsToCopy } = now;
+function replicationText(status: Replication): string {
+  const { assignedPartitions, partitionsInProgress, replicationFactor, segmentsToCopy } = status;
   return [
     `replication factor: ${replicationFactor}`,
     ...assignedPartitions > 0 ? [`assigned partitions: ${assignedPartitions}`] : [],

@@ -14,13 +14,13 @@ import { transactionsCommand } from "./transaction_commands.ts";
 import { userCommands } from "./user_commands.ts";
 
 /** Creates new command objects on each call, because a command retains the values that it has parsed. */
-export function shellCommands(parts: ShellDeps): Command[] {
+export function shellCommands(deps: ShellDeps): Command[] {
   return [
-    ...messageCommands(parts),
-    groupsCommand(parts),
-    queuesCommand(parts),
-    transactionsCommand(parts),
-    ...clusterCommands(parts),
-    ...userCommands(parts),
+    ...messageCommands(deps),
+    groupsCommand(deps),
+    queuesCommand(deps),
+    transactionsCommand(deps),
+    ...clusterCommands(deps),
+    ...userCommands(deps),
   ];
 }

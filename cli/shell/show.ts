@@ -29,7 +29,7 @@ export function printable(message: Uint8Array): string {
 }
 
 /** Smallest code point for each UTF-8 sequence length, to detect overlong encodings. */
-const SMALLEST_OF_LENGTH = [0, 0, 0x80, 0x800, 0x10000];
+const MIN_CODE_POINT_BY_LENGTH = [0, 0, 0x80, 0x800, 0x10000];
 
 /** Returns the length of the UTF-8 sequence at `at`, or 0 if it is invalid (RFC 3629). */
 function characterBytes(bytes: Uint8Array, at: number): number {
@@ -44,7 +44,7 @@ function characterBytes(bytes: Uint8Array, at: number): number {
     character = (character << 6) | (byte & 0x3f);
   }
   const isSurrogate = character >= 0xd800 && character < 0xe000;
-  const isValid = character >= SMALLEST_OF_LENGTH[length]! && character <= 0x10ffff;
+  const isValid = character >= MIN_CODE_POINT_BY_LENGTH[length]! && character <= 0x10ffff;
   return isValid && !isSurrogate ? length : 0;
 }
 

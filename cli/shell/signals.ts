@@ -28,18 +28,18 @@ export async function interruptibleBySignals<T>(
   for (const signal of signals) Deno.addSignalListener(signal, stop);
   // Don't read keys if the output is redirected. In a background job (`watch --json > rates &`) that would suspend the
   // process, and with a pager the keys belong to the pager.
-  const hasKeys = key !== undefined && Deno.stdin.isTerminal() && Deno.stdout.isTerminal();
-  if (hasKeys) onTyped(key, () => controller.abort()).catch(() => {});
+  const readsKeys = key !== undefined && Deno.stdin.isTerminal() && Deno.stdout.isTerminal();
+  if (readsKeys) watchKey(key, () => controller.abort()).catch(() => {});
   try {
     return await action(controller.signal);
   } finally {
-    if (hasKeys) Deno.stdin.setRaw(false);
+    if (readsKeys) Deno.stdin.setRaw(false);
     if (!controller.signal.aborted) removeListeners();
   }
 }
 
 /** Calls `onKey` whenever `key` is pressed, without waiting for Enter. Ctrl-C still raises a signal. */
-async function onTyped(key: string, onKey: () => void): Promise<void> {
+async function watchKey(key: string, onKey: () => void): Promise<void> {
   Deno.stdin.setRaw(true, { cbreak: Deno.build.os !== "windows" });
   for await (const keys of Deno.stdin.readable) {
     if (new TextDecoder().decode(keys).includes(key)) onKey();

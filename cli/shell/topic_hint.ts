@@ -23,9 +23,12 @@ export async function withTopicHint<T>(
     if (topic === undefined) throw error;
     const topics = await listOf(client, "topics").catch(() => []);
     // Exclude the topic itself, which may have been created in the meantime.
-    const near = nearest(topic, topics.map(({ name }) => name).filter((name) => name !== topic));
-    if (near === undefined) throw error;
+    const suggestion = nearest(
+      topic,
+      topics.map(({ name }) => name).filter((name) => name !== topic),
+    );
+    if (suggestion === undefined) throw error;
     const message = (error as Error).message;
-    throw new FailureError(`${message}. Did you mean ${near}?`, { cause: error });
+    throw new FailureError(`${message}. Did you mean ${suggestion}?`, { cause: error });
   }
 }

@@ -54,12 +54,12 @@ interface QuotaFlags {
 }
 
 /** Creates the commands, in the order in which the help lists them. */
-export function userCommands(parts: ShellDeps): Command[] {
-  return [usersCommand(parts), aclsCommand(parts, "grant"), aclsCommand(parts, "revoke")];
+export function userCommands(deps: ShellDeps): Command[] {
+  return [usersCommand(deps), aclsCommand(deps, "grant"), aclsCommand(deps, "revoke")];
 }
 
-function usersCommand(parts: ShellDeps): Command {
-  const users = shellCommand(parts, {
+function usersCommand(deps: ShellDeps): Command {
+  const users = shellCommand(deps, {
     name: "users",
     summary: "List, add and remove users.",
     note: `Without a command, lists all users. "${ANONYMOUS}" represents unauthenticated\n` +
@@ -70,22 +70,22 @@ function usersCommand(parts: ShellDeps): Command {
     .argument("[command]")
     .argument("[words...]"); // so that the error reports the unknown command, not excess arguments
   const commands = [
-    addCommand(parts),
-    removeCommand(parts),
-    passwordCommand(parts),
-    quotaCommand(parts),
+    addCommand(deps),
+    removeCommand(deps),
+    passwordCommand(deps),
+    quotaCommand(deps),
   ];
   for (const command of commands) users.addCommand(command);
   return users.action(async (word: string | undefined, _words, { json }: JsonFlag) => {
     if (word !== undefined && word !== "list") {
-      throw unknownCommandError(word, { commands, helpHint: `${parts.prefix}users --help` });
+      throw unknownCommandError(word, { commands, helpHint: `${deps.prefix}users --help` });
     }
-    await parts.withClient(async (client) => {
+    await deps.withClient(async (client) => {
       const list = await listOf(client, "users");
       if (list.length === 0) {
-        parts.warn("No users exist, so all clients that can connect have the same access.");
+        deps.warn("No users exist, so all clients that can connect have the same access.");
       }
-      printTable(parts, { users: list }, { json, table: () => usersTable(list) });
+      printTable(deps, { users: list }, { json, table: () => usersTable(list) });
     });
   });
 }
@@ -108,8 +108,8 @@ function usersTable(users: readonly User[]): string[] {
 /** Formats ACLs in the syntax of `grant`: `read,write topic logs*`. */
 function aclsByResource(acls: readonly AclBinding[]): string[] {
   const resourceOf = ({ name, resource }: AclBinding) => `${resource} ${name}`.trimEnd();
-  return [...Map.groupBy(acls, resourceOf)].map(([label, same]) =>
-    `${same.map(({ operation }) => operation).join()} ${label}`
+  return [...Map.groupBy(acls, resourceOf)].map(([label, resourceAcls]) =>
+    `${resourceAcls.map(({ operation }) => operation).join()} ${label}`
   );
 }
 
@@ -125,8 +125,8 @@ function limitsOf(quota: Quota): string {
   return limits.join(", ") || NONE;
 }
 
-function addCommand(parts: ShellDeps): Command {
-  return withPassword(shellCommand(parts, {
+function addCommand(deps: ShellDeps): Command {
+  return withPassword(shellCommand(deps, {
     name: "add",
     summary: "Add a user. A new user has no ACLs.",
     note: PASSWORD_NOTE,
@@ -136,23 +136,23 @@ function addCommand(parts: ShellDeps): Command {
       const users = await listOf(client, "users");
       if (users.some((user) => user.name === name && user.canLogIn)) {
         throw new FailureError(
-          `User ${name} already exists. To change the password, run: ${parts.prefix}users password ${name}`,
+          `User ${name} already exists. To change the password, run: ${deps.prefix}users password ${name}`,
         );
       }
       const isFirst = !users.some(({ canLogIn }) => canLogIn);
       if (isFirst && !(await client.http<Session>("GET /v1/session")).mustLogIn) {
-        parts.warn(firstUserWarning(name, { users, parts }));
-        await requireConfirmation(parts, { question: `Add ${name} now?`, yes: flags.yes });
+        deps.warn(firstUserWarning(name, { users, deps }));
+        await requireConfirmation(deps, { question: `Add ${name} now?`, yes: flags.yes });
       }
-      const password = await newPassword(name, flags, parts);
+      const password = await newPassword(name, flags, deps);
       const headers = { "if-none-match": "*" };
       await client.http(`PUT ${pathOf(name)}`, { password }, { headers });
       const hasAcls = users.some((user) => user.name === name && user.acls.length > 0);
       const next = isFirst
-        ? `To make it a superuser, run: ${ownerGrant(parts)} ${name} alter cluster`
-        : `To grant access, run: ${parts.prefix}grant ${name} read,write topic <name>`;
+        ? `To make it a superuser, run: ${ownerGrant(deps)} ${name} alter cluster`
+        : `To grant access, run: ${deps.prefix}grant ${name} read,write topic <name>`;
       printOk(
-        parts.output,
+        deps.output,
         hasAcls ? "" : ` ${name} has no ACLs yet. ${next}`,
       );
     });
@@ -166,19 +166,19 @@ function ownerGrant({ prefix }: ShellDeps): string {
 /** Returns the warning that the first user revokes the access of unauthenticated clients. */
 function firstUserWarning(
   name: string,
-  { users, parts }: { users: readonly User[]; parts: ShellDeps },
+  { users, deps }: { users: readonly User[]; deps: ShellDeps },
 ): string {
-  const left = aclsByResource(users.find((user) => user.name === ANONYMOUS)?.acls ?? []);
-  const grant = `${ownerGrant(parts)} ${ANONYMOUS}`;
+  const remaining = aclsByResource(users.find((user) => user.name === ANONYMOUS)?.acls ?? []);
+  const grant = `${ownerGrant(deps)} ${ANONYMOUS}`;
   return `${name} will be the first user. Unauthenticated clients will then ` +
-    (left.length === 0
+    (remaining.length === 0
       ? `be denied all access. To keep their access for now, first run: ${grant} read,write,create topic '*', ` +
         `and ${grant} read group '*'`
-      : `be limited to the ACLs of ${ANONYMOUS}: ${left.join("; ")}`);
+      : `be limited to the ACLs of ${ANONYMOUS}: ${remaining.join("; ")}`);
 }
 
-function removeCommand(parts: ShellDeps): Command {
-  return shellCommand(parts, {
+function removeCommand(deps: ShellDeps): Command {
+  return shellCommand(deps, {
     name: "remove",
     summary: "Remove a user and its ACLs, and close its sessions.",
     examples: ["users remove alice", "users"],
@@ -187,30 +187,30 @@ function removeCommand(parts: ShellDeps): Command {
       const users = await listOf(client, "users");
       requireUser(name, users);
       await client.http(`DELETE ${pathOf(name)}`);
-      warnIfLastSuperuser(users.filter((user) => user.name !== name), parts);
-      printOk(parts.output);
+      warnIfLastSuperuser(users.filter((user) => user.name !== name), deps);
+      printOk(deps.output);
     });
 }
 
-function passwordCommand(parts: ShellDeps): Command {
-  return withPassword(shellCommand(parts, {
+function passwordCommand(deps: ShellDeps): Command {
+  return withPassword(shellCommand(deps, {
     name: "password",
     summary: "Change a user's password, and close its sessions.",
     note: PASSWORD_NOTE,
     examples: ["users password alice", "users password billing --file billing.password"],
   })).clientAction(async (client, name: string, flags: PasswordFlags) => {
     requireUser(name, await listOf(client, "users"));
-    const password = await newPassword(name, flags, parts);
+    const password = await newPassword(name, flags, deps);
     await client.http(`PUT ${pathOf(name)}`, { password });
-    printOk(parts.output);
+    printOk(deps.output);
   });
 }
 
-function quotaCommand(parts: ShellDeps): Command {
+function quotaCommand(deps: ShellDeps): Command {
   const limit = (text: string): Limit => text === NO_LIMIT ? text : positiveInteger(text);
-  const changed = (before: number | null, flag: Limit | undefined) =>
-    flag === NO_LIMIT ? null : flag ?? before;
-  return shellCommand(parts, {
+  const applyFlag = (current: number | null, flag: Limit | undefined) =>
+    flag === NO_LIMIT ? null : flag ?? current;
+  return shellCommand(deps, {
     name: "quota",
     summary: "Set a user's quotas.",
     note: "Byte rates and connections are limited per node. A user that exceeds a byte rate\n" +
@@ -230,22 +230,22 @@ function quotaCommand(parts: ShellDeps): Command {
           "Specify at least one of --in, --out, --connections, --partitions and --group-bytes.",
         );
       }
-      const { quota: before } = requireUser(name, await listOf(client, "users"));
+      const { quota: current } = requireUser(name, await listOf(client, "users"));
       const quota: Quota = {
-        inBytesPerSecond: changed(before.inBytesPerSecond, flags.in),
-        outBytesPerSecond: changed(before.outBytesPerSecond, flags.out),
-        connections: changed(before.connections, flags.connections),
-        partitions: changed(before.partitions, flags.partitions),
-        groupBytes: changed(before.groupBytes, flags.groupBytes),
+        inBytesPerSecond: applyFlag(current.inBytesPerSecond, flags.in),
+        outBytesPerSecond: applyFlag(current.outBytesPerSecond, flags.out),
+        connections: applyFlag(current.connections, flags.connections),
+        partitions: applyFlag(current.partitions, flags.partitions),
+        groupBytes: applyFlag(current.groupBytes, flags.groupBytes),
       };
       await client.http(`PUT ${pathOf(name)}`, { quota });
-      printOk(parts.output);
+      printOk(deps.output);
     });
 }
 
-function aclsCommand(parts: ShellDeps, name: "grant" | "revoke"): Command {
+function aclsCommand(deps: ShellDeps, name: "grant" | "revoke"): Command {
   const isGrant = name === "grant";
-  return shellCommand(parts, {
+  return shellCommand(deps, {
     name,
     summary: isGrant ? "Add ACLs for a user." : "Remove ACLs from a user.",
     note: isGrant
@@ -261,21 +261,21 @@ function aclsCommand(parts: ShellDeps, name: "grant" | "revoke"): Command {
     )
     .action((user: string, words: string[]) => {
       const acls = parseAcls(words);
-      return parts.withClient(async (client) => {
+      return deps.withClient(async (client) => {
         const users = await listOf(client, "users");
-        if (!isGrant) requireAcls(acls, requireUser(user, users), parts);
+        if (!isGrant) requireAcls(acls, requireUser(user, users), deps);
         else if (user !== ANONYMOUS && !users.some(({ name }) => name === user)) {
           // Granting ACLs in advance is allowed, but a typo is more likely.
-          parts.warn(
+          deps.warn(
             `User ${user} doesn't exist yet.${hintFor(user, users.map(({ name }) => name))}`,
           );
         }
         const change = isGrant ? { add: acls } : { remove: acls };
         await client.http(`POST ${pathOf(user)}/acls`, change);
         if (!isGrant && acls.some(isSuperuserAcl)) {
-          warnIfLastSuperuser(users.filter(({ name }) => name !== user), parts);
+          warnIfLastSuperuser(users.filter(({ name }) => name !== user), deps);
         }
-        printOk(parts.output);
+        printOk(deps.output);
       });
     });
 }
@@ -288,7 +288,7 @@ function parseAcls(words: readonly string[]): AclBinding[] {
     );
   }
   const [operations = "", what = "", name = ""] = words;
-  const resource = oneOf(RESOURCES, what, "resource");
+  const resource = parseChoice(RESOURCES, what, "resource");
   if (resource === "cluster" ? name !== "" : name === "") {
     throw new UsageError(
       resource === "cluster"
@@ -297,11 +297,15 @@ function parseAcls(words: readonly string[]): AclBinding[] {
     );
   }
   return operations.split(",").map((word) => (
-    { operation: oneOf(OPERATIONS, word, "operation"), resource, name }
+    { operation: parseChoice(OPERATIONS, word, "operation"), resource, name }
   ));
 }
 
-function oneOf<Word extends string>(choices: readonly Word[], word: string, what: string): Word {
+function parseChoice<Word extends string>(
+  choices: readonly Word[],
+  word: string,
+  what: string,
+): Word {
   const found = choices.find((each) => each === word);
   if (found !== undefined) return found;
   const expected = `expected one of ${choices.join(", ")}.`;
@@ -314,8 +318,8 @@ function isSuperuserAcl({ operation, resource }: AclBinding): boolean {
 }
 
 /** Warns if no superuser remains. The owner token can still create one. @param left The remaining users. */
-function warnIfLastSuperuser(left: readonly User[], { warn }: ShellDeps): void {
-  if (left.some(({ canLogIn, acls }) => canLogIn && acls.some(isSuperuserAcl))) {
+function warnIfLastSuperuser(remaining: readonly User[], { warn }: ShellDeps): void {
+  if (remaining.some(({ canLogIn, acls }) => canLogIn && acls.some(isSuperuserAcl))) {
     return;
   }
   warn(
@@ -325,14 +329,14 @@ function warnIfLastSuperuser(left: readonly User[], { warn }: ShellDeps): void {
 }
 
 /** Rejects revoking an ACL that doesn't exist, which would otherwise appear to succeed. @throws {FailureError} */
-function requireAcls(acls: readonly AclBinding[], user: User, parts: ShellDeps): void {
+function requireAcls(acls: readonly AclBinding[], user: User, deps: ShellDeps): void {
   const textOf = (acl: AclBinding) => aclsByResource([acl])[0]!;
   const grantedAcls = user.acls.map(textOf);
   const missing = acls.map(textOf).filter((text) => !grantedAcls.includes(text));
   if (missing.length === 0) return;
   throw new FailureError(
     `${user.name} has no ACL for ${missing.join(" or ")}, so nothing was revoked. ` +
-      `Run ${parts.prefix}users to list its ACLs.`,
+      `Run ${deps.prefix}users to list its ACLs.`,
   );
 }
 
@@ -348,8 +352,8 @@ function requireUser(name: string, users: readonly User[]): User {
 }
 
 function hintFor(word: string, choices: readonly string[]): string {
-  const near = nearest(word, choices);
-  return near === undefined ? "" : ` Did you mean ${near}?`;
+  const suggestion = nearest(word, choices);
+  return suggestion === undefined ? "" : ` Did you mean ${suggestion}?`;
 }
 
 const PASSWORD_NOTE =

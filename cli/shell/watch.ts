@@ -35,29 +35,30 @@ export async function watchCluster(
   client: WalrusClient,
   { flags, signal, output }: { flags: WatchFlags; signal: AbortSignal; output: Output },
 ): Promise<number> {
-  const isScreen = output.isTerminal && !flags.json && flags.count !== 1;
+  const isFullScreen = output.isTerminal && !flags.json && flags.count !== 1;
   let before: ClusterSnapshot | null = null;
-  let isEntered = false;
+  let isScreenActive = false;
   try {
-    for (let left = flags.count ?? Infinity; left > 0 && !signal.aborted; left--) {
+    for (let remaining = flags.count ?? Infinity; remaining > 0 && !signal.aborted; remaining--) {
       try {
         const now: ClusterSnapshot = await readCluster(client, flags);
         if (signal.aborted) break;
-        if (isScreen && !isEntered) {
-          isEntered = true;
+        if (isFullScreen && !isScreenActive) {
+          isScreenActive = true;
           output.out(ENTER_SCREEN);
         }
-        draw({ now, before }, { output, isScreen, isJson: flags.json ?? false });
+        draw({ now, before }, { output, isFullScreen, isJson: flags.json ?? false });
         before = now;
       } catch (error) {
-        const isUnread = error instanceof Deno.errors.BrokenPipe || error instanceof OutputError;
-        if (before === null || isUnread) throw error;
-        printError(error, { output, isScreen });
+        const isOutputClosed = error instanceof Deno.errors.BrokenPipe ||
+          error instanceof OutputError;
+        if (before === null || isOutputClosed) throw error;
+        printError(error, { output, isFullScreen });
       }
-      if (left > 1) await pause(flags.interval * 1000, signal);
+      if (remaining > 1) await pause(flags.interval * 1000, signal);
     }
   } finally {
-    if (isEntered) output.out(LEAVE_SCREEN);
+    if (isScreenActive) output.out(LEAVE_SCREEN);
   }
   return EXIT.ok;
 }
@@ -75,14 +76,14 @@ async function readCluster(client: WalrusClient, { json }: WatchFlags): Promise<
 
 function draw(
   change: { now: ClusterSnapshot; before: ClusterSnapshot | null },
-  { output, isScreen, isJson }: { output: Output; isScreen: boolean; isJson: boolean },
+  { output, isFullScreen, isJson }: { output: Output; isFullScreen: boolean; isJson: boolean },
 ): void {
   if (isJson) {
     const { cluster, topics } = change.now;
     return output.out(`${printableJson({ ...cluster, topics })}\n`);
   }
   const size = screenSize();
-  if (!isScreen) {
+  if (!isFullScreen) {
     const lines = output.isTerminal
       ? clusterScreen(change, { ...size, rows: Infinity, paint: output.paint })
       : [clusterLine(change)];
@@ -96,9 +97,9 @@ function draw(
 
 function printError(
   error: unknown,
-  { output, isScreen }: { output: Output; isScreen: boolean },
+  { output, isFullScreen }: { output: Output; isFullScreen: boolean },
 ): void {
   const line = `walrus: ${describeError(error, { withStack: false })}`;
-  if (isScreen) output.out(`${HOME}${output.paint("red", line)}${CLEAR_LINE}`);
+  if (isFullScreen) output.out(`${HOME}${output.paint("red", line)}${CLEAR_LINE}`);
   else output.error(`${line}\n`);
 }

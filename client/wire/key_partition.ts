@@ -8,14 +8,14 @@ const SEED = 0x9747b28c;
 const MULTIPLIER = 0x5bd1e995;
 const SHIFT = 24;
 const WORD_BYTES = 4;
-const POSITIVE = 0x7fffffff;
+const SIGN_CLEAR_MASK = 0x7fffffff;
 
 /**
  * Returns the partition for a key, using Kafka's default partitioner. Messages with the same key therefore go to the
  * same partition, regardless of the client.
  */
 export function partitionOfKey(key: Uint8Array, partitions: number): number {
-  return (murmur2(key) & POSITIVE) % partitions;
+  return (murmur2(key) & SIGN_CLEAR_MASK) % partitions;
 }
 
 /** 32-bit MurmurHash2 with Kafka's seed. Returns a signed integer. */
@@ -29,10 +29,10 @@ export function murmur2(bytes: Uint8Array): number {
     word = Math.imul(word ^ word >>> SHIFT, MULTIPLIER);
     hash = Math.imul(hash, MULTIPLIER) ^ word;
   }
-  const left = length - at;
-  if (left > 2) hash ^= bytes[at + 2]! << 16;
-  if (left > 1) hash ^= bytes[at + 1]! << 8;
-  if (left > 0) hash = Math.imul(hash ^ bytes[at]!, MULTIPLIER);
+  const remaining = length - at;
+  if (remaining > 2) hash ^= bytes[at + 2]! << 16;
+  if (remaining > 1) hash ^= bytes[at + 1]! << 8;
+  if (remaining > 0) hash = Math.imul(hash ^ bytes[at]!, MULTIPLIER);
   hash = Math.imul(hash ^ hash >>> 13, MULTIPLIER);
   return hash ^ hash >>> 15;
 }

@@ -43,7 +43,7 @@ export interface SegmentState {
   under_replicated: boolean;
   /** Seal time in milliseconds since the Unix epoch, or `null` if the segment is open or the time is unknown. */
   sealed_ms: number | null;
-  /** Whether acknowledged messages may have been lost, because too many replicas had possible data loss at the seal. */
+  /** Whether acknowledged messages may have been lost. Set if too many replicas may have lost data before the seal. */
   may_have_lost: boolean;
   /** Present if this entry summarizes a range of offloaded segments. The counts are then totals for the range. */
   folded?: { last_segment: number; segment_count: number };

@@ -7,14 +7,14 @@
 import { createContext } from "preact";
 
 /** Maximum number of recent samples per series: ten minutes at a five-second interval. */
-const VALUES_MAX = 120;
+const RECENT_SAMPLES_MAX = 120;
 /** Interval to which older samples are downsampled. They cover one hour. */
 const OLDER_STEP_MS = 30_000;
-const OLDER_MAX = 120;
+const OLDER_SAMPLES_MAX = 120;
 /** Maximum number of series. The least recently updated series is evicted. */
-const NAMES_MAX = 2000;
+const SERIES_MAX = 2000;
 /** Window over which rates are averaged. */
-const RATE_MS = 20_000;
+const RATE_WINDOW_MS = 20_000;
 
 /** A timestamped value. */
 export interface Sample {
@@ -37,14 +37,14 @@ export class History {
     const samples = this.#samples.get(name) ?? { older: [], recent: [] };
     const { older, recent } = samples;
     recent.push({ atMs, value });
-    if (recent.length > VALUES_MAX) {
+    if (recent.length > RECENT_SAMPLES_MAX) {
       const oldest = recent.shift()!;
       if (oldest.atMs - (older.at(-1)?.atMs ?? -Infinity) >= OLDER_STEP_MS) older.push(oldest);
-      if (older.length > OLDER_MAX) older.shift();
+      if (older.length > OLDER_SAMPLES_MAX) older.shift();
     }
     this.#samples.delete(name);
     this.#samples.set(name, samples);
-    if (this.#samples.size > NAMES_MAX) this.#samples.delete(this.#samples.keys().next().value!);
+    if (this.#samples.size > SERIES_MAX) this.#samples.delete(this.#samples.keys().next().value!);
   }
 
   /** Returns the samples of a series, oldest first. */
@@ -58,7 +58,7 @@ export class History {
     const samples = this.samplesOf(name);
     const last = samples.at(-1);
     if (last === undefined) return null;
-    const first = samples.find(({ atMs }) => last.atMs - atMs <= RATE_MS)!;
+    const first = samples.find(({ atMs }) => last.atMs - atMs <= RATE_WINDOW_MS)!;
     return first === last ? null : rateBetween(first, last);
   }
 

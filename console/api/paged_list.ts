@@ -52,7 +52,7 @@ export class PagedList<Page extends ListPage, Item> {
   readonly #onChange: () => void;
   readonly #pages: Page[] = [];
   #isLoading = false;
-  #shown = { from: 0, to: 0 };
+  #visibleRange = { from: 0, to: 0 };
 
   constructor(
     source: ListSource<Page, Item>,
@@ -67,7 +67,7 @@ export class PagedList<Page extends ListPage, Item> {
 
   /** Sets the range of visible items. */
   show(from: number, to: number): void {
-    this.#shown = { from, to };
+    this.#visibleRange = { from, to };
   }
 
   /** Reads the next page, if there is one. */
@@ -84,8 +84,8 @@ export class PagedList<Page extends ListPage, Item> {
   /** Reloads the visible pages. @throws {RequestError} */
   async refresh(signal: AbortSignal): Promise<void> {
     if (this.#order !== null) return await this.#readAll(signal);
-    const first = Math.floor(this.#shown.from / PAGE_ITEMS);
-    const last = Math.floor(Math.max(0, this.#shown.to - 1) / PAGE_ITEMS);
+    const first = Math.floor(this.#visibleRange.from / PAGE_ITEMS);
+    const last = Math.floor(Math.max(0, this.#visibleRange.to - 1) / PAGE_ITEMS);
     for (let index = first; index <= last; index++) {
       // Use the previous page's current cursor. A stale one would skip or repeat items after an insertion or deletion.
       const after = index === 0 ? undefined : this.#pages[index - 1]?.next ?? null;

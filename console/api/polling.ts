@@ -39,10 +39,10 @@ export function usePolled<T>(path: string | null, everyMs: number): Polled<T> {
       if (!signal.aborted) setState({ path, value, error: null });
     } catch (error) {
       if (signal.aborted) return;
-      const isOther = (last: { path: string | null }) => last.path !== path;
+      const hasPathChanged = (last: { path: string | null }) => last.path !== path;
       setState((last) => ({
         path,
-        value: isOther(last) ? null : last.value,
+        value: hasPathChanged(last) ? null : last.value,
         error: asRequestError(error),
       }));
       throw error;

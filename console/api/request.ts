@@ -34,19 +34,19 @@ export type Query = Record<string, string | number | readonly string[] | undefin
  * Builds an API path with escaped segments: `apiPath(["topics", name], { limit: 10 })`. The path is relative to the
  * page, because a proxy may serve the console under a path prefix.
  */
-export function apiPath(parts: readonly string[], query: Query = {}): string {
-  return `v1/${encodePath(parts, query)}`;
+export function apiPath(segments: readonly string[], query: Query = {}): string {
+  return `v1/${encodePath(segments, query)}`;
 }
 
 /** Joins escaped path segments and a query string. */
-export function encodePath(parts: readonly string[], query: Query): string {
+export function encodePath(segments: readonly string[], query: Query): string {
   const search = new URLSearchParams();
   for (const [name, value] of Object.entries(query)) {
     if (value === undefined || value === "") continue;
     for (const each of typeof value === "object" ? value : [value]) search.append(name, `${each}`);
   }
   const text = search.toString();
-  return `${parts.map(encodeURIComponent).join("/")}${text === "" ? "" : `?${text}`}`;
+  return `${segments.map(encodeURIComponent).join("/")}${text === "" ? "" : `?${text}`}`;
 }
 
 /** Sends a request and returns the parsed JSON response. @throws {RequestError} */

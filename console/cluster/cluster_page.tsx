@@ -87,10 +87,10 @@ function Problems({ problems }: { problems: readonly ClusterProblem[] }): JSX.El
     );
   }
   // Group similar problems, because one failed node affects many partitions.
-  const alike = Map.groupBy(problems, ({ advice, severity }) => `${severity} ${advice}`);
+  const similarProblems = Map.groupBy(problems, ({ advice, severity }) => `${severity} ${advice}`);
   return (
     <ul class="problems">
-      {[...alike.values()].map(([first, ...others]) => (
+      {[...similarProblems.values()].map(([first, ...others]) => (
         <li key={first!.advice} class={first!.severity}>
           <Icon name="warning" />
           <div>

@@ -16,7 +16,7 @@ const CELL_HEIGHT_PX = 7;
 /** Minimum number of columns, so that the few segments of a new topic are not stretched. */
 const COLUMNS_MIN = 16;
 /** Fraction of a column's width that its cells fill. */
-const CELL_SHARE = 0.9;
+const CELL_WIDTH_RATIO = 0.9;
 
 type Partition = Cluster["segments"][number];
 
@@ -25,7 +25,7 @@ export function SegmentMap(
   { nodes, partitions }: { nodes: readonly Node[]; partitions: readonly Partition[] },
 ): JSX.Element | null {
   if (partitions.length === 0) return null;
-  // Partitions with the most rollovers come first. This order is stable between refreshes.
+  // Partitions with the most segment rolls come first. This order is stable between refreshes.
   const sorted = [...partitions].sort((a, b) => newestOf(b) - newestOf(a));
   const columns = Math.max(COLUMNS_MIN, ...partitions.map(({ segments }) => segments.length));
   return (
@@ -88,7 +88,7 @@ function Lanes(
                 : "lacks"}
               x={`${(first + index) * columnPercent}%`}
               y={lane * LANE_HEIGHT_PX}
-              width={`${CELL_SHARE * columnPercent}%`}
+              width={`${CELL_WIDTH_RATIO * columnPercent}%`}
               height={CELL_HEIGHT_PX}
               rx={2}
               style={{ fill: `var(${nodeColour(id)})` }}

@@ -91,11 +91,11 @@ function offsetColumns({ members, offsets }: GroupDetails): Column<GroupOffset>[
   const linkOf = ({ committed, partition, topic }: GroupOffset) =>
     linkTo(["topics", topic], { partition, from: committed ?? "oldest" });
   return [
-    ["Topic", (position) => <a href={linkOf(position)}>{position.topic}</a>],
+    ["Topic", (row) => <a href={linkOf(row)}>{row.topic}</a>],
     ["Partition", ({ partition }) => partition, "number"],
     ["Committed offset", ({ committed }) => count(committed), "number"],
     ["End offset", ({ end }) => count(end), "number"],
-    ["Lag", ({ lag }) => <Lag lag={lag} share={(lag ?? 0) / lagMax} />, "number"],
+    ["Lag", ({ lag }) => <Lag lag={lag} ratio={(lag ?? 0) / lagMax} />, "number"],
     [
       "Consumer",
       ({ member }) => member === null ? <span class="quiet">none</span> : clients.get(member),
@@ -111,11 +111,11 @@ const MEMBER_COLUMNS: readonly Column<GroupMember>[] = [
   ["Member ID", ({ id }) => id, "mono"],
 ];
 
-function Lag({ lag, share }: { lag: number | null; share: number }): JSX.Element {
+function Lag({ lag, ratio }: { lag: number | null; ratio: number }): JSX.Element {
   return (
     <>
       <span class="lag-bar" aria-hidden="true">
-        <i style={{ width: `${100 * share}%` }} />
+        <i style={{ width: `${100 * ratio}%` }} />
       </span>
       {count(lag)}
     </>

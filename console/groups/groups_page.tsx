@@ -8,7 +8,7 @@ import "./groups.css";
 import type { JSX } from "preact";
 import { useContext, useMemo } from "preact/hooks";
 import { type Group, type GroupPage, HistoryContext } from "../api/mod.ts";
-import { count, Empty, ListView, NoneAuthorized, Sparkline } from "../ui/mod.ts";
+import { count, Empty, ListView, NoAccess, Sparkline } from "../ui/mod.ts";
 
 /** Lists the consumer groups with their lag. */
 export function GroupsPage({ canDescribeAll }: { canDescribeAll: boolean }): JSX.Element {
@@ -38,7 +38,7 @@ export function GroupsPage({ canDescribeAll }: { canDescribeAll: boolean }): JSX
             </p>
           </Empty>
         )
-        : <NoneAuthorized what="groups" />}
+        : <NoAccess what="groups" />}
     />
   );
 }

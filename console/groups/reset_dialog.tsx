@@ -61,14 +61,18 @@ export function ResetDialog(
 }
 
 function Changes({ changes }: Pick<GroupChanges, "changes">): JSX.Element {
-  const again = changes.reduce((sum, { from, to }) => sum + Math.max(0, (from ?? to) - to), 0);
-  const skipped = changes.reduce((sum, { from, to }) => sum + Math.max(0, to - (from ?? to)), 0);
+  const replayCount = changes.reduce(
+    (sum, { from, to }) => sum + Math.max(0, (from ?? to) - to),
+    0,
+  );
+  const skipCount = changes.reduce((sum, { from, to }) => sum + Math.max(0, to - (from ?? to)), 0);
   return (
     <section class="changes" aria-label="Offset changes">
       <p>
-        {again === 0 && skipped === 0 && "No change: the group is already at these offsets."}
-        {again > 0 && `The group will replay ${counted(again, "message")}. `}
-        {skipped > 0 && `The group will skip ${counted(skipped, "message")}.`}
+        {replayCount === 0 && skipCount === 0 &&
+          "No change: the group is already at these offsets."}
+        {replayCount > 0 && `The group will replay ${counted(replayCount, "message")}. `}
+        {skipCount > 0 && `The group will skip ${counted(skipCount, "message")}.`}
       </p>
       <Table columns={CHANGE_COLUMNS} rows={changes} />
     </section>

@@ -6,7 +6,7 @@
 
 import type { JSX } from "preact";
 import { ExactNumber } from "../../world/exact_json.ts";
-import { countValues, shownText } from "./values.ts";
+import { countValues, truncateText } from "./values.ts";
 
 /** Maximum number of members shown per array or object. */
 const MEMBERS_MAX = 500;
@@ -43,40 +43,42 @@ function Node(
   },
 ): JSX.Element {
   if (typeof value !== "object" || value === null || value instanceof ExactNumber) {
-    return <Simple value={value} path={path} onFilter={onFilter} />;
+    return <Primitive value={value} path={path} onFilter={onFilter} />;
   }
   const isList = Array.isArray(value);
   const members = Object.entries(value);
   const [open, close] = isList ? "[]" : "{}";
-  const shown = members.slice(0, Math.min(MEMBERS_MAX, Math.ceil(valuesMax)));
+  const visibleMembers = members.slice(0, Math.min(MEMBERS_MAX, Math.ceil(valuesMax)));
   if (members.length === 0) return <span>{`${open}${close}`}</span>;
   return (
     <>
       {open}
       <ul>
-        {shown.map(([name, member]) => (
+        {visibleMembers.map(([name, member]) => (
           <li key={name}>
             {!isList && <span class="json-name">{name}:</span>}
             <Node
               value={member}
               path={[...path, name]}
-              valuesMax={valuesMax / shown.length}
+              valuesMax={valuesMax / visibleMembers.length}
               onFilter={onFilter}
             />
           </li>
         ))}
-        {members.length > shown.length && <li>… {members.length - shown.length} more</li>}
+        {members.length > visibleMembers.length && (
+          <li>… {members.length - visibleMembers.length} more</li>
+        )}
       </ul>
       {close}
     </>
   );
 }
 
-function Simple(
+function Primitive(
   { onFilter, path, value }: JsonTreeProps & { path: readonly string[] },
 ): JSX.Element {
   const kind = value === null ? "null" : value instanceof ExactNumber ? "number" : typeof value;
-  const text = kind === "string" ? shownText(JSON.stringify(value)) : `${value}`;
+  const text = kind === "string" ? truncateText(JSON.stringify(value)) : `${value}`;
   const condition = `${path.join(".")}=${value}`;
   // Conditions use dot-separated paths, so field names must not contain dots or operators.
   const canFilter = path.length > 0 && value !== null &&

@@ -11,37 +11,41 @@ import type { MessageWindow, View } from "./message_window.ts";
 
 /** Messages are batched for this interval, so that the list renders only a few times per second. */
 const BATCH_INTERVAL_MS = 200;
-/** Reconnect backoff for when the browser stops retrying. It starts low, because a starting node is soon ready. */
+/** Reconnect backoff after the browser stops retrying. The first delay is short, because nodes start quickly. */
 const BACKOFF = new Backoff({ minMs: 250, maxMs: 5000 });
 
-/** Adds new messages to `window` while `isOn` is true. Returns whether the connection is broken. */
-export function useLive(window: MessageWindow, view: View, isOn: boolean): boolean {
-  const [isBroken, setBroken] = useState(false);
-  const canStart = isOn && window.after !== null;
+/** Adds new messages to `window` while `isEnabled` is true. Returns whether the feed is reconnecting. */
+export function useLiveFeed(window: MessageWindow, view: View, isEnabled: boolean): boolean {
+  const [isReconnecting, setReconnecting] = useState(false);
+  const canStart = isEnabled && window.after !== null;
   useEffect(() => {
     if (!canStart) return;
-    const feed = new LiveFeed(window, view, setBroken);
+    const feed = new LiveFeed(window, view, setReconnecting);
     return () => feed.close();
   }, [window, canStart]);
-  return isOn && isBroken;
+  return isEnabled && isReconnecting;
 }
 
 class LiveFeed {
   readonly #window: MessageWindow;
   readonly #view: View;
-  readonly #onBroken: (isBroken: boolean) => void;
+  readonly #onReconnecting: (isReconnecting: boolean) => void;
   #source: EventSource;
-  #waiting: Message[] = [];
+  #buffer: Message[] = [];
   /** Page cursor after the last event. */
   #after: string;
-  #timer = 0;
-  #retry = 0;
+  #flushTimer = 0;
+  #reconnectTimer = 0;
   #failures = 0;
 
-  constructor(window: MessageWindow, view: View, onBroken: (isBroken: boolean) => void) {
+  constructor(
+    window: MessageWindow,
+    view: View,
+    onReconnecting: (isReconnecting: boolean) => void,
+  ) {
     this.#window = window;
     this.#view = view;
-    this.#onBroken = onBroken;
+    this.#onReconnecting = onReconnecting;
     this.#after = window.after!;
     this.#source = this.#connect();
   }
@@ -52,32 +56,34 @@ class LiveFeed {
     const path = apiPath(["topics", topic, "messages", "live"], query);
     const source = new EventSource(path);
     source.onerror = () => {
-      this.#onBroken(true);
+      this.#onReconnecting(true);
       // The browser reconnects automatically with Last-Event-ID, except after an HTTP error, such as 503 from a
       // starting node or 502 from a proxy.
       if (source.readyState !== EventSource.CLOSED) return;
       const delayMs = BACKOFF.ceilingMs(++this.#failures);
-      this.#retry = Number(globalThis.setTimeout(() => this.#source = this.#connect(), delayMs));
+      this.#reconnectTimer = Number(
+        globalThis.setTimeout(() => this.#source = this.#connect(), delayMs),
+      );
     };
     source.onopen = () => {
       this.#failures = 0;
-      this.#onBroken(false);
+      this.#onReconnecting(false);
     };
     source.onmessage = ({ data, lastEventId }) => {
-      this.#waiting.push(JSON.parse(data));
+      this.#buffer.push(JSON.parse(data));
       this.#after = lastEventId;
-      if (this.#timer === 0) {
-        this.#timer = Number(globalThis.setTimeout(() => this.#flush(), BATCH_INTERVAL_MS));
+      if (this.#flushTimer === 0) {
+        this.#flushTimer = Number(globalThis.setTimeout(() => this.#flush(), BATCH_INTERVAL_MS));
       }
     };
     return source;
   }
 
   #flush(): void {
-    this.#timer = 0;
-    const messages = this.#waiting;
+    this.#flushTimer = 0;
+    const messages = this.#buffer;
     if (messages.length === 0) return;
-    this.#waiting = [];
+    this.#buffer = [];
     this.#window.add("newer", {
       messages,
       unreadable: [],
@@ -89,8 +95,8 @@ class LiveFeed {
   /** Closes the stream, and flushes the buffered messages. */
   close(): void {
     this.#source.close();
-    globalThis.clearTimeout(this.#retry);
-    globalThis.clearTimeout(this.#timer);
+    globalThis.clearTimeout(this.#reconnectTimer);
+    globalThis.clearTimeout(this.#flushTimer);
     this.#flush();
   }
 }

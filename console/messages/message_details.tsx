@@ -20,7 +20,7 @@ import {
 } from "../ui/mod.ts";
 import { JsonTree } from "./json_tree.tsx";
 import { linkToMessage } from "./view_query.ts";
-import { hexDump, lengthOf, objectOf, preview, shownText } from "./values.ts";
+import { hexDump, lengthOf, objectOf, preview, truncateText } from "./values.ts";
 
 type Form = "JSON" | "Text" | "Hex";
 
@@ -110,7 +110,7 @@ function Value(
         {typeof value === "string" && <CopyButton text={value} />}
       </div>
       {form === "JSON" && <JsonTree value={json} onFilter={onFilter} />}
-      {form === "Text" && <pre class="text">{shownText(value as string)}</pre>}
+      {form === "Text" && <pre class="text">{truncateText(value as string)}</pre>}
       {form === "Hex" && <pre class="hex">{hexDump(value)}</pre>}
     </section>
   );

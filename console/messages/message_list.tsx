@@ -31,8 +31,10 @@ export function MessageList(props: MessageListProps): JSX.Element {
   const now = new Date();
   const hasKeys = messages.some(({ key }) => key !== null);
   const oldest = messages[0]?.time ?? null;
-  const hasDays = oldest !== null && !isSameDay(new Date(oldest), now);
-  const index = selected === null ? -1 : messages.findIndex((message) => isSame(message, selected));
+  const showsDates = oldest !== null && !isSameDay(new Date(oldest), now);
+  const index = selected === null
+    ? -1
+    : messages.findIndex((message) => isSameMessage(message, selected));
   const move = (event: KeyboardEvent) => {
     const step = { ArrowDown: 1, j: 1, ArrowUp: -1, k: -1 }[event.key];
     if (step === undefined || event.ctrlKey || event.metaKey || messages.length === 0) return;
@@ -43,7 +45,7 @@ export function MessageList(props: MessageListProps): JSX.Element {
   };
   const load = (direction: Direction) => void window.load(direction);
   return (
-    <div class={hasDays ? "message-list has-days" : "message-list"}>
+    <div class={showsDates ? "message-list has-days" : "message-list"}>
       <VirtualTable
         label="Messages"
         head={
@@ -113,7 +115,7 @@ function isSameDay(a: Date, b: Date): boolean {
 }
 
 /** Whether two messages have the same partition and offset. */
-export function isSame(a: Message, b: Message): boolean {
+export function isSameMessage(a: Message, b: Message): boolean {
   return a.offset === b.offset && a.partition === b.partition;
 }
 

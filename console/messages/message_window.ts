@@ -74,7 +74,7 @@ export class MessageWindow {
   readonly #read: ReadPage;
   readonly #closed = new AbortController();
   #pages: Page[] = [];
-  #failed: Direction = "older";
+  #failedDirection: Direction = "older";
 
   /** @param onChange Called when a public field changes. */
   constructor(view: View, onChange: () => void, read: ReadPage = request) {
@@ -121,7 +121,7 @@ export class MessageWindow {
     } catch (error) {
       if (signal.aborted) return;
       this.error = asRequestError(error);
-      this.#failed = direction;
+      this.#failedDirection = direction;
     }
     this.loading.delete(direction);
     this.#onChange();
@@ -144,7 +144,7 @@ export class MessageWindow {
   /** Retries the failed load. */
   async retry(): Promise<void> {
     this.error = null;
-    await this.load(this.#failed);
+    await this.load(this.#failedDirection);
   }
 
   /** Checks for messages after the last one, without adding them to the window. */
@@ -153,7 +153,8 @@ export class MessageWindow {
     const { signal } = this.#closed;
     const { after } = this;
     const page = await this.#read(this.#pathOf("newer", 1), { signal }).catch(() => null);
-    // The messages may have been loaded meanwhile. Don't compare `page.before`: it also lists newly added partitions.
+    // Ignore the page if the window has advanced meanwhile. `page.before` can't show that, because it may differ from
+    // `after` just by listing newly added partitions.
     if (page === null || page.messages.length === 0 || after !== this.after) return;
     this.hasNew = true;
     this.#onChange();
@@ -180,7 +181,7 @@ export class MessageWindow {
       this.#pages.push(page);
       this.hasNew = false;
     }
-    while (this.#pages.length > 1 && this.#isTooLarge()) this.#dropFrom(direction);
+    while (this.#pages.length > 1 && this.#isTooLarge()) this.#evictOpposite(direction);
     this.messages = this.#pages.flatMap(({ messages }) => messages);
     this.unreadable = this.#pages.flatMap(({ unreadable }) => unreadable);
     this.#onChange();
@@ -198,8 +199,8 @@ export class MessageWindow {
     return messages > MESSAGES_MAX || characters > CHARACTERS_MAX;
   }
 
-  #dropFrom(grown: Direction): void {
-    if (grown === "newer") {
+  #evictOpposite(growthDirection: Direction): void {
+    if (growthDirection === "newer") {
       this.base += this.#pages.shift()!.messages.length;
       this.ended.delete("older");
     } else {

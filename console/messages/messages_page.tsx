@@ -22,7 +22,7 @@ import {
   useRoute,
 } from "../ui/mod.ts";
 import { useHighlight } from "./highlight.ts";
-import { useLive } from "./live_feed.ts";
+import { useLiveFeed } from "./live_feed.ts";
 import { MessageDetails } from "./message_details.tsx";
 import { MessageList } from "./message_list.tsx";
 import { MessageWindow, type View } from "./message_window.ts";
@@ -43,8 +43,8 @@ export function MessagesPage({ topic }: { topic: TopicDetails }): JSX.Element {
   // Keep the object's identity until the URL selects a different view.
   const view = useMemo(() => requested, [JSON.stringify(requested)]);
   const isLive = query.has("live");
-  const { isHidden, visits } = useVisits(isLive);
-  const window = useMessageWindow(view, topic, { isLive, visits });
+  const { isHidden, resumeCount } = useTabVisibility(isLive);
+  const window = useMessageWindow(view, topic, { isLive, resumeCount });
   const [selected, setSelected] = useState<Message | null>(null);
   const [sending, setSending] = useState<{ original: Message | null } | null>(null);
   const [isAtEnd, setAtEnd] = useState(true);
@@ -59,24 +59,24 @@ export function MessagesPage({ topic }: { topic: TopicDetails }): JSX.Element {
     if (opensFirst && first !== undefined) setSelected(first);
   }, [window, first === undefined, opensFirst]);
   useHighlight(".messages", view.filter);
-  const isBroken = useLive(window, view, isLive && !isHidden);
+  const isReconnecting = useLiveFeed(window, view, isLive && !isHidden);
   const show = (change: Partial<View>) => {
     const next = { ...view, ...change };
     const live = isLive && next.start.at === "newest" ? 1 : undefined;
     // Don't add a browser history entry for each pause in typing.
-    const isSmallChange =
+    const replaceHistory =
       (view.filter !== "" && next.filter !== "" && view.filter !== next.filter) ||
       (view.start.at === "time" && next.start.at === "time" && view.start !== next.start);
-    go(linkTo(["topics", topic.name], { ...queryOf(next), live }), { isSmallChange });
+    go(linkTo(["topics", topic.name], { ...queryOf(next), live }), { replaceHistory });
   };
   const setLive = (isLive: boolean) => {
     const isAtNewest = window.ended.has("newer");
     const start = isLive && !isAtNewest ? { at: "newest" } as const : view.start;
     const query = { ...queryOf({ ...view, start }), live: isLive ? 1 : undefined };
-    go(linkTo(["topics", topic.name], query), { isSmallChange: true });
+    go(linkTo(["topics", topic.name], query), { replaceHistory: true });
     if (isLive) setAtEnd(true);
   };
-  const toEnd = () => {
+  const scrollToEnd = () => {
     setAtEnd(true);
     // In live mode the feed delivers the message, so loading it would duplicate it.
     if (!isLive) void window.loadNew();
@@ -124,12 +124,12 @@ export function MessagesPage({ topic }: { topic: TopicDetails }): JSX.Element {
             />
           )}
         {window.hasNew && !isLive && (
-          <button type="button" class="fresh" onClick={toEnd}>
+          <button type="button" class="fresh" onClick={scrollToEnd}>
             <Icon name="down" />New messages
           </button>
         )}
       </div>
-      <Status window={window} isLive={isLive} isBroken={isBroken} />
+      <Status window={window} isLive={isLive} isReconnecting={isReconnecting} />
       {selected !== null && (
         <MessageDetails
           topic={topic.name}
@@ -146,7 +146,7 @@ export function MessagesPage({ topic }: { topic: TopicDetails }): JSX.Element {
           partitionCount={topic.partitionCount}
           original={sending.original}
           onClose={() => setSending(null)}
-          onStored={toEnd}
+          onProduced={scrollToEnd}
         />
       )}
     </div>
@@ -157,36 +157,39 @@ export function MessagesPage({ topic }: { topic: TopicDetails }): JSX.Element {
  * Returns whether the tab is hidden, and how often a live view was shown again after a long absence. Hidden tabs must
  * close their streams: a browser allows six connections per host, so six hidden tabs would block all requests.
  */
-function useVisits(isLive: boolean): { isHidden: boolean; visits: number } {
-  const [{ hiddenSinceMs, visits }, setState] = useState({
+function useTabVisibility(isLive: boolean): { isHidden: boolean; resumeCount: number } {
+  const [{ hiddenSinceMs, resumeCount }, setState] = useState({
     /** `null` while the tab is visible. */
     hiddenSinceMs: document.hidden ? Date.now() : null,
-    visits: 0,
+    resumeCount: 0,
   });
   useListener(document, "visibilitychange", () =>
     setState((last) => {
       const sinceMs = last.hiddenSinceMs ?? Date.now();
       if (document.hidden) return { ...last, hiddenSinceMs: sinceMs };
-      const isVisit = isLive && Date.now() - sinceMs > ABSENCE_MS_MAX;
-      return { hiddenSinceMs: null, visits: isVisit ? last.visits + 1 : last.visits };
+      const isLongAbsence = isLive && Date.now() - sinceMs > ABSENCE_MS_MAX;
+      return {
+        hiddenSinceMs: null,
+        resumeCount: isLongAbsence ? last.resumeCount + 1 : last.resumeCount,
+      };
     }));
-  return { isHidden: hiddenSinceMs !== null, visits };
+  return { isHidden: hiddenSinceMs !== null, resumeCount };
 }
 
 /**
  * Opens a window for the view, and checks for new messages when the topic's end offset advances. A live window starts
- * at the newest messages, because millions may have arrived since the last visit.
+ * at the newest messages, because millions may have arrived while the tab was hidden.
  */
 function useMessageWindow(
   view: View,
   topic: TopicDetails,
-  { isLive, visits }: { isLive: boolean; visits: number },
+  { isLive, resumeCount }: { isLive: boolean; resumeCount: number },
 ): MessageWindow {
   const [, update] = useReducer<number, void>((version) => version + 1, 0);
   const window = useMemo(() => {
     const start = isLive ? { at: "newest" } as const : view.start;
     return new MessageWindow({ ...view, start }, update);
-  }, [view, topic.id, visits]);
+  }, [view, topic.id, resumeCount]);
   useEffect(() => {
     void window.open();
     return () => window.close();
@@ -250,7 +253,11 @@ function Unreadable({ ranges }: { ranges: MessageWindow["unreadable"] }): JSX.El
 
 /** The status line below the list: message counts, connection state and search progress. */
 function Status(
-  { isBroken, isLive, window }: { window: MessageWindow; isLive: boolean; isBroken: boolean },
+  { isReconnecting, isLive, window }: {
+    window: MessageWindow;
+    isLive: boolean;
+    isReconnecting: boolean;
+  },
 ): JSX.Element {
   const { error, isFiltered, loading, messages, scanned, unreadable } = window;
   if (error !== null && messages.length > 0) {
@@ -265,7 +272,7 @@ function Status(
   }
   return (
     <div class="status" role="status">
-      {isLive && (isBroken ? "Reconnecting …" : <span class="is-live">Live</span>)}
+      {isLive && (isReconnecting ? "Reconnecting …" : <span class="is-live">Live</span>)}
       {isFiltered
         ? <span>{count(messages.length)} found in {count(scanned)} messages</span>
         : <span>{counted(messages.length, "message")} shown</span>}

@@ -19,20 +19,20 @@ export interface ProduceDialogProps {
   original: Message | null;
   onClose: () => void;
   /** Called after the message is acknowledged. */
-  onStored: () => void;
+  onProduced: () => void;
 }
 
 /** A form for a message's key, partition, value and headers. */
 export function ProduceDialog(props: ProduceDialogProps): JSX.Element {
-  const { onClose, onStored, original, partitionCount, topic } = props;
+  const { onClose, onProduced, original, partitionCount, topic } = props;
   const [key, setKey] = useState(original?.key ?? "");
   const [value, setValue] = useState(original === null ? "" : original.value);
-  const fixed = fixedText(original === null ? "" : original.value);
+  const placeholderText = readOnlyPlaceholder(original === null ? "" : original.value);
   const [headers, setHeaders] = useState<readonly { name: string; value: Bytes | null }[]>(
     original?.headers ?? [],
   );
   const [partition, setPartition] = useState("");
-  const [stored, setStored] = useState<MessagePosition | null>(null);
+  const [position, setPosition] = useState<MessagePosition | null>(null);
   /** A retry of the same message reuses its idempotency key, so a lost response causes no duplicate. */
   const attempt = useRef({ text: "", key: "" });
   const send = async () => {
@@ -44,8 +44,8 @@ export function ProduceDialog(props: ProduceDialogProps): JSX.Element {
     };
     const text = JSON.stringify(body);
     if (attempt.current.text !== text) attempt.current = { text, key: randomKey() };
-    setStored(null);
-    setStored(
+    setPosition(null);
+    setPosition(
       await request<MessagePosition>(apiPath(["topics", topic, "messages"]), {
         method: "POST",
         headers: { "idempotency-key": attempt.current.key },
@@ -53,15 +53,15 @@ export function ProduceDialog(props: ProduceDialogProps): JSX.Element {
       }),
     );
     attempt.current.text = "";
-    onStored();
+    onProduced();
   };
   const setHeader = (index: number, change: { name?: string; value?: string }) =>
     setHeaders(headers.map((header, at) => at === index ? { ...header, ...change } : header));
   return (
     <Dialog
       title={original === null ? `Send a message to ${topic}` : "Resend this message"}
-      action={stored === null ? "Send" : "Send another"}
-      isDone={stored !== null}
+      action={position === null ? "Send" : "Send another"}
+      isDone={position !== null}
       onClose={onClose}
       onSubmit={send}
     >
@@ -85,7 +85,7 @@ export function ProduceDialog(props: ProduceDialogProps): JSX.Element {
         )}
       </div>
       <Field label="Value">
-        {fixed === null
+        {placeholderText === null
           ? (
             <textarea
               class="mono"
@@ -96,8 +96,10 @@ export function ProduceDialog(props: ProduceDialogProps): JSX.Element {
               onInput={(event) => setValue(event.currentTarget.value)}
             />
           )
-          : <input disabled aria-label="Value" value={fixed} />}
-        <small>{fixed === null ? hintFor(value as string) : "The value is sent unchanged."}</small>
+          : <input disabled aria-label="Value" value={placeholderText} />}
+        <small>
+          {placeholderText === null ? hintFor(value as string) : "The value is sent unchanged."}
+        </small>
       </Field>
       <fieldset class="headers">
         <legend>Headers</legend>
@@ -133,10 +135,10 @@ export function ProduceDialog(props: ProduceDialogProps): JSX.Element {
           <Icon name="plus" />Add a header
         </button>
       </fieldset>
-      {stored !== null && (
+      {position !== null && (
         <Notice>
-          Stored in partition {stored.partition} at offset{" "}
-          {count(stored.offset)}, acknowledged by a majority of the replicas.
+          Stored in partition {position.partition} at offset{" "}
+          {count(position.offset)}, acknowledged by a majority of the replicas.
         </Notice>
       )}
     </Dialog>
@@ -148,7 +150,7 @@ function randomKey(): string {
 }
 
 /** Returns the placeholder for a value that is not editable, or `null` if it is editable. */
-function fixedText(value: Bytes | null): string | null {
+function readOnlyPlaceholder(value: Bytes | null): string | null {
   if (value === null) return "no value";
   if (typeof value !== "string") return "bytes";
   return value.length > TEXT_CHARACTERS_MAX ? "too large to edit" : null;

@@ -77,7 +77,7 @@ function StartField(
     setPending(at === "time" || at === "offset" ? at : null);
     if (at === "newest" || at === "oldest") onChange({ at });
   };
-  const done = (start: Start) => {
+  const applyStart = (start: Start) => {
     setPending(null);
     onChange(start);
   };
@@ -87,7 +87,7 @@ function StartField(
       {at === "time" && (
         <TimeField
           time={start.at === "time" ? start.time : ""}
-          onChange={(time) => done({ at, time })}
+          onChange={(time) => applyStart({ at, time })}
         />
       )}
       {at === "offset" && (
@@ -98,7 +98,7 @@ function StartField(
           aria-label="Start offset"
           value={start.at === "offset" ? start.offset : ""}
           onChange={({ currentTarget: { value } }) =>
-            value !== "" && done({ at, offset: Math.max(0, Math.floor(Number(value))) })}
+            value !== "" && applyStart({ at, offset: Math.max(0, Math.floor(Number(value))) })}
         />
       )}
     </span>
@@ -110,10 +110,10 @@ function TimeField(
   { onChange, time }: { time: string; onChange: (time: string) => void },
 ): JSX.Element {
   /** The input's text, and the time last reported for it. Setting any other text would discard partial input. */
-  const [own, setOwn] = useState({ text: "", time: "" });
+  const [draft, setDraft] = useState({ text: "", time: "" });
   const change = (text: string) => {
     const next = text === "" ? time : new Date(text).toISOString();
-    setOwn({ text, time: next });
+    setDraft({ text, time: next });
     if (next !== time) onChange(next);
   };
   return (
@@ -122,7 +122,7 @@ function TimeField(
       step={1}
       max="9999-12-31T23:59:59"
       aria-label="Start time"
-      value={time === own.time ? own.text : localTime(time)}
+      value={time === draft.time ? draft.text : localTime(time)}
       onChange={({ currentTarget }) => change(currentTarget.value)}
     />
   );

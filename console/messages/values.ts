@@ -73,11 +73,11 @@ function hexOf(bytes: Uint8Array): string {
 }
 
 /** Truncates a string to the display limit. */
-export function shownText(text: string): string {
-  const more = text.length - TEXT_CHARACTERS_MAX;
-  return more <= 0
+export function truncateText(text: string): string {
+  const omittedCount = text.length - TEXT_CHARACTERS_MAX;
+  return omittedCount <= 0
     ? text
-    : `${text.slice(0, TEXT_CHARACTERS_MAX)}\n… ${count(more)} more characters`;
+    : `${text.slice(0, TEXT_CHARACTERS_MAX)}\n… ${count(omittedCount)} more characters`;
 }
 
 /** Returns a hex dump with offsets, hex digits and ASCII characters. */
@@ -85,15 +85,15 @@ export function hexDump(value: Bytes): string {
   const bytes = firstBytes(value, HEX_BYTES_MAX);
   const lines: string[] = [];
   for (let at = 0; at < bytes.length; at += HEX_COLUMNS) {
-    const part = bytes.subarray(at, at + HEX_COLUMNS);
+    const row = bytes.subarray(at, at + HEX_COLUMNS);
     const characters = Array.from(
-      part,
+      row,
       (byte) => byte >= 0x20 && byte < 0x7f ? String.fromCharCode(byte) : "·",
     ).join("");
     const offset = at.toString(16).padStart(6, "0");
-    lines.push(`${offset}  ${hexOf(part).padEnd(3 * HEX_COLUMNS)} ${characters}`);
+    lines.push(`${offset}  ${hexOf(row).padEnd(3 * HEX_COLUMNS)} ${characters}`);
   }
-  const more = lengthOf(value) - bytes.length;
-  if (more > 0) lines.push(`… ${count(more)} more bytes`);
+  const omittedCount = lengthOf(value) - bytes.length;
+  if (omittedCount > 0) lines.push(`… ${count(omittedCount)} more bytes`);
   return lines.join("\n");
 }

@@ -30,12 +30,12 @@ interface Choice {
 export function QueuePage({ name, topic }: { name: string; topic: string }): JSX.Element {
   const path = ["topics", topic, "queues", name];
   const polled = usePolled<QueueDetails>(apiPath(path), REFRESH_MS);
-  const listed = usePolled<PendingMessages>(apiPath([...path, "jobs"]), REFRESH_MS);
+  const pendingMessages = usePolled<PendingMessages>(apiPath([...path, "jobs"]), REFRESH_MS);
   const [selected, choose] = useState<Choice | null>(null);
   const close = () => {
     choose(null);
     polled.refresh();
-    listed.refresh();
+    pendingMessages.refresh();
   };
   return (
     <ItemPage name={name} polled={polled} list="queues" summary={() => `of ${topic}`}>
@@ -47,8 +47,14 @@ export function QueuePage({ name, topic }: { name: string; topic: string }): JSX
           {queue.workers.length > 0 && <h2>Workers</h2>}
           {queue.workers.length > 0 && <Table columns={WORKER_COLUMNS} rows={queue.workers} />}
           <h2>Oldest pending messages</h2>
-          {listed.error !== null && <Notice isWarning>{listed.error.message}</Notice>}
-          <Table kind="jobs" columns={jobColumns(topic, choose)} rows={listed.value?.jobs ?? []} />
+          {pendingMessages.error !== null && (
+            <Notice isWarning>{pendingMessages.error.message}</Notice>
+          )}
+          <Table
+            kind="jobs"
+            columns={jobColumns(topic, choose)}
+            rows={pendingMessages.value?.jobs ?? []}
+          />
           {queue.deadLetters > 0 && <DeadLetters queue={queue} onChange={close} />}
           {selected !== null && <JobDialog selected={selected} queue={queue} onClose={close} />}
         </div>

@@ -139,29 +139,29 @@ interface DialogProps {
 }
 
 function RedriveDialog({ onClose, queue }: DialogProps): JSX.Element {
-  const [rest, setRest] = useState<RedriveResult | null>(null);
+  const [lastResult, setLastResult] = useState<RedriveResult | null>(null);
   const send = async () => {
     const result = await request<RedriveResult>(apiPath(pathOf(queue, "redrive")), {
       method: "POST",
     });
     if (result.remaining + result.deleted === 0) onClose();
-    else setRest(result);
+    else setLastResult(result);
   };
   return (
     <Dialog
       title={`Redrive ${counted(queue.deadLetters, "dead letter")} to ${queue.name}?`}
       action="Redrive all"
-      isDone={rest !== null}
-      isDisabled={rest?.remaining === 0}
+      isDone={lastResult !== null}
+      isDisabled={lastResult?.remaining === 0}
       onClose={onClose}
       onSubmit={send}
     >
       <p>Only this queue redelivers the messages. Their delivery count is reset.</p>
-      {rest !== null && (
+      {lastResult !== null && (
         <p role="status">
-          {count(rest.redriven)} redriven, {count(rest.deleted)} already deleted.
-          {rest.remaining > 0 &&
-            ` ${count(rest.remaining)} remaining: retry when the queue has capacity.`}
+          {count(lastResult.redriven)} redriven, {count(lastResult.deleted)} already deleted.
+          {lastResult.remaining > 0 &&
+            ` ${count(lastResult.remaining)} remaining: retry when the queue has capacity.`}
         </p>
       )}
     </Dialog>

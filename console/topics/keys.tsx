@@ -50,7 +50,7 @@ export function Keys({ topic: { name } }: { topic: TopicDetails }): JSX.Element 
       <SearchField
         label="Find a key"
         value={search}
-        onChange={(search) => go(linkTo(path, { search }), { isSmallChange: true })}
+        onChange={(search) => go(linkTo(path, { search }), { replaceHistory: true })}
       />
       {error !== null
         ? <Failure error={error} onRetry={refresh} />

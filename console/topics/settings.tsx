@@ -114,18 +114,18 @@ function SettingRow(
 }
 
 function DeleteTopicDialog({ name, onClose }: { name: string; onClose: () => void }): JSX.Element {
-  const [typed, setTyped] = useState("");
+  const [confirmation, setConfirmation] = useState("");
   return (
     <DeleteDialog
       path={["topics", name]}
       title={`Delete ${name}?`}
       action="Delete topic"
-      isDisabled={typed !== name}
+      isDisabled={confirmation !== name}
       onClose={onClose}
     >
       <p>All its messages are deleted. This can't be undone.</p>
       <Field label={`Type ${name} to confirm`}>
-        <Input autofocus value={typed} onText={setTyped} />
+        <Input autofocus value={confirmation} onText={setConfirmation} />
       </Field>
     </DeleteDialog>
   );

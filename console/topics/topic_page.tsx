@@ -28,17 +28,18 @@ export function TopicPage({ name, tab }: { name: string; tab: string }): JSX.Ele
       {(topic) => (
         <>
           <nav class="tabs" aria-label="Topic tabs">
-            {Object.entries(TABS).filter(([part]) => part !== "keys" || topic.isCompacted).map((
-              [part, label],
-            ) => (
-              <a
-                key={part}
-                href={linkTo(["topics", name, ...(part === "" ? [] : [part])])}
-                aria-current={part === tab ? "page" : undefined}
-              >
-                {label}
-              </a>
-            ))}
+            {Object.entries(TABS).filter(([segment]) => segment !== "keys" || topic.isCompacted)
+              .map((
+                [segment, label],
+              ) => (
+                <a
+                  key={segment}
+                  href={linkTo(["topics", name, ...(segment === "" ? [] : [segment])])}
+                  aria-current={segment === tab ? "page" : undefined}
+                >
+                  {label}
+                </a>
+              ))}
           </nav>
           {tab === "partitions"
             ? <Partitions topic={topic} />

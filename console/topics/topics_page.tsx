@@ -17,7 +17,7 @@ import {
   Icon,
   Input,
   ListView,
-  NoneAuthorized,
+  NoAccess,
   rate,
   RequestDialog,
   Select,
@@ -70,7 +70,7 @@ export function TopicsPage({ canDescribeAll }: { canDescribeAll: boolean }): JSX
             <p>A topic is created when a client first produces to it, or with the button above.</p>
           </Empty>
         )
-        : <NoneAuthorized what="topics" />}
+        : <NoAccess what="topics" />}
     >
       {isCreating && <CreateTopicDialog onClose={() => setCreating(false)} />}
     </ListView>

@@ -47,7 +47,7 @@ export function Chart(
       grid: { stroke: colour("--line"), width: 1 },
       ticks: { show: false },
     };
-    const made = new uPlot(
+    const chart = new uPlot(
       {
         width: element.clientWidth,
         height: HEIGHT_PX,
@@ -92,14 +92,14 @@ export function Chart(
       data,
       element,
     );
-    plot.current = made;
+    plot.current = chart;
     const observer = new ResizeObserver(() =>
-      made.setSize({ width: element.clientWidth, height: HEIGHT_PX })
+      chart.setSize({ width: element.clientWidth, height: HEIGHT_PX })
     );
     observer.observe(element);
     return () => {
       observer.disconnect();
-      made.destroy();
+      chart.destroy();
     };
   }, [isDark, names]);
   useEffect(() => plot.current?.setData(data));

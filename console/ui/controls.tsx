@@ -11,9 +11,9 @@ import { Icon, type IconName } from "./icons.tsx";
 import { useListener } from "./hooks.ts";
 
 /** Time for which the copy button shows its confirmation. */
-const COPIED_MS = 1500;
+const CONFIRMATION_MS = 1500;
 /** Debounce delay of the search field. */
-const TYPING_MS = 250;
+const DEBOUNCE_MS = 250;
 
 /** A button that shows only an icon. `label` is its accessible name. */
 export function IconButton(
@@ -98,7 +98,7 @@ export function CopyButton({ text }: { text: string }): JSX.Element | null {
   const [isCopied, setCopied] = useState(false);
   useEffect(() => {
     if (!isCopied) return;
-    const timer = globalThis.setTimeout(() => setCopied(false), COPIED_MS);
+    const timer = globalThis.setTimeout(() => setCopied(false), CONFIRMATION_MS);
     return () => globalThis.clearTimeout(timer);
   }, [isCopied]);
   // The Clipboard API is available only in secure contexts: HTTPS and localhost.
@@ -122,10 +122,10 @@ export function SearchField(
   const latest = useRef(onChange);
   latest.current = onChange;
   const [text, setText] = useState(value);
-  /** The last value passed to `onChange`. It returns trimmed and late as `value`, and must not overwrite the input. */
-  const reported = useRef(value);
+  /** The last text passed to `onChange`. When it comes back as `value`, it must not overwrite newer input. */
+  const lastReported = useRef(value);
   useEffect(() => {
-    if (value !== reported.current) setText(reported.current = value);
+    if (value !== lastReported.current) setText(lastReported.current = value);
   }, [value]);
   useListener(document, "keydown", (event: KeyboardEvent) => {
     const isTyping = (event.target as HTMLElement).closest("input, textarea, select, dialog");
@@ -137,8 +137,8 @@ export function SearchField(
   const change = (next: string) => {
     setText(next);
     globalThis.clearTimeout(timer.current);
-    const notify = () => latest.current(reported.current = next.trim());
-    timer.current = Number(globalThis.setTimeout(notify, TYPING_MS));
+    const notify = () => latest.current(lastReported.current = next.trim());
+    timer.current = Number(globalThis.setTimeout(notify, DEBOUNCE_MS));
   };
   return (
     <label class="search">

@@ -40,9 +40,9 @@ export function rate(perSecond: number): string {
 
 /** Formats the time of day in the browser's time zone: `14:03:22.123`. */
 export function timeOfDay(date: Date): string {
-  const two = (value: number) => `${value}`.padStart(2, "0");
-  const seconds = `${two(date.getSeconds())}.${`${date.getMilliseconds()}`.padStart(3, "0")}`;
-  return `${two(date.getHours())}:${two(date.getMinutes())}:${seconds}`;
+  const twoDigits = (value: number) => `${value}`.padStart(2, "0");
+  const seconds = `${twoDigits(date.getSeconds())}.${`${date.getMilliseconds()}`.padStart(3, "0")}`;
+  return `${twoDigits(date.getHours())}:${twoDigits(date.getMinutes())}:${seconds}`;
 }
 
 /** Formats a date as `Dec 20`, and adds the year unless it is the current one. */

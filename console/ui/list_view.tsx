@@ -28,7 +28,7 @@ export interface ListViewProps<Page extends ListPage, Item> {
   badges?: (item: Item) => ComponentChildren;
   /** The button that creates an item. */
   button?: JSX.Element;
-  /** The console can't create the first item. Hides the search field and the button while the list is empty. */
+  /** Whether the first item must be created outside the console. If so, an empty list has no search field or button. */
   isCreatedExternally?: boolean;
   /** Content for an empty list. */
   whenEmpty: JSX.Element;
@@ -47,7 +47,7 @@ export function ListView<Page extends ListPage, Item extends { name: string }>(
   const sort = query.get("sort") ?? "";
   const { list, refresh } = usePagedList(source, { search, sort });
   const select = (selection: Partial<ListSelection>) =>
-    go(linkTo([path], { search, sort, ...selection }), { isSmallChange: true });
+    go(linkTo([path], { search, sort, ...selection }), { replaceHistory: true });
   const title = titleOf(path);
   const hasItems = list.total !== null && (list.total > 0 || search !== "");
   return (

@@ -22,7 +22,7 @@ export function Empty(
 }
 
 /** The empty state of a list for a user with limited ACLs. */
-export function NoneAuthorized({ what }: { what: string }): JSX.Element {
+export function NoAccess({ what }: { what: string }): JSX.Element {
   return (
     <Empty title={`You don't have access to any ${what}`}>
       <p>Ask a superuser to grant you access.</p>

@@ -18,16 +18,16 @@ export interface Route {
 export function parseRoute(hash: string): Route {
   const [path = "", query = ""] = hash.replace(/^#?\/?/, "").split(/\?(.*)/s);
   return {
-    path: path.split("/").filter((part) => part !== "").map(decode),
+    path: path.split("/").filter((segment) => segment !== "").map(decode),
     query: new URLSearchParams(query),
   };
 }
 
-function decode(part: string): string {
+function decode(segment: string): string {
   try {
-    return decodeURIComponent(part);
+    return decodeURIComponent(segment);
   } catch {
-    return part;
+    return segment;
   }
 }
 
@@ -36,9 +36,9 @@ export function linkTo(path: readonly string[], query: Query = {}): string {
   return `#/${encodePath(path, query)}`;
 }
 
-/** Navigates to a URL. With `isSmallChange`, it replaces the current history entry instead of adding one. */
-export function go(address: string, { isSmallChange = false } = {}): void {
-  if (isSmallChange) history.replaceState(null, "", address);
+/** Navigates to a URL. With `replaceHistory`, it replaces the current history entry instead of adding one. */
+export function go(address: string, { replaceHistory = false } = {}): void {
+  if (replaceHistory) history.replaceState(null, "", address);
   else if (address !== location.hash) history.pushState(null, "", address);
   // Dispatch synchronously. With the browser's deferred event, the page would first render with stale field values.
   globalThis.dispatchEvent(new Event("hashchange"));

@@ -9,7 +9,7 @@ import type { JSX } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 
 /** Number of extra rows rendered above and below the viewport. */
-const SPARE_ROWS = 10;
+const OVERSCAN_ROWS = 10;
 /** `onNear` is called when the viewport is within this many rows of an edge. */
 const NEAR_ROWS = 40;
 
@@ -90,8 +90,8 @@ export function VirtualTable(props: VirtualTableProps): JSX.Element {
     measure();
   }, [choice?.selectedId, height]);
 
-  const from = Math.max(0, Math.floor(top / rowHeight) - SPARE_ROWS);
-  const to = Math.min(count, Math.ceil((top + height) / rowHeight) + SPARE_ROWS);
+  const from = Math.max(0, Math.floor(top / rowHeight) - OVERSCAN_ROWS);
+  const to = Math.min(count, Math.ceil((top + height) / rowHeight) + OVERSCAN_ROWS);
   useEffect(() => onShown?.(from, to), [from, to]);
   useEffect(() => {
     if (height === 0 || onNear === undefined) return;
@@ -103,10 +103,10 @@ export function VirtualTable(props: VirtualTableProps): JSX.Element {
     const element = scroller.current;
     // Scroll events fire in the next frame, so the table may already be unmounted.
     if (element === null) return;
-    const isByUser = Math.abs(element.scrollTop - last.current.top) >= 1;
+    const isUserScroll = Math.abs(element.scrollTop - last.current.top) >= 1;
     measure();
-    const left = element.scrollHeight - element.scrollTop - element.clientHeight;
-    if (isByUser) growing?.onScrolled(left < rowHeight / 2);
+    const distanceToEnd = element.scrollHeight - element.scrollTop - element.clientHeight;
+    if (isUserScroll) growing?.onScrolled(distanceToEnd < rowHeight / 2);
   };
   const rows: JSX.Element[] = [];
   for (let index = from; index < to; index++) rows.push(row(index));

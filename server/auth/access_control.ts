@@ -154,7 +154,7 @@ export class AccessControl {
   }
 
   /** Returns the caller for the cluster password or the owner token, or `null` if the secret is neither. */
-  ownerWith(secret: Uint8Array): BrokerCaller | null {
+  verifyOwner(secret: Uint8Array): BrokerCaller | null {
     // An empty set of passwords accepts any secret, so skip it.
     const matching = this.#owners.filter(({ passwords }) =>
       passwords.areNeeded && passwords.accepts(secret)
@@ -173,7 +173,7 @@ export class AccessControl {
 
   /** Returns the caller of a session token, or `null` if the token is invalid. @throws {UnavailableError} */
   async callerWithToken(token: string, nowMs: number): Promise<BrokerCaller | null> {
-    const name = await this.tokens.nameIn(token, nowMs);
+    const name = await this.tokens.usernameOf(token, nowMs);
     if (name === null) return null;
     const owner = this.#ownerNamed(name);
     const user = owner === undefined ? this.findUser(name) : undefined;
@@ -194,7 +194,7 @@ export class AccessControl {
   }
 
   /** Returns the user's caller, or `null` if the password is incorrect. @throws {UnavailableError} */
-  async userWith(
+  async verifyUser(
     name: string,
     password: Uint8Array,
     client: Pick<Connection, "remote">,

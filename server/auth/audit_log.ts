@@ -33,14 +33,14 @@ import {
   COMPONENTS,
 } from "./call_rules.ts";
 
-/** Maximum number of failed actions that are recorded per user in {@link REJECTED_MS}. */
-export const REJECTED_MAX = 100;
-const REJECTED_MS = 60_000;
+/** Maximum number of failed actions that are recorded per user in {@link FAILURE_WINDOW_MS}. */
+export const FAILURES_MAX = 100;
+const FAILURE_WINDOW_MS = 60_000;
 /** Maximum length of each string in the record of a failed action, in characters. Longer strings are truncated. */
-export const REJECTED_CHARS_MAX = 1000;
+export const FAILURE_CHARS_MAX = 1000;
 
 /** Minimum interval between two recorded logins of the same user from the same host, in milliseconds. */
-const SAME_LOGIN_MS = 3_600_000;
+const LOGIN_INTERVAL_MS = 3_600_000;
 /** Maximum number of (user, host) pairs that are tracked for that interval. */
 const LOGINS_MAX = 10_000;
 
@@ -49,8 +49,8 @@ export class AuditLog {
   readonly #logger: Logger;
   readonly #clock: Clock;
   /** Number of failed actions in the current window, by user. */
-  readonly #rejected: Map<string, number> = new Map();
-  #resetMs = 0;
+  readonly #failureCounts: Map<string, number> = new Map();
+  #windowEndMs = 0;
   /** Time of the last recorded login, by user and host. */
   readonly #logins = new BoundedMap<string, number>(LOGINS_MAX);
 
@@ -67,7 +67,7 @@ export class AuditLog {
   recordLogin(user: string, { remote: client }: Pick<Connection, "remote">): void {
     const key = `${user} ${hostOf({ remote: client })}`;
     const nowMs = this.#clock.nowMs();
-    if (nowMs - (this.#logins.get(key) ?? -Infinity) < SAME_LOGIN_MS) return;
+    if (nowMs - (this.#logins.get(key) ?? -Infinity) < LOGIN_INTERVAL_MS) return;
     this.#logins.renew(key, nowMs);
     this.record("log in", { user, client, resource: user, result: "success" });
   }
@@ -78,7 +78,7 @@ export class AuditLog {
    */
   recordFailedLogin(name: string, { remote: client }: Pick<Connection, "remote">): void {
     const reason = "invalid username or password";
-    this.recordDenied("log in", {
+    this.recordFailure("log in", {
       user: ANONYMOUS,
       client,
       resource: name,
@@ -88,16 +88,16 @@ export class AuditLog {
   }
 
   /** Records a failed action. ⛔ Rate-limit and truncate it. Otherwise an unauthenticated client could fill the disk. */
-  recordDenied(action: string, { user, ...fields }: LogFields & { user: string }): void {
+  recordFailure(action: string, { user, ...fields }: LogFields & { user: string }): void {
     const nowMs = this.#clock.nowMs();
-    if (nowMs >= this.#resetMs) {
-      this.#rejected.clear();
-      this.#resetMs = nowMs + REJECTED_MS;
+    if (nowMs >= this.#windowEndMs) {
+      this.#failureCounts.clear();
+      this.#windowEndMs = nowMs + FAILURE_WINDOW_MS;
     }
-    const count = (this.#rejected.get(user) ?? 0) + 1;
-    this.#rejected.set(user, count);
-    if (count <= REJECTED_MAX) this.record(action, { user, ...truncateStrings(fields) });
-    if (count !== REJECTED_MAX) return;
+    const count = (this.#failureCounts.get(user) ?? 0) + 1;
+    this.#failureCounts.set(user, count);
+    if (count <= FAILURES_MAX) this.record(action, { user, ...truncateStrings(fields) });
+    if (count !== FAILURES_MAX) return;
     this.record("too many failed actions; suppressing the user's failures for a minute", { user });
   }
 }
@@ -105,8 +105,8 @@ export class AuditLog {
 function truncateStrings(fields: LogFields): LogFields {
   return Object.fromEntries(
     Object.entries(fields).map(([name, value]) => {
-      const isLarge = typeof value === "string" && value.length > REJECTED_CHARS_MAX;
-      return [name, isLarge ? `${value.slice(0, REJECTED_CHARS_MAX)}…` : value];
+      const isLarge = typeof value === "string" && value.length > FAILURE_CHARS_MAX;
+      return [name, isLarge ? `${value.slice(0, FAILURE_CHARS_MAX)}…` : value];
     }),
   );
 }
@@ -124,8 +124,8 @@ export function auditedBroker(broker: Broker, client: AuditedClient): Broker {
   const audited = (calls: object, audits: Audits) => {
     const wrappers = audits.map(([name, audit]) => [name, async (...args: unknown[]) => {
       const changes = await audit(args, broker);
-      const made = (calls as Record<string, AnyCall>)[name]!(...args);
-      return await (changes.length === 0 ? made : recorded(made, changes, client));
+      const call = (calls as Record<string, AnyCall>)[name]!(...args);
+      return await (changes.length === 0 ? call : recordOutcome(call, changes, client));
     }]);
     return { ...calls, ...Object.fromEntries(wrappers) };
   };
@@ -146,20 +146,20 @@ function auditsIn(rules: object): Audits {
 }
 
 /** Awaits a call and records its outcome for each change. */
-async function recorded(
-  made: Promise<unknown>,
+async function recordOutcome(
+  call: Promise<unknown>,
   changes: readonly AuditedChange[],
   { client, log, user }: AuditedClient,
 ): Promise<unknown> {
   const record = (result: string, reason?: string) => {
     for (const { action, ...change } of changes) {
       const fields = { user, client, ...change, result, reason };
-      if (result === "failure") log.recordDenied(action, fields);
+      if (result === "failure") log.recordFailure(action, fields);
       else log.record(action, fields);
     }
   };
   try {
-    const result = await made;
+    const result = await call;
     record("success");
     return result;
   } catch (error) {

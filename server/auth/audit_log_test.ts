@@ -4,7 +4,7 @@ import { type Logger, silentLogger } from "../../world/mod.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
 import type { Broker, TopicDescription } from "../broker/mod.ts";
 import { ForbiddenError, OutcomeUnknownError } from "../common/mod.ts";
-import { auditedBroker, AuditLog, REJECTED_CHARS_MAX, REJECTED_MAX } from "./audit_log.ts";
+import { auditedBroker, AuditLog, FAILURE_CHARS_MAX, FAILURES_MAX } from "./audit_log.ts";
 
 const DONE = () => Promise.resolve();
 
@@ -91,9 +91,9 @@ Deno.test("auditedBroker() rate-limits the records of rejected changes", async (
     deleteTopic: (name) =>
       name === "own" ? DONE() : Promise.reject(new ForbiddenError("topic", "alice may not")),
   });
-  for (let i = 0; i < 3 * REJECTED_MAX; i++) await assert.rejects(broker.deleteTopic("logs"));
+  for (let i = 0; i < 3 * FAILURES_MAX; i++) await assert.rejects(broker.deleteTopic("logs"));
   await broker.deleteTopic("own");
-  assert.equal(lines.length, REJECTED_MAX + 2);
+  assert.equal(lines.length, FAILURES_MAX + 2);
   assert.match(
     JSON.stringify(lines.slice(-2)),
     /suppressing the user's failures for a minute.*"own",null,"success"/,
@@ -106,7 +106,7 @@ Deno.test("auditedBroker() truncates long strings in rejected requests", async (
       Promise.reject(new ForbiddenError("topic", `alice may not delete ${name}`)),
   });
   await assert.rejects(broker.deleteTopic("x".repeat(1_000_000)));
-  assert.equal((lines[0] as string[])[1], `${"x".repeat(REJECTED_CHARS_MAX)}…`);
+  assert.equal((lines[0] as string[])[1], `${"x".repeat(FAILURE_CHARS_MAX)}…`);
 });
 
 Deno.test("auditedBroker() records offset resets and group deletions, but no dry runs", async () => {
@@ -135,8 +135,8 @@ Deno.test("AuditLog records one login per host and hour, and rate-limits failed 
   await clock.runFor(3_600_000);
   log.recordLogin("bob", { remote: "10.0.0.7:3" });
   assert.equal(lines.length, 3);
-  for (let i = 0; i < 3 * REJECTED_MAX; i++) {
+  for (let i = 0; i < 3 * FAILURES_MAX; i++) {
     log.recordFailedLogin(`guess${i}`, { remote: "10.0.0.9:1" });
   }
-  assert.equal(lines.length, 3 + REJECTED_MAX + 1);
+  assert.equal(lines.length, 3 + FAILURES_MAX + 1);
 });

@@ -124,7 +124,7 @@ const QUEUE = { queue: "billing", topic: "logs" };
 /** Arguments for the calls that don't accept the two default names. */
 const ARGUMENTS: Readonly<Record<string, unknown[]>> = {
   commitTransaction: [{ batches: [{ partition: "logs" }], group: null }],
-  showsCursor: [{ groupId: "billing", partition: { name: "logs" } }],
+  isOffsetVisible: [{ groupId: "billing", partition: { name: "logs" } }],
   growth: [[{ partition: "logs", offset: 0 }], 1],
   "groups.commit": ["billing", {}, [{ partition: "secret" }, { partition: "logs" }]],
   "groups.fetchOffsets": ["billing", ["logs"]],
@@ -233,7 +233,7 @@ Deno.test("authorizedBroker() denies all protected calls to a client without ACL
             "growth",
             "emptyFetchFrom",
             "queues.rejectionOf",
-            "showsCursor",
+            "isOffsetVisible",
           ].includes(
             name,
           );
@@ -288,7 +288,7 @@ Deno.test("authorizedBroker() filters __consumer_offsets to the groups and topic
   const shown = ["billing logs", "billing ", "billing secret", "secret logs", "secret "].filter(
     (names) => {
       const [groupId, name] = names.split(" ") as [string, string];
-      return broker.showsCursor({ groupId, partition: { name, topicEpoch: 0 } });
+      return broker.isOffsetVisible({ groupId, partition: { name, topicEpoch: 0 } });
     },
   );
   assert.deepEqual(shown, ["billing logs", "billing "]);

@@ -86,7 +86,7 @@ export const BROKER_COSTS: Costs<Broker> = {
   ...free("offsets", "firstOffset", "tierOffsets"),
   ...free("offsetAt", "checkLeaderEpoch", "epochEnd", "awaitLeaders", "openTransactions"),
   ...free("state", "topics", "selectTopics", "topicName", "describeTopics", "describeOffsetsTopic"),
-  ...free("showsCursor", "storedBytes", "settingValues", "describeCluster", "notReadyReason"),
+  ...free("isOffsetVisible", "storedBytes", "settingValues", "describeCluster", "notReadyReason"),
   ...free("nodes", "metrics", "raftReport", "status", "allStatuses", "overview", "nodeSettings"),
   ...free("groupReports", "describeGroup", "reassignments"),
   // The text protocol's GET persists its read position: at most one small record per message, and never twice.

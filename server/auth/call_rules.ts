@@ -85,7 +85,7 @@ const group = (operation: Operation) => (check: Authorizer, [name]: [string, ...
 const cluster = (operation: Operation) => (check: Authorizer) =>
   check.must(operation, "cluster", "");
 /** Requires authentication, if it is enabled, but no ACL. */
-const served = (check: Authorizer) => check.requireLogin();
+const loggedIn = (check: Authorizer) => check.requireLogin();
 const superuser = (check: Authorizer) => check.requireSuperuser();
 
 /** Returns the arguments, with `options` merged into the object at `index`. */
@@ -96,7 +96,7 @@ function withOptions<Args extends unknown[]>(args: Args, index: number, options:
 }
 
 /** Sets the caller as `owner` in argument `index`, so that created resources count toward its per-user limits. */
-const owned = (index: number) => <Args extends unknown[]>({ caller }: Authorizer, args: Args) =>
+const withOwner = (index: number) => <Args extends unknown[]>({ caller }: Authorizer, args: Args) =>
   withOptions(args, index, { owner: caller.name });
 
 const audited = (action: string, resource: string, details?: string): AuditedChange[] => [
@@ -105,7 +105,7 @@ const audited = (action: string, resource: string, details?: string): AuditedCha
 
 /** Rules of the broker's top-level calls. */
 export const BROKER_RULES: Rules<Broker> = {
-  put: { needs: topicWriter, passes: owned(2) },
+  put: { needs: topicWriter, passes: withOwner(2) },
   maybePut: {
     by: (check) => (partition, values, waiter) =>
       check.may("write", "topic", partition) && check.broker.maybePut(partition, values, waiter),
@@ -118,7 +118,7 @@ export const BROKER_RULES: Rules<Broker> = {
       if (group === null) return;
       requireReadAcls(check, group.name, group.positions.map((each) => each.partition));
     },
-    passes: owned(0),
+    passes: withOwner(0),
   },
   openTransactions: { needs: cluster("describe"), shows: visibleOpenTransactions },
   fetch: { needs: topic("read") },
@@ -171,7 +171,7 @@ export const BROKER_RULES: Rules<Broker> = {
   },
   createTopic: {
     needs: topic("create"),
-    passes: owned(2),
+    passes: withOwner(2),
     audit: ([name, spec, options]) =>
       options?.validateOnly ? [] : audited("create topic", name, specText(spec)),
   },
@@ -210,7 +210,7 @@ export const BROKER_RULES: Rules<Broker> = {
   },
   reassignments: {
     needs(check, [names]) {
-      served(check);
+      loggedIn(check);
       for (const name of names ?? []) check.must("describe", "topic", name);
     },
     shows: ({ canDescribeTopic }, all) => all.filter(({ topic }) => canDescribeTopic(topic)),
@@ -223,18 +223,18 @@ export const BROKER_RULES: Rules<Broker> = {
 
   state: { needs: topic("describe") },
   topics: {
-    needs: served,
+    needs: loggedIn,
     shows: ({ canDescribeTopic }, rows) => rows.filter((row) => canDescribeTopic(row.topic)),
   },
   selectTopics: {
-    needs: served,
+    needs: loggedIn,
     passes: ({ canDescribeTopic }, [selection]) => {
       const { isVisible: matches = () => true } = selection;
       return [{ ...selection, isVisible: (topic) => matches(topic) && canDescribeTopic(topic) }];
     },
   },
   topicName: {
-    needs: served,
+    needs: loggedIn,
     shows: ({ canDescribeTopic }, name) => name !== null && canDescribeTopic(name) ? name : null,
   },
   describeTopics: {
@@ -245,11 +245,11 @@ export const BROKER_RULES: Rules<Broker> = {
     by: (check) => () =>
       check.canDescribeTopic(KAFKA_OFFSETS_TOPIC) ? check.broker.describeOffsetsTopic() : null,
   },
-  showsCursor: {
+  isOffsetVisible: {
     by: ({ broker, canDescribeGroup, canDescribeTopic }) => (key) =>
       canDescribeGroup(key.groupId) &&
       (key.partition.name === GROUP_STATE.name || canDescribeTopic(key.partition.name)) &&
-      broker.showsCursor(key),
+      broker.isOffsetVisible(key),
   },
   storedBytes: {
     by: ({ broker, canDescribeTopic }) => () =>
@@ -267,9 +267,9 @@ export const BROKER_RULES: Rules<Broker> = {
     needs: cluster("describe"),
     shows: (check, all) => all.map((status) => visibleStatus(check, status)),
   },
-  overview: { needs: served, passes: ({ canDescribeTopic }) => [canDescribeTopic] },
+  overview: { needs: loggedIn, passes: ({ canDescribeTopic }) => [canDescribeTopic] },
   // Tools read the topic defaults with an application's ACLs.
-  nodeSettings: { needs: served },
+  nodeSettings: { needs: loggedIn },
   changeNodeSettings: {
     needs: cluster("alter"),
     audit: ([node, changes, options]) =>
@@ -286,13 +286,13 @@ export const BROKER_RULES: Rules<Broker> = {
 
   groupReports: {
     needs: (check, [name]) =>
-      name === undefined ? served(check) : check.must("describe", "group", name),
+      name === undefined ? loggedIn(check) : check.must("describe", "group", name),
     shows: visibleGroups,
   },
   describeGroup: { needs: group("describe") },
   resetGroup: {
     needs: (check, [group, { topic }]) => requireReadAcls(check, group, [topic]),
-    passes: owned(2),
+    passes: withOwner(2),
     audit: ([group, target]) =>
       target.isDryRun ? [] : audited("reset offsets", group, textOf(target)),
   },
@@ -311,18 +311,18 @@ export const BROKER_RULES: Rules<Broker> = {
 
 /** Rules of `broker.tables`. */
 const TABLE_RULES: Rules<Broker["tables"]> = {
-  newest: { needs: topic("read"), passes: owned(2) },
-  changed: { needs: topic("read"), passes: owned(2) },
-  page: { needs: topic("read"), passes: owned(1) },
+  newest: { needs: topic("read"), passes: withOwner(2) },
+  changed: { needs: topic("read"), passes: withOwner(2) },
+  page: { needs: topic("read"), passes: withOwner(1) },
   // Used for deletes. The result only selects the partitions for tombstones and is not sent to the client.
-  partitionsWith: { needs: topic("write"), passes: owned(2) },
+  partitionsWith: { needs: topic("write"), passes: withOwner(2) },
 };
 
 /** Rules of `broker.imports`. Imported batches bypass the validation and quotas that apply to producers. */
 const IMPORT_RULES: Rules<Broker["imports"]> = {
   begin: {
     needs: cluster("alter"),
-    passes: owned(2),
+    passes: withOwner(2),
     audit: ([name, spec]) => audited("import topic", name, specText(spec)),
   },
   append: { needs: cluster("alter") },
@@ -338,13 +338,13 @@ const PARTITION_RULES: Rules<Broker["partitions"]> = {
   forConnection: {
     by: ({ broker }) => (name, connection) => broker.partitions.forConnection(name, connection),
   },
-  forKey: { needs: topicWriter, passes: owned(1) },
+  forKey: { needs: topicWriter, passes: withOwner(1) },
 };
 
 /** Rules of `broker.groups`. Routine consumer requests are not audited. */
 const GROUP_RULES: Rules<Broker["groups"]> = {
   // Members look up the coordinator first. All groups have the same coordinator.
-  coordinator: { needs: served },
+  coordinator: { needs: loggedIn },
   join: {
     needs: group("read"),
     passes: ({ caller }, [groupId, request]) => [groupId, request, caller.name],
@@ -373,7 +373,7 @@ const GROUP_RULES: Rules<Broker["groups"]> = {
     passes: ({ caller }, [groupId, heartbeat]) => [groupId, heartbeat, caller.name],
   },
   list: {
-    needs: served,
+    needs: loggedIn,
     shows: ({ canDescribeGroup }, all) => all.filter(({ groupId }) => canDescribeGroup(groupId)),
   },
   commit: {
@@ -396,10 +396,10 @@ const GROUP_RULES: Rules<Broker["groups"]> = {
         partitions?.filter(canDescribeTopic) ?? null,
       );
       const found = new Map([...positions].filter(([name]) => canDescribeTopic(name)));
-      const denial = partitions?.filter((name) => !canDescribeTopic(name)) ?? [];
+      const denied = partitions?.filter((name) => !canDescribeTopic(name)) ?? [];
       // Share one error, because a request can list 100,000 partitions.
-      const rejection = denial.length > 0 && check.rejectionOf("describe", "topic", denial[0]!);
-      if (rejection) { for (const name of denial) found.set(name, rejection); }
+      const rejection = denied.length > 0 && check.rejectionOf("describe", "topic", denied[0]!);
+      if (rejection) { for (const name of denied) found.set(name, rejection); }
       return found;
     },
   },
@@ -407,7 +407,7 @@ const GROUP_RULES: Rules<Broker["groups"]> = {
 
 /** Rules of `broker.transactions`. */
 const TRANSACTION_RULES: Rules<Broker["transactions"]> = {
-  init: { needs: (check, [id]) => requireTransactionalId(check, id), passes: owned(1) },
+  init: { needs: (check, [id]) => requireTransactionalId(check, id), passes: withOwner(1) },
   addPartitions: {
     by: (check) => async (producer, partitions) => {
       requireTransactionalId(check, producer.transactionalId);
@@ -429,12 +429,12 @@ const TRANSACTION_RULES: Rules<Broker["transactions"]> = {
     },
   },
   end: { needs: (check, [{ transactionalId }]) => requireTransactionalId(check, transactionalId) },
-  list: { needs: served, shows: visibleTransactions },
+  list: { needs: loggedIn, shows: visibleTransactions },
 };
 
 /** Rules of `broker.transactionCalls`. */
 const TRANSACTION_QUERY_RULES: Rules<Broker["transactionCalls"]> = {
-  list: { needs: served, shows: visibleTransactions },
+  list: { needs: loggedIn, shows: visibleTransactions },
   describe: {
     needs: (check, [id]) => check.must("describe", "transaction", id),
     shows: (check, report) => report && (visibleTransactions(check, [report])[0] ?? null),
@@ -566,7 +566,7 @@ const QUEUE_RULES: Rules<Broker["queues"]> = {
     },
   },
   configured: {
-    needs: served,
+    needs: loggedIn,
     shows: ({ canDescribeGroup }, names) => names.filter(canDescribeGroup),
   },
   explicitSettings: { needs: group("describe") },
@@ -592,7 +592,7 @@ const QUEUE_RULES: Rules<Broker["queues"]> = {
     audit: ([name]) => auditedQueue("delete queue", name),
   },
   list: {
-    needs: served,
+    needs: loggedIn,
     shows: ({ canDescribeGroup, canDescribeTopic }, all) =>
       all.filter(({ name, topic }) => canDescribeGroup(name) && canDescribeTopic(topic)),
   },
@@ -663,10 +663,10 @@ function openAppends(check: Authorizer): Broker["openAppends"] {
     const appends = check.broker.openAppends();
     const tag = writerTagOf(check.caller.name);
     const begin: typeof appends.begin = (partition, batch, waiter, write) => {
-      const denial = check.rejectionOf("write", "topic", partition) ??
+      const denied = check.rejectionOf("write", "topic", partition) ??
         (write && errorOf(() => requireTransactionalId(check, write.transactionalId)));
       setWriterTag(batch, tag);
-      if (denial) waiter.reject(denial);
+      if (denied) waiter.reject(denied);
       else appends.begin(partition, batch, waiter, write);
     };
     return {

@@ -12,7 +12,7 @@ import type { Caller } from "./authorizer.ts";
 import { UserAcls } from "./user_acls.ts";
 
 /** The superuser ACL. It implies all other ACLs. */
-const ADMINISTRATION: Readonly<AclBinding> = {
+const SUPERUSER_ACL: Readonly<AclBinding> = {
   operation: "alter",
   resource: "cluster",
   name: "",
@@ -24,7 +24,7 @@ export abstract class BrokerCaller implements Caller {
   abstract readonly name: string;
   abstract readonly mustLogIn: boolean;
   abstract readonly mayChangeUsers: boolean;
-  #last: { readonly broker: Broker; readonly authorized: Broker } | null = null;
+  #cachedView: { readonly broker: Broker; readonly authorized: Broker } | null = null;
   #granted: UserAcls | null = null;
   #canDescribeTopic: Caller["canDescribeTopic"] | null = null;
 
@@ -62,10 +62,10 @@ export abstract class BrokerCaller implements Caller {
 
   /** Returns the broker wrapped with this caller's ACLs. The wrapper is cached until the broker is replaced. */
   view(broker: Broker): Broker {
-    if (this.#last?.broker !== broker) {
-      this.#last = { broker, authorized: authorizedBroker(broker, this) };
+    if (this.#cachedView?.broker !== broker) {
+      this.#cachedView = { broker, authorized: authorizedBroker(broker, this) };
     }
-    return this.#last.authorized;
+    return this.#cachedView.authorized;
   }
 }
 
@@ -83,7 +83,7 @@ export class OwnerCaller extends BrokerCaller {
   }
 
   protected grants(): readonly AclBinding[] {
-    return [ADMINISTRATION];
+    return [SUPERUSER_ACL];
   }
 }
 
@@ -141,7 +141,7 @@ export interface AnonymousCallerDeps {
 /** The caller for all unauthenticated clients. */
 export class AnonymousCaller extends BrokerCaller {
   readonly name = ANONYMOUS;
-  readonly #parts: AnonymousCallerDeps;
+  readonly #deps: AnonymousCallerDeps;
   /** A broker that fails every call with a retriable error. */
   readonly #unavailableBroker: Broker = new OwnerCaller(ANONYMOUS).view(
     unavailableBroker(
@@ -149,9 +149,9 @@ export class AnonymousCaller extends BrokerCaller {
     ),
   );
 
-  constructor(parts: AnonymousCallerDeps) {
+  constructor(deps: AnonymousCallerDeps) {
     super();
-    this.#parts = parts;
+    this.#deps = deps;
   }
 
   /**
@@ -159,35 +159,35 @@ export class AnonymousCaller extends BrokerCaller {
    * fatal, so Kafka producers would drop their messages because of a transient state.
    */
   get mustLogIn(): boolean {
-    const { areUsersKnown, isOpen, isOpenUnknown } = this.#parts;
+    const { areUsersKnown, isOpen, isOpenUnknown } = this.#deps;
     return !isOpen() && !isOpenUnknown() && (!areUsersKnown() || this.granted.hasNoAcls);
   }
 
   /** ⛔ Fail with a retriable error until the users are loaded. Kafka clients treat an authorization error as fatal. */
   override view(broker: Broker): Broker {
-    return this.#parts.isOpen() || this.#parts.areUsersKnown()
+    return this.#deps.isOpen() || this.#deps.areUsersKnown()
       ? super.view(broker)
       : this.#unavailableBroker;
   }
 
   /** ⛔ False while authentication is disabled. Otherwise the first client to connect could make itself superuser. */
   get mayChangeUsers(): boolean {
-    return !this.#parts.isOpen() && this.may("alter", "cluster", "");
+    return !this.#deps.isOpen() && this.may("alter", "cluster", "");
   }
 
   override get grantee(): string | null {
-    return this.#parts.isOpen() ? null : this.name;
+    return this.#deps.isOpen() ? null : this.name;
   }
 
   override get acls(): readonly AclBinding[] {
-    return this.#parts.isOpen() ? [ADMINISTRATION] : this.grants();
+    return this.#deps.isOpen() ? [SUPERUSER_ACL] : this.grants();
   }
 
   override may(operation: Operation, resource: Resource, name: string): boolean {
-    return this.#parts.isOpen() || super.may(operation, resource, name);
+    return this.#deps.isOpen() || super.may(operation, resource, name);
   }
 
   protected grants(): readonly AclBinding[] {
-    return this.#parts.users().acls.get(ANONYMOUS) ?? [];
+    return this.#deps.users().acls.get(ANONYMOUS) ?? [];
   }
 }

@@ -45,7 +45,7 @@ export type Access = Pick<ClientAccess, keyof ClientAccess>;
 export class ClientAccess {
   readonly #deps: ClientAccessDeps;
   #caller: BrokerCaller;
-  #last: { readonly view: Broker; readonly audited: Broker } | null = null;
+  #cachedView: { readonly view: Broker; readonly audited: Broker } | null = null;
 
   constructor(deps: ClientAccessDeps) {
     this.#deps = deps;
@@ -97,12 +97,12 @@ export class ClientAccess {
     const { auditLog: log, broker, client } = this.#deps;
     const view = this.#caller.view(broker());
     if (log === undefined) return view;
-    if (this.#last?.view !== view) {
+    if (this.#cachedView?.view !== view) {
       const { remote } = client;
       const audited = auditedBroker(view, { client: remote, log, user: this.#caller.name });
-      this.#last = { view, audited };
+      this.#cachedView = { view, audited };
     }
-    return this.#last.audited;
+    return this.#cachedView.audited;
   }
 
   /**
@@ -122,7 +122,7 @@ export class ClientAccess {
    */
   async logInWith(secret: Uint8Array): Promise<void> {
     const { auditLog, client, control } = this.#deps;
-    const owner = this.#unlessRemoteOwner(control.ownerWith(secret));
+    const owner = this.#unlessRemoteOwner(control.verifyOwner(secret));
     // The owner token cannot be guessed, so it bypasses login throttling. Otherwise failed logins by other programs on
     // the same host would delay the operator.
     if (owner?.name === LOCAL_OWNER) {
@@ -186,8 +186,8 @@ export class ClientAccess {
 
   async #callerWith(name: string, password: Uint8Array): Promise<BrokerCaller | null> {
     const { client, control } = this.#deps;
-    if (name === "") return this.#unlessRemoteOwner(control.ownerWith(password));
-    return await control.userWith(name, password, client);
+    if (name === "") return this.#unlessRemoteOwner(control.verifyOwner(password));
+    return await control.verifyUser(name, password, client);
   }
 
   /** ⛔ Accept the owner token only from the node's host, because every copy of the data directory contains it. */
@@ -223,12 +223,12 @@ export class ClientAccess {
 
   /** Switches the principal. If `onLogIn` throws, restores the previous principal and rethrows. */
   #setCaller(caller: BrokerCaller): void {
-    const before = this.#caller;
+    const previous = this.#caller;
     this.#caller = caller;
     try {
       this.#deps.onLogIn();
     } catch (error) {
-      this.#caller = before;
+      this.#caller = previous;
       throw error;
     }
   }

@@ -51,7 +51,7 @@ export class PasswordChecks {
   /** Queued checks, by host. */
   readonly #waiting: Map<string, Waiter[]> = new Map();
   readonly #random: Pick<Random, "below">;
-  #runs = 0;
+  #activeChecks = 0;
 
   /** @param options.check Replaces the check in tests. */
   constructor(
@@ -80,21 +80,21 @@ export class PasswordChecks {
   }
 
   async #run(host: string, check: () => Promise<boolean>): Promise<boolean> {
-    if (this.#runs >= CONCURRENCY) await this.#awaitSlot(host);
-    else this.#runs++;
+    if (this.#activeChecks >= CONCURRENCY) await this.#awaitSlot(host);
+    else this.#activeChecks++;
     try {
       return await check();
     } finally {
-      if (!this.#startNext()) this.#runs--;
+      if (!this.#startNext()) this.#activeChecks--;
     }
   }
 
   async #awaitSlot(host: string): Promise<void> {
-    const ofHost = this.#waiting.getOrInsert(host, []);
+    const hostQueue = this.#waiting.getOrInsert(host, []);
     await new Promise<void>((start, reject) => {
-      ofHost.push({ start, reject });
-      if (ofHost.length <= WAITING_MAX) return;
-      const [evicted] = ofHost.splice(this.#random.below(ofHost.length), 1);
+      hostQueue.push({ start, reject });
+      if (hostQueue.length <= WAITING_MAX) return;
+      const [evicted] = hostQueue.splice(this.#random.below(hostQueue.length), 1);
       const text = `too many concurrent logins from ${host}: retry`;
       evicted!.reject(new UnavailableError(text));
     });

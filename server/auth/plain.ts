@@ -17,8 +17,8 @@ export function parsePlain(message: Uint8Array): PlainLogin | null {
   const first = message.indexOf(0);
   const second = message.indexOf(0, first + 1);
   if (first < 0 || second < 0 || message.indexOf(0, second + 1) >= 0) return null;
-  const actFor = DECODER.decode(message.subarray(0, first));
+  const authzId = DECODER.decode(message.subarray(0, first));
   const user = DECODER.decode(message.subarray(first + 1, second));
-  if (actFor !== "" && actFor !== user) return null;
+  if (authzId !== "" && authzId !== user) return null;
   return { user, password: message.slice(second + 1) };
 }

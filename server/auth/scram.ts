@@ -195,9 +195,9 @@ const FIRST_MESSAGE = /^([ny],(?:a=([^,]*))?,)(n=([^,]*),r=([\x21-\x2b\x2d-\x7e]
 function parseFirst(message: string) {
   const match = FIRST_MESSAGE.exec(message);
   if (match === null) throw new ScramError("invalid SCRAM client-first message");
-  const [, header, actFor, bare, name, clientNonce] = match;
+  const [, header, authzId, bare, name, clientNonce] = match;
   const user = decodeName(name!);
-  if (actFor && decodeName(actFor) !== user) {
+  if (authzId && decodeName(authzId) !== user) {
     throw new ScramError("the authorization id must match the username");
   }
   if (clientNonce!.length > NONCE_LENGTH_MAX) {

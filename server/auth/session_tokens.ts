@@ -52,7 +52,7 @@ export class SessionTokens {
   }
 
   /** Returns the token's username, or `null` if the token is invalid or expired. */
-  async nameIn(token: string, nowMs: number): Promise<string | null> {
+  async usernameOf(token: string, nowMs: number): Promise<string | null> {
     const [, end, encodedName, encodedProof] = TOKEN.exec(token) ?? [];
     if (encodedProof === undefined || Number(end) * 1000 <= nowMs) return null;
     const name = new TextDecoder().decode(bytesOf(encodedName!));

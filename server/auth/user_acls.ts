@@ -13,7 +13,7 @@ const CACHE_ENTRIES_MAX = 10_000;
 /** Maximum length of a cached name. No topic name is longer, and a Kafka client could fill memory with longer ones. */
 const CACHED_NAME_CHARS_MAX = 300;
 /** Operations that imply `describe`, as in Kafka. */
-const INCLUDE_DESCRIBE: readonly Operation[] = ["read", "write", "delete", "alter"];
+const IMPLY_DESCRIBE: readonly Operation[] = ["read", "write", "delete", "alter"];
 const EVERYTHING = 2 ** OPERATIONS.length - 1;
 
 /** A bit set of operations. */
@@ -34,8 +34,8 @@ export class UserAcls {
     const of = (resource: Resource) => acls.filter((acl) => acl.resource === resource);
     // ⛔ `write` on the cluster permits nothing, not even `describe`. It is stored only because Kafka's tools grant it
     // (protocols/kafka/apis/acls.ts).
-    const ofCluster = of("cluster").filter(({ operation }) => operation !== "write");
-    this.#cluster = new NamePatterns(ofCluster).maskOf("");
+    const clusterAcls = of("cluster").filter(({ operation }) => operation !== "write");
+    this.#cluster = new NamePatterns(clusterAcls).maskOf("");
     this.#topics = new NamePatterns(of("topic"), topicOfPartition);
     this.#groups = new NamePatterns(of("group"));
     this.#transactions = new NamePatterns(of("transaction"));
@@ -75,7 +75,7 @@ class NamePatterns {
   constructor(acls: readonly AclBinding[], nameOf: (requested: string) => string = (name) => name) {
     this.#nameOf = nameOf;
     for (const { isPrefix, name, operation } of acls) {
-      const included = INCLUDE_DESCRIBE.includes(operation) ? bitOf("describe") : 0;
+      const included = IMPLY_DESCRIBE.includes(operation) ? bitOf("describe") : 0;
       const masks = isPrefix ? this.#prefixes : this.#names;
       masks.set(name, (masks.get(name) ?? 0) | bitOf(operation) | included);
     }

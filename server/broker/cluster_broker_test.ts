@@ -100,7 +100,7 @@ class StaleNode {
       routes: {
         topicIds: IDS,
         memory: new MemoryBudget(this.clock),
-        segments: { led: () => undefined },
+        segments: { leaderSegment: () => undefined },
         refresh: () => Promise.resolve(),
         callLeader: (partition: string) =>
           this.state.partitions.has(partition)

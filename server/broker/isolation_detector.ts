@@ -40,22 +40,22 @@ export class IsolationDetector {
    *
    * This node is also a candidate: if the others are down, clients can still read its local data.
    */
-  get assumedLeader(): number | null {
-    return this.#anyNode(() => true);
+  get fallbackLeader(): number | null {
+    return this.#randomNode(() => true);
   }
 
   /**
-   * Like {@link assumedLeader}, for the group coordinator and the controller. ⛔ Both need a majority, which only the
+   * Like {@link fallbackLeader}, for the group coordinator and the controller. ⛔ Both need a majority, which only the
    * unreachable nodes can have. This node would reject such requests, and some clients exit on that error.
    */
-  get assumedCoordinator(): number | null {
-    return this.#anyNode((id) => !this.#deps.isLive(id));
+  get fallbackCoordinator(): number | null {
+    return this.#randomNode((id) => !this.#deps.isLive(id));
   }
 
-  #anyNode(isWanted: (id: number) => boolean): number | null {
+  #randomNode(isEligible: (id: number) => boolean): number | null {
     if (!this.isNetworkIsolated) return null;
     const { metadata, random } = this.#deps;
-    const ids = [...metadata.state.nodes.keys()].filter(isWanted);
+    const ids = [...metadata.state.nodes.keys()].filter(isEligible);
     return ids[random.nextU32() % ids.length] ?? null;
   }
 }

@@ -89,7 +89,7 @@ export class NodeSettings {
   }
 
   /** The default settings of a new topic. */
-  get ofNewTopics(): SettingChanges {
+  get newTopicDefaults(): SettingChanges {
     const { nodeSettings } = this.#metadata.state;
     const values = { ...nodeSettings.get(ALL_NODES), ...nodeSettings.get(this.#config.nodeId) };
     const entries = Object.entries(TOPIC_DEFAULTS)
@@ -125,7 +125,7 @@ export class NodeSettings {
     const own = node === ALL_NODES ? {} : await this.#dynamicValues(node);
     const cluster = await this.#dynamicValues(ALL_NODES);
     const replicas = this.#metadata.state.replicasFor(this.get("replicationFactor", node));
-    const started: Record<string, string> = {
+    const statics: Record<string, string> = {
       "broker.id": `${node}`,
       "node.id": `${node}`,
       "min.insync.replicas": `${majorityOf(replicas)}`,
@@ -133,12 +133,12 @@ export class NodeSettings {
     for (const [key, setting] of Object.entries<Setting>(NODE_SETTINGS)) {
       const value = this.#config[key as keyof NodeSettingValues] ?? setting.default;
       const text = setting.type.encode(value);
-      if (text !== defaultTextOf(setting)) started[setting.name] = text;
+      if (text !== defaultTextOf(setting)) statics[setting.name] = text;
     }
     const defaults = Object.entries(this.#topicDefaults({}))
       .map(([name, value]) => [TOPIC_DEFAULTS[name]?.name, value])
       .filter(([name]) => name !== undefined);
-    const sources = { node: own, cluster, static: started, default: Object.fromEntries(defaults) };
+    const sources = { node: own, cluster, static: statics, default: Object.fromEntries(defaults) };
     return describeSettings({ ...SETTABLE_NODE_SETTINGS, ...DERIVED }, sources);
   }
 
@@ -149,13 +149,13 @@ export class NodeSettings {
     { validateOnly = false }: { validateOnly?: boolean } = {},
   ): Promise<void> {
     const changes = parseSettings(SETTABLE_NODE_SETTINGS, Object.entries(requested));
-    const fixed = Object.values(SETTABLE_NODE_SETTINGS).find((row) =>
+    const readOnly = Object.values(SETTABLE_NODE_SETTINGS).find((row) =>
       row.isReadOnly && changes[row.name]
     );
-    if (fixed !== undefined) {
+    if (readOnly !== undefined) {
       throw new InvalidSettingError(
-        `${fixed.name} cannot be changed at run time: set ${
-          variableOf(fixed)
+        `${readOnly.name} cannot be changed at run time: set ${
+          variableOf(readOnly)
         } and restart the node`,
       );
     }

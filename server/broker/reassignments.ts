@@ -126,17 +126,17 @@ function findTopic({ topics }: MetadataState, name: string): TopicInfo | undefin
 
 function validateReplicationFactor(
   state: MetadataState,
-  { name, replicationFactor: present, settings }: TopicInfo,
+  { name, replicationFactor: current, settings }: TopicInfo,
   factor: number,
 ): void {
-  const possible = state.replicasFor(REPLICATION_FACTOR_MAX);
-  if (factor < 1 || factor > Math.max(possible, present)) {
+  const limit = state.replicasFor(REPLICATION_FACTOR_MAX);
+  if (factor < 1 || factor > Math.max(limit, current)) {
     throw new InvalidReplicationFactorError(
-      `invalid replication factor ${factor} for topic ${name}: this cluster allows 1 to ${possible}`,
+      `invalid replication factor ${factor} for topic ${name}: this cluster allows 1 to ${limit}`,
     );
   }
   const inSync = explicitValueOf(TOPIC_SETTINGS.minInSyncReplicas, settings) ?? 1;
-  if (factor > present || inSync <= majorityOf(factor)) return;
+  if (factor > current || inSync <= majorityOf(factor)) return;
   throw new InvalidReplicationFactorError(
     `topic ${name} has min.insync.replicas=${inSync}, but a majority of ${factor} replicas is ` +
       `${majorityOf(factor)}: lower that setting first`,
@@ -145,7 +145,7 @@ function validateReplicationFactor(
 
 function validateAssignments(
   { draining, nodes: members }: MetadataState,
-  { name, partitions, replicationFactor: present }: TopicInfo,
+  { name, partitions, replicationFactor: current }: TopicInfo,
   { assignments, replicationFactor }: ReassignmentTarget,
 ): void {
   const seen = new Set<number>();
@@ -171,9 +171,9 @@ function validateAssignments(
   if (replicationFactor === 0) {
     throw new InvalidAssignmentError(`the replica list for topic ${name} is empty`);
   }
-  if (replicationFactor === present || seen.size === partitions.length) return;
+  if (replicationFactor === current || seen.size === partitions.length) return;
   throw new InvalidAssignmentError(
-    `the replication factor applies to all partitions of ${name}: to change it from ${present} to ` +
+    `the replication factor applies to all partitions of ${name}: to change it from ${current} to ` +
       `${replicationFactor}, list all ${partitions.length} partitions in one request, ` +
       "or use walrus cli topics replication",
   );
@@ -203,25 +203,25 @@ function progressOf(
 
 /** Returns the assignments that differ from the current ones, for the metadata command. */
 function changedAssignments(
-  { name, partitions, replicationFactor: present }: TopicInfo,
+  { name, partitions, replicationFactor: current }: TopicInfo,
   { assignments, replicationFactor }: ReassignmentTarget,
 ): { index: number; nodes: readonly number[] }[] {
   // The leader of the offsets topic coordinates all groups, so clients must not move it.
   if (isInternal(name)) return [];
-  if (replicationFactor !== present) return [...assignments ?? []];
+  if (replicationFactor !== current) return [...assignments ?? []];
   return (assignments ?? partitions.map(({ index }) => ({ index, nodes: [] })))
     .filter(({ index, nodes }) => `${nodes}` !== `${partitions[index]!.assigned ?? []}`);
 }
 
 /** ⛔ Clients must not reduce the durability of the offsets topic. */
 function validateOffsetsTopicChange(
-  { replicationFactor: present }: TopicInfo,
+  { replicationFactor: current }: TopicInfo,
   { assignments, replicationFactor }: ReassignmentTarget,
 ): void {
-  if (replicationFactor > present || (replicationFactor === present && !assignments)) return;
+  if (replicationFactor > current || (replicationFactor === current && !assignments)) return;
   throw new InvalidReplicationFactorError(
-    replicationFactor < present
-      ? `the replication factor of ${KAFKA_OFFSETS_TOPIC} cannot be reduced from ${present} to ${replicationFactor}`
+    replicationFactor < current
+      ? `the replication factor of ${KAFKA_OFFSETS_TOPIC} cannot be reduced from ${current} to ${replicationFactor}`
       : `the replicas of ${KAFKA_OFFSETS_TOPIC} cannot be assigned explicitly`,
   );
 }

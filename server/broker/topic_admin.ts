@@ -72,7 +72,7 @@ export interface TopicAdminDeps {
   logger: Logger;
   metadata: Pick<Metadata, "propose" | "refresh" | "state">;
   topicIds: TopicIds;
-  defaults: Pick<NodeSettings, "get" | "ofNewTopics">;
+  defaults: Pick<NodeSettings, "get" | "newTopicDefaults">;
   placer: Pick<Placer, "placeFirst">;
   /** Fetches the high watermark from the partition's leader. */
   endOf: (partition: string) => Promise<number>;
@@ -102,7 +102,7 @@ export class TopicAdmin {
   /** Earliest time for the next large command. See {@link MS_PER_PARTITION}. */
   #busyUntilMs = -Infinity;
   /** Number of partitions in this node's proposals that are not applied yet. */
-  #proposed = 0;
+  #inFlight = 0;
 
   constructor(deps: TopicAdminDeps) {
     this.#deps = deps;
@@ -135,8 +135,8 @@ export class TopicAdmin {
       }
       await this.#proposeSettings(existing, settings);
       if (count > existing.partitions.length) await this.#proposePartitions(existing, count);
-      const now = this.#findLocally(topic);
-      if (now?.topicEpoch === existing.topicEpoch && now.partitions.length >= count) return;
+      const latest = this.#findLocally(topic);
+      if (latest?.topicEpoch === existing.topicEpoch && latest.partitions.length >= count) return;
     }
   }
 
@@ -161,11 +161,11 @@ export class TopicAdmin {
       return state.topics.get(topic)!;
     }
     await this.#proposeCreation(command);
-    const made = this.#findLocally(topic);
-    if (made === undefined) throw new UnknownTopicError(topic);
+    const created = this.#findLocally(topic);
+    if (created === undefined) throw new UnknownTopicError(topic);
     // Another client may have won the race. An identical topic counts as success.
-    if (!matchesCommand(made, command)) throw new TopicExistsError(topic);
-    return made;
+    if (!matchesCommand(created, command)) throw new TopicExistsError(topic);
+    return created;
   }
 
   /** Returns the topic, or `undefined` if it doesn't exist. With `create`, auto-creates it if that is enabled. */
@@ -193,10 +193,10 @@ export class TopicAdmin {
     validatePartitionCount(count);
     if (validateOnly) return this.#requireCapacity(existing, count - existing.partitions.length);
     // The command has no effect if another client adds partitions first.
-    for (let now: TopicInfo | undefined = existing; now.partitions.length < count;) {
-      await this.#proposePartitions(now, count, assigned);
-      now = this.#findLocally(topic);
-      if (now?.topicEpoch !== existing.topicEpoch) throw new UnknownTopicError(topic);
+    for (let latest: TopicInfo | undefined = existing; latest.partitions.length < count;) {
+      await this.#proposePartitions(latest, count, assigned);
+      latest = this.#findLocally(topic);
+      if (latest?.topicEpoch !== existing.topicEpoch) throw new UnknownTopicError(topic);
     }
   }
 
@@ -242,8 +242,8 @@ export class TopicAdmin {
       await metadata.propose({ ...trim, firstOffset: offset });
       // The entry may be a range of offloaded segments (a folded range). If that range was concurrently trimmed or
       // split, its segment number now covers fewer offsets, and the trim must be retried.
-      const now = metadata.state.partitions.get(name);
-      const isShort = now?.topicEpoch === partition.topicEpoch && logStartOffsetOf(now) < offset;
+      const info = metadata.state.partitions.get(name);
+      const isShort = info?.topicEpoch === partition.topicEpoch && logStartOffsetOf(info) < offset;
       if (isFolded(entry) && isShort) return await this.deleteRecords(name, offset);
     }
     return logStartOffsetOf(metadata.state.partitions.get(name) ?? partition);
@@ -297,9 +297,9 @@ export class TopicAdmin {
       this.#busyUntilMs = clock.nowMs() + partitions * MS_PER_PARTITION;
     }
     this.#requireMemory(topic, partitions);
-    this.#proposed += partitions;
+    this.#inFlight += partitions;
     try {
-      await this.#deps.metadata.propose(command).finally(() => this.#proposed -= partitions);
+      await this.#deps.metadata.propose(command).finally(() => this.#inFlight -= partitions);
     } catch (error) {
       // Another client may have used up the capacity.
       if (error instanceof RejectedError) this.#requireCapacity(topic, partitions);
@@ -317,7 +317,7 @@ export class TopicAdmin {
     const queuesProblem = queues.problemWithPartitions(name, count, max);
     if (queuesProblem !== null) throw new ShareFullError(queuesProblem);
     if (max >= shares.max || isInternal(name)) return;
-    const total = shares.total + this.#proposed, used = shares.usedBy(owner) + this.#proposed;
+    const total = shares.total + this.#inFlight, used = shares.usedBy(owner) + this.#inFlight;
     const hasOwnLimit = owner === "" ||
       (users.byName.get(owner)?.quota.partitions ?? null) !== null;
     if (count <= (hasOwnLimit ? max - total : capacityIn({ max, total, used }))) return;
@@ -365,7 +365,7 @@ export class TopicAdmin {
     // A default retention must not delete from internal topics or dead-letter topics.
     const isOwn = isInternal(topic) || settings[TOPIC_SETTINGS.acceptsDeadLetters.name] === "true";
     // ⛔ M10. Metadata stores "no limit" as "not set", so a default retention would delete the restored messages.
-    const inherited = isOwn || isImport ? {} : defaults.ofNewTopics;
+    const inherited = isOwn || isImport ? {} : defaults.newTopicDefaults;
     if (!isImport) validateSettingsConsistency(withSettings(inherited, settings));
     return {
       kind: "createTopic",

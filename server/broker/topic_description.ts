@@ -22,13 +22,13 @@ export interface TopicView {
   readonly topicId: string;
   readonly isUsable: (node: number) => boolean;
   /** See `IsolationDetector`. */
-  readonly assumedLeader: number | null;
+  readonly fallbackLeader: number | null;
 }
 
 /** Returns the client-facing description of a topic. */
 export function topicDescriptionOf(
   topic: TopicInfo,
-  { assumedLeader, isUsable, state, topicId }: TopicView,
+  { fallbackLeader, isUsable, state, topicId }: TopicView,
 ): TopicDescription {
   return {
     name: topic.name,
@@ -39,7 +39,7 @@ export function topicDescriptionOf(
       const { leader, number: leaderEpoch, replicas } = openSegmentOf(partition);
       return {
         index: partition.index,
-        leader: assumedLeader ?? (isUsable(leader) ? leader : null),
+        leader: fallbackLeader ?? (isUsable(leader) ? leader : null),
         leaderEpoch,
         replicas,
         liveReplicas: replicas.filter(isUsable),

@@ -24,7 +24,7 @@ import { addGap } from "../features/compaction/cleaner.ts";
 import { LOG_OFFSETS_MAX } from "../features/compaction/plan.ts";
 import { decodeBatchHeader, isTimestamp, plainBatch } from "../records/mod.ts";
 import { type CommandOf, isInternal, partitionName, segmentBytesOf } from "../metadata/mod.ts";
-import { openSegmentLog, parseSegmentLogName, wallStamp } from "../replication/mod.ts";
+import { openSegmentLog, parseSegmentLogName, wallTimestampMs } from "../replication/mod.ts";
 import type { NewTopic } from "./broker_types.ts";
 import type { TopicAdmin } from "./topic_admin.ts";
 import type { NodeContext } from "../features/mod.ts";
@@ -68,21 +68,21 @@ interface Import {
 
 /** Owns the node's imports in progress. The HTTP API drives them. The id of an import is its generation. */
 export class TopicImports {
-  readonly #parts: TopicImportsDeps;
+  readonly #deps: TopicImportsDeps;
   readonly #imports: Map<number, Import> = new Map();
   /** Names of the import logs that existed at startup. */
-  readonly #found: string[];
+  readonly #leftoverLogs: string[];
   #isStopped = false;
 
-  constructor(parts: TopicImportsDeps) {
-    this.#parts = parts;
-    this.#found = parts.store.list().map(({ name }) => name)
+  constructor(deps: TopicImportsDeps) {
+    this.#deps = deps;
+    this.#leftoverLogs = deps.store.list().map(({ name }) => name)
       .filter((name) => (parseSegmentLogName(name)?.generation ?? 0) >= GENERATION_MIN);
   }
 
   /** Starts an import and returns its id. @throws {TopicExistsError | RejectedError} */
   async begin(topic: string, spec: NewTopic, { owner = "" }: Owned = {}): Promise<number> {
-    const { admin, clock, metadata, nodeId, random } = this.#parts;
+    const { admin, clock, metadata, nodeId, random } = this.#deps;
     await metadata.refresh();
     if (metadata.state.topics.has(topic) || isInternal(topic)) throw new TopicExistsError(topic);
     if (this.#imports.size >= IMPORTS_MAX) {
@@ -115,11 +115,11 @@ export class TopicImports {
    * @throws {RejectedError | DiskFullError}
    */
   async append(id: number, records: ImportedRecords): Promise<void> {
-    const running = this.#mustFind(id);
-    running.timer!.cancel();
-    running.timer = this.#parts.clock.after(IDLE_MS_MAX, () => this.#delete(id));
+    const session = this.#mustFind(id);
+    session.timer!.cancel();
+    session.timer = this.#deps.clock.after(IDLE_MS_MAX, () => this.#delete(id));
     try {
-      await this.#append(id, running, records);
+      await this.#append(id, session, records);
     } catch (error) {
       await this.#delete(id);
       throw error;
@@ -128,56 +128,56 @@ export class TopicImports {
 
   async #append(
     id: number,
-    running: Import,
+    session: Import,
     { bytes, offset, partition: index }: ImportedRecords,
   ): Promise<void> {
-    const { creation } = running, partition = running.partitions[index];
+    const { creation } = session, partition = session.partitions[index];
     const counts = countRecords(bytes);
     if (partition === undefined || counts === null) {
       throw new RejectedError(
         partition === undefined
           ? `imported topic ${creation.topic} has no partition ${index}`
-          : `malformed records at offset ${offset} of ${creation.topic}/${index}`,
+          : `malformed log records at offset ${offset} of ${creation.topic}/${index}`,
       );
     }
     if (offset + counts.entryCount > OFFSET_MAX) {
-      throw new RejectedError(`records at offset ${offset} end above the limit of ${OFFSET_MAX}`);
+      throw new RejectedError(`batches at offset ${offset} end above the limit of ${OFFSET_MAX}`);
     }
     // An empty request is a keepalive, and is allowed at any time.
-    if (counts.count > 0 && running.appending.has(index)) {
+    if (counts.count > 0 && session.appending.has(index)) {
       throw new RejectedError(
         `the import of ${creation.topic}/${index} has a request in flight: wait for its response`,
       );
     }
-    const { config, crc32c, store } = this.#parts, { logs } = partition;
+    const { config, crc32c, store } = this.#deps, { logs } = partition;
     const bytesMax = segmentBytesOf(creation, config.maxSegmentBytes);
-    const logsLeft = SEGMENTS_MAX - running.segmentCount;
-    const parts = splitIntoLogs({ bytes, offset }, { partition, bytesMax, crc32c, logsLeft });
-    for (const { isNewLog, records, timestampMsMax } of parts) {
+    const logsLeft = SEGMENTS_MAX - session.segmentCount;
+    const spans = splitIntoLogs({ bytes, offset }, { partition, bytesMax, crc32c, logsLeft });
+    for (const { isNewLog, records, timestampMsMax } of spans) {
       this.#mustFind(id); // the import may have been aborted during the last write
       if (isNewLog) {
-        if (++running.segmentCount > SEGMENTS_MAX) throw tooManySegments();
+        if (++session.segmentCount > SEGMENTS_MAX) throw tooManySegments();
         const name = partitionName(creation.topic, index);
         const segment = creation.firstSegment + logs.length;
         const target = { partition: name, segment, generation: id };
         logs.push({ log: openSegmentLog(store, target, creation.durability), timestampMsMax });
       }
       logs.at(-1)!.timestampMsMax = timestampMsMax;
-      running.appending.add(index);
+      session.appending.add(index);
       await logs.at(-1)!.log.append(records);
-      running.appending.delete(index);
+      session.appending.delete(index);
     }
   }
 
   /** Syncs the imported logs and creates the topic. @throws {RejectedError} */
   async finish(id: number): Promise<void> {
-    const { clock, metadata, nodeId: node } = this.#parts;
-    const running = this.#mustFind(id), { creation, nodeEpoch, partitions } = running;
-    if (running.appending.size > 0) {
+    const { clock, metadata, nodeId: node } = this.#deps;
+    const session = this.#mustFind(id), { creation, nodeEpoch, partitions } = session;
+    if (session.appending.size > 0) {
       throw new RejectedError(`import ${id} has a request in flight: wait for its response`);
     }
-    running.timer!.cancel();
-    running.timer = null;
+    session.timer!.cancel();
+    session.timer = null;
     try {
       await Promise.all(partitions.flatMap(({ logs }) => logs.map(({ log }) => log.sync())));
       const command: CommandOf<"importTopic"> = {
@@ -186,7 +186,7 @@ export class TopicImports {
         generation: id,
         node,
         nodeEpoch,
-        sealedMs: wallStamp(clock),
+        sealedMs: wallTimestampMs(clock),
         imported: partitions.map(({ baseOffset, logs }) => ({
           baseOffset,
           segments: logs.map(({ log, timestampMsMax }) => (
@@ -213,7 +213,7 @@ export class TopicImports {
 
   /** Deletes the logs of imports that a restart interrupted. ⛔ Call only after this node epoch is registered. */
   async deleteLeftovers(): Promise<void> {
-    await Promise.all(this.#found.splice(0).map((name) => this.#deleteUnlessUsed(name)));
+    await Promise.all(this.#leftoverLogs.splice(0).map((name) => this.#deleteUnlessUsed(name)));
   }
 
   stop(): void {
@@ -222,10 +222,10 @@ export class TopicImports {
   }
 
   #mustFind(id: number): Import {
-    const running = this.#imports.get(id);
-    if (running !== undefined && running.timer !== null) return running;
+    const session = this.#imports.get(id);
+    if (session !== undefined && session.timer !== null) return session;
     throw new RejectedError(
-      `import ${id} not found on node ${this.#parts.nodeId}: restart the import, and send all requests to one node`,
+      `import ${id} not found on node ${this.#deps.nodeId}: restart the import, and send all requests to one node`,
     );
   }
 
@@ -239,7 +239,7 @@ export class TopicImports {
 
   /** Deletes a log that no topic references. After a failure, the next start retries. */
   async #deleteUnlessUsed(name: string): Promise<void> {
-    const { metadata, store } = this.#parts;
+    const { metadata, store } = this.#deps;
     const { generation, partition } = parseSegmentLogName(name)!;
     const current = metadata.state.partitions.get(partition)?.compaction.generation ?? 0;
     if (current < generation! && store.get(name)) await store.delete(name).catch(() => {});
@@ -247,7 +247,7 @@ export class TopicImports {
 }
 
 /** Records for one log of an import. */
-interface LogPart {
+interface LogSpan {
   readonly isNewLog: boolean;
   readonly records: RecordBatchBuilder;
   timestampMsMax: number;
@@ -270,13 +270,13 @@ function* splitIntoLogs(
     crc32c: Crc32c;
     logsLeft: number;
   },
-): Generator<LogPart> {
-  const newPart = () => ({ isNewLog: true, records: new RecordBatchBuilder(), timestampMsMax: -1 });
+): Generator<LogSpan> {
+  const newSpan = () => ({ isNewLog: true, records: new RecordBatchBuilder(), timestampMsMax: -1 });
   const { logs } = partition, last = logs.at(-1);
   const hasCapacity = last !== undefined && last.log.payloadBytes < bytesMax;
-  let part: LogPart = hasCapacity
-    ? { ...newPart(), isNewLog: false, timestampMsMax: last.timestampMsMax }
-    : newPart();
+  let span: LogSpan = hasCapacity
+    ? { ...newSpan(), isNewLog: false, timestampMsMax: last.timestampMsMax }
+    : newSpan();
   // A partition without messages can start at any offset.
   let isEmpty = last === undefined;
   let end = logs.reduce((sum, { log }) => sum + log.endOffset, isEmpty ? 0 : partition.baseOffset);
@@ -298,19 +298,19 @@ function* splitIntoLogs(
     if (offset - end > logsLeft * LOG_OFFSETS_MAX) throw tooManySegments();
     while (offset + reader.offsets > logStart + LOG_OFFSETS_MAX) {
       const logEnd = Math.min(offset, logStart + LOG_OFFSETS_MAX);
-      addGap(part.records, { gap: logEnd - end, timestampMs: part.timestampMsMax });
-      if (part.records.count > 0) yield part;
-      part = newPart();
+      addGap(span.records, { gap: logEnd - end, timestampMs: span.timestampMsMax });
+      if (span.records.count > 0) yield span;
+      span = newSpan();
       logStart = end = logEnd;
     }
-    addGap(part.records, { gap: offset - end, timestampMs: part.timestampMsMax });
-    const timestampMs = part.timestampMsMax = Math.max(part.timestampMsMax, header.maxTimestampMs);
+    addGap(span.records, { gap: offset - end, timestampMs: span.timestampMsMax });
+    const timestampMs = span.timestampMsMax = Math.max(span.timestampMsMax, header.maxTimestampMs);
     const place = { messages: reader.offsets, timestampMs };
-    part.records.addBatch(plainBatch(reader.payload(), crc32c), place);
+    span.records.addBatch(plainBatch(reader.payload(), crc32c), place);
     end = offset + reader.offsets;
   }
   if (isEmpty) partition.baseOffset = offset;
-  else if (part.records.count > 0) yield part;
+  else if (span.records.count > 0) yield span;
 }
 
 function tooManySegments(): RejectedError {

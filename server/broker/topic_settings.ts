@@ -60,11 +60,11 @@ export function settingsOf({ durability, replicationFactor, settings }: TopicInf
 
 /** @throws {InvalidSettingError} if the request would change a read-only setting of the topic. */
 export function validateReadOnlySettings(topic: TopicInfo, requested: SettingChanges): void {
-  const present = settingsOf(topic);
+  const current = settingsOf(topic);
   for (const { name } of Object.values(TOPIC_SETTINGS).filter((row) => "isReadOnly" in row)) {
-    const [has = null, wanted = null] = [present[name], requested[name]];
-    if (wanted === null || wanted === has) continue;
-    const text = `topic ${topic.name} exists with ${name}=${has ?? "(the nodes' default)"}`;
+    const [actual = null, wanted = null] = [current[name], requested[name]];
+    if (wanted === null || wanted === actual) continue;
+    const text = `topic ${topic.name} exists with ${name}=${actual ?? "(the nodes' default)"}`;
     const advice = name === "replication.factor"
       ? ": change it with walrus cli topics replication"
       : "";

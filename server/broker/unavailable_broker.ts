@@ -68,7 +68,7 @@ const LOCAL_READS = [
   "notReadyReason",
   "overview",
   "raftReport",
-  "showsCursor",
+  "isOffsetVisible",
   "state",
   "status",
   "topicName",

@@ -88,9 +88,9 @@ export class UserAdmin {
     { mustBeNew = false }: { mustBeNew?: boolean } = {},
   ): Promise<UserReport> {
     const limits = Object.values(quota ?? NO_QUOTA).filter((limit) => limit !== null);
-    const wrong = limits.find((limit) => !Number.isSafeInteger(limit + 1) || limit < 1);
-    if (wrong !== undefined) {
-      throw new InvalidSettingError(`invalid quota ${wrong}: expected a positive integer`);
+    const invalid = limits.find((limit) => !Number.isSafeInteger(limit + 1) || limit < 1);
+    if (invalid !== undefined) {
+      throw new InvalidSettingError(`invalid quota ${invalid}: expected a positive integer`);
     }
     credentials?.forEach(validateCredential);
     const derived = password === undefined ? credentials : await this.#derive(password);
@@ -114,11 +114,11 @@ export class UserAdmin {
   async remove(name: string): Promise<void> {
     await this.#deps.metadata.refresh();
     const { byName, acls } = this.#deps.metadata.state.users;
-    const wasThere = byName.has(name);
+    const didExist = byName.has(name);
     // A principal can have ACLs without being a user, for example after a typo.
     const left = byName.has(name) ? undefined : acls.get(name);
     if (left === undefined) {
-      const isGone = () => wasThere && this.#user(name) === undefined;
+      const isGone = () => didExist && this.#user(name) === undefined;
       await this.#proposeOnce({ kind: "removeUser", name }, isGone);
     } else await this.alterAcls(name, { remove: left });
   }
@@ -168,7 +168,7 @@ export class UserAdmin {
       );
     }
     const keys = await newScramKeys(password, (count) => this.#randomBytes(count));
-    return [...keys].map(([mechanism, ofMechanism]) => ({ mechanism, ...ofMechanism }));
+    return [...keys].map(([mechanism, scramKeys]) => ({ mechanism, ...scramKeys }));
   }
 
   #randomBytes(count: number): Uint8Array {

@@ -18,9 +18,9 @@ export class Counts<Key> {
   }
 
   add(key: Key, count = 1): void {
-    const now = this.of(key) + count;
-    if (now === 0) this.#counts.delete(key);
-    else this.#counts.set(key, now);
+    const total = this.of(key) + count;
+    if (total === 0) this.#counts.delete(key);
+    else this.#counts.set(key, total);
   }
 
   /** Returns a copy that the caller can modify to plan changes. */

@@ -1,6 +1,6 @@
 /**
- * A clock for the timers of groups, transactions and queues. Client requests determine that state, so an exception in
- * one of these timers must not crash the process. A failed `assert` still stops the node.
+ * A clock for the timers of groups, transactions and queues. These timers process client-controlled state. An exception
+ * must not crash the process, or a client could trigger a crash. A failed `assert` still stops the node.
  *
  * @module
  */
@@ -12,25 +12,25 @@ import type { RequestBugs } from "./request_bugs.ts";
 const BACKOFF = new Backoff({ minMs: 1000, maxMs: 60_000 });
 
 /** A node's clock may also track the wall clocks of other nodes. */
-type DatedClock = Clock & { earliestWallMs?(): number };
+type ClusterAwareClock = Clock & { earliestWallMs?(): number };
 
 /**
  * Reports an exception in a timer task as a bug, and retries the task. A task that throws has not scheduled its next
  * timer, so leases and sessions would otherwise never expire. ⛔ Each task must check whether it is still due.
  */
 export class GuardedClock implements Clock {
-  readonly #clock: DatedClock;
+  readonly #clock: ClusterAwareClock;
   readonly #random: Random;
   readonly #report: (error: unknown) => void;
 
-  /** @param options.part The component that owns the timers, for the log. */
+  /** @param options.name The component that owns the timers, for the log. */
   constructor(
-    clock: DatedClock,
-    { bugs, part, random }: { bugs: Pick<RequestBugs, "report">; part: string; random: Random },
+    clock: ClusterAwareClock,
+    { bugs, name, random }: { bugs: Pick<RequestBugs, "report">; name: string; random: Random },
   ) {
     this.#clock = clock;
     this.#random = random;
-    this.#report = (error) => bugs.report(error, { timer: part });
+    this.#report = (error) => bugs.report(error, { timer: name });
   }
 
   nowMs(): number {

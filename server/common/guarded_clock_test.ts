@@ -10,7 +10,7 @@ function guarded() {
   return {
     clock,
     reported,
-    guard: new GuardedClock(clock, { bugs, part: "groups", random: NO_JITTER }),
+    guard: new GuardedClock(clock, { bugs, name: "groups", random: NO_JITTER }),
   };
 }
 

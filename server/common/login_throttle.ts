@@ -39,7 +39,7 @@ const FAILURE_COST_MS = 50;
 /** The lower cost that applies if the user has recently logged in from the host. */
 const KNOWN_HOST_FAILURE_COST_MS = 10;
 /** How long a successful login counts as recent, in milliseconds. */
-const KNOWN_FOR_MS = 24 * 3_600_000;
+const RECENT_LOGIN_MS = 24 * 3_600_000;
 /**
  * Burst size of the rate limit, in failed logins. Many clients may keep retrying an old password, and clients with the
  * new one must still be able to log in.
@@ -94,10 +94,10 @@ export class LoginThrottle {
     }),
   ];
 
-  constructor(parts: { clock: Clock; logger: Logger; random: Pick<Random, "below"> }) {
-    this.#clock = parts.clock;
-    this.#logger = parts.logger;
-    this.#random = parts.random;
+  constructor(deps: { clock: Clock; logger: Logger; random: Pick<Random, "below"> }) {
+    this.#clock = deps.clock;
+    this.#logger = deps.logger;
+    this.#random = deps.random;
   }
 
   /**
@@ -130,7 +130,7 @@ export class LoginThrottle {
   }
 
   #failureCostMs({ lastLoginMs }: Attempts): number {
-    return this.#clock.nowMs() - lastLoginMs < KNOWN_FOR_MS
+    return this.#clock.nowMs() - lastLoginMs < RECENT_LOGIN_MS
       ? KNOWN_HOST_FAILURE_COST_MS
       : FAILURE_COST_MS;
   }
@@ -139,7 +139,7 @@ export class LoginThrottle {
     const { waiting } = attempts;
     return new Promise((resolve, reject) => {
       waiting.push({ sinceMs: this.#clock.nowMs(), resolve, reject });
-      if (waiting.length > WAITING_MAX) this.#take(attempts).reject(tooMany(host));
+      if (waiting.length > WAITING_MAX) this.#takeRandom(attempts).reject(throttledError(host));
       this.#armTimer(attempts, host);
     });
   }
@@ -149,18 +149,18 @@ export class LoginThrottle {
     if (attempts.timer !== null || waiting.length === 0) return;
     attempts.timer = this.#clock.after(this.#failureCostMs(attempts), () => {
       attempts.timer = null;
-      this.#take(attempts).resolve();
+      this.#takeRandom(attempts).resolve();
       if (this.#excessMs(attempts) <= 0) { for (const one of waiting.splice(0)) one.resolve(); }
-      const lateMs = this.#clock.nowMs() - WAIT_MS_MAX;
-      while (waiting.length > 0 && waiting[0]!.sinceMs <= lateMs) {
-        waiting.shift()!.reject(tooMany(host));
+      const cutoffMs = this.#clock.nowMs() - WAIT_MS_MAX;
+      while (waiting.length > 0 && waiting[0]!.sinceMs <= cutoffMs) {
+        waiting.shift()!.reject(throttledError(host));
       }
       this.#armTimer(attempts, host);
     });
   }
 
   /** ⛔ Removes a random waiting attempt. With a fixed order, an attacker with many connections could starve others. */
-  #take({ waiting }: Attempts): Attempts["waiting"][number] {
+  #takeRandom({ waiting }: Attempts): Attempts["waiting"][number] {
     return waiting.splice(this.#random.below(waiting.length), 1)[0]!;
   }
 
@@ -213,6 +213,6 @@ function keyOf(host: string, user: string): string {
   return `${host} ${user.slice(0, NAME_CHARS_MAX)}`;
 }
 
-function tooMany(host: string): UnavailableError {
+function throttledError(host: string): UnavailableError {
   return new UnavailableError(`too many failed logins for this user from ${host}: retry later`);
 }

@@ -18,7 +18,7 @@ export const MEMORY_BYTES_DEFAULT: number = 4096 * MIB;
 /** Memory for the runtime, the code and the worker threads, in bytes. The shares divide the remainder. */
 export const RUNTIME_BYTES: number = 128 * MIB;
 /** Percentage that is not assigned to a share. It covers metadata, partitions, replication, copies and garbage. */
-const UNSHARED_PERCENT = 14;
+const UNASSIGNED_PERCENT = 14;
 
 /** Each component's share: a percentage of the budget above {@link RUNTIME_BYTES}, capped at `mibMax`. */
 export const MEMORY_SHARES = {
@@ -62,7 +62,7 @@ export const MEMORY_SHARES = {
 export type MemoryShare = keyof typeof MEMORY_SHARES;
 
 assert(
-  Object.values(MEMORY_SHARES).reduce((sum, { percent }) => sum + percent, UNSHARED_PERCENT) ===
+  Object.values(MEMORY_SHARES).reduce((sum, { percent }) => sum + percent, UNASSIGNED_PERCENT) ===
     100,
   "the shares add up to the budget",
 );

@@ -102,14 +102,14 @@ export class MemoryPool {
   /** Whether an owner has reached its limit. */
   isAtLimit(owner: string | null): boolean {
     const account = this.#accounts.get(owner);
-    return account !== undefined && !this.#isWithinShare(account, 1);
+    return account !== undefined && !this.#isWithinLimit(account, 1);
   }
 
   /** Reserves bytes if that is possible without waiting. */
   tryReserve(bytes: number, owner: string | null, holder?: Holder): Reservation | null {
     const account = this.#accounts.get(owner) ?? newAccount(owner);
     if (
-      account.waiting.size > 0 || !this.#isWithinShare(account, bytes) ||
+      account.waiting.size > 0 || !this.#isWithinLimit(account, bytes) ||
       !this.#fits(account, bytes)
     ) {
       return null;
@@ -122,7 +122,7 @@ export class MemoryPool {
   /** Accounts for memory that is already allocated. It may exceed the capacity, in which case later callers wait. */
   charge(bytes: number, owner: string | null, holder?: Holder): Reservation {
     const entry = { account: this.#accountOf(owner), holder, bytes };
-    this.#hold(entry);
+    this.#addReservation(entry);
     return this.#reservationOf(entry);
   }
 
@@ -148,7 +148,7 @@ export class MemoryPool {
     timer?.cancel();
     if (!account.waiting.delete(entry)) return this.#reservationOf(entry);
     this.#waiting--;
-    this.#changed(account);
+    this.#onUsageChanged(account);
     signal?.throwIfAborted();
     // Yield first. Callers that arrived together time out together, and each error response takes about 1 ms.
     await this.#clock.scheduler.next("request");
@@ -171,11 +171,11 @@ export class MemoryPool {
     return this.#usedBytes + neededBytes <= this.capacityBytes;
   }
 
-  #isWithinShare({ heldBytes }: Account, bytes: number): boolean {
+  #isWithinLimit({ heldBytes }: Account, bytes: number): boolean {
     return heldBytes === 0 || heldBytes + bytes <= OWNER_FRACTION_MAX * this.capacityBytes;
   }
 
-  #hold(entry: Entry): void {
+  #addReservation(entry: Entry): void {
     entry.account.held.add(entry);
     entry.account.heldBytes += entry.bytes;
     this.#usedBytes += entry.bytes;
@@ -191,7 +191,7 @@ export class MemoryPool {
       this.#usedBytes += bytes - entry.bytes;
       entry.holder?.onResized?.(bytes - entry.bytes);
       entry.bytes = bytes;
-      this.#changed(account);
+      this.#onUsageChanged(account);
     };
     return {
       get bytes() {
@@ -202,7 +202,7 @@ export class MemoryPool {
     };
   }
 
-  #changed(account: Account): void {
+  #onUsageChanged(account: Account): void {
     // Move the account to the end, so that owners with equal usage are served round-robin.
     this.#accounts.delete(account.owner);
     if (account.held.size + account.waiting.size > 0) this.#accounts.set(account.owner, account);
@@ -214,7 +214,7 @@ export class MemoryPool {
     let next: Entry | null = null;
     for (const account of this.#accounts.values()) {
       const [first] = account.waiting;
-      if (first === undefined || !this.#isWithinShare(account, first.bytes)) continue;
+      if (first === undefined || !this.#isWithinLimit(account, first.bytes)) continue;
       if (next === null || account.heldBytes < next.account.heldBytes) next = first;
     }
     return next;
@@ -226,7 +226,7 @@ export class MemoryPool {
       if (!this.#fits(account, next.bytes)) break;
       account.waiting.delete(next);
       this.#waiting--;
-      this.#hold(next);
+      this.#addReservation(next);
       next.onGranted!();
     }
     if (this.#waiting > 0) {
@@ -242,8 +242,8 @@ export class MemoryPool {
     this.#evictionCheck = null;
     const nowMs = this.#clock.nowMs();
     const blocked = this.#nextWaiter()?.account;
-    const largest = [...this.#accounts.values()].sort((a, b) => b.heldBytes - a.heldBytes);
-    for (const account of largest) {
+    const byUsage = [...this.#accounts.values()].sort((a, b) => b.heldBytes - a.heldBytes);
+    for (const account of byUsage) {
       const blocksOther = blocked !== undefined && blocked !== account;
       if (!blocksOther && account.waiting.size === 0) continue;
       const limitMs = blocksOther ? STALL_MS_MAX.otherOwner : STALL_MS_MAX.sameOwner;

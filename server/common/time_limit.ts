@@ -9,11 +9,11 @@ import type { Clock } from "../../world/mod.ts";
 /** Resolves with whether `work` finished before the timeout. Rejects if `work` fails before the timeout. */
 export function withLimit(
   clock: Clock,
-  limitMs: number,
+  timeoutMs: number,
   work: Promise<unknown>,
 ): Promise<boolean> {
   return new Promise((resolve, reject) => {
-    const timer = clock.after(limitMs, () => resolve(false));
+    const timer = clock.after(timeoutMs, () => resolve(false));
     work.then(() => resolve(true), reject).finally(() => timer.cancel());
   });
 }

@@ -121,5 +121,5 @@ export interface TransactionPartitions {
   /** @throws {UnknownTopicError | UnavailableError} */
   producers(partition: string): Promise<ProducerDescription[]>;
   /** Returns the oldest known open transaction of each partition that this node leads. */
-  oldestOpenHere(): OpenTransaction[];
+  oldestOpenLocally(): OpenTransaction[];
 }

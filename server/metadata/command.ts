@@ -268,8 +268,8 @@ const COMMANDS = {
     partition: string,
     segment: u32,
     /**
-     * For a rollover, the leader's node epoch; the segment must be open and led by that epoch. For a recovery, `null`;
-     * `beginSeal` must have been applied.
+     * For a segment roll, the leader's node epoch; the segment must be open and led by that epoch. For a recovery,
+     * `null`; `beginSeal` must have been applied.
      */
     expectedNodeEpoch: orNull(string),
     /** Number of messages. */
@@ -561,23 +561,23 @@ export function readFormat(reader: ByteReader, what: string): number {
 }
 
 /**
- * Three-way merge: applies a client's change from `before` to `wanted` to the current settings `now`. A setting that
+ * Three-way merge: applies a client's change from `before` to `wanted` to the `current` settings. A setting that
  * has changed since `before` keeps its current value.
  *
  * ⛔ The current value wins even if the client changes the same setting. The command may be a retry after a lost
  * response, and a retry must not undo another client's acknowledged change.
  */
 export function mergeSettings(
-  now: SettingValues,
+  current: SettingValues,
   { before, wanted }: { before: SettingValues; wanted: SettingValues },
 ): SettingValues {
-  const names = new Set([...Object.keys(now), ...Object.keys(wanted)]);
+  const names = new Set([...Object.keys(current), ...Object.keys(wanted)]);
   const valueIn = (settings: SettingValues, name: string) =>
     Object.hasOwn(settings, name) ? settings[name] : undefined;
   return Object.fromEntries(
     [...names].sort().flatMap((name) => {
-      const isOld = valueIn(now, name) === valueIn(before, name);
-      const value = valueIn(isOld ? wanted : now, name);
+      const isUnchanged = valueIn(current, name) === valueIn(before, name);
+      const value = valueIn(isUnchanged ? wanted : current, name);
       return value === undefined ? [] : [[name, value]];
     }),
   );

@@ -25,7 +25,7 @@ export interface AppliedCommand {
 }
 
 /** Bounds below which all segments are closed: sealed, deleted by retention, or deleted with their topic. */
-interface Ended {
+interface ClosedBounds {
   /** The exclusive bound for each existing partition. */
   open: ReadonlyMap<string, number>;
   /** The exclusive bound for the other partitions of an existing or recently deleted topic. */
@@ -44,9 +44,9 @@ export class MetadataMachine implements StateMachine {
   /** Raft index of the last applied command. */
   #index = 0;
   /** Closed segments according to the latest durable snapshot. */
-  #durable: Ended = { open: new Map(), topics: new Map(), firstMin: 0 };
+  #durable: ClosedBounds = { open: new Map(), topics: new Map(), firstMin: 0 };
   /** Closed segments according to a snapshot that is still being written. */
-  #pending: { index: number; ended: Ended } | null = null;
+  #pending: { index: number; bounds: ClosedBounds } | null = null;
 
   /** The state after the last applied command. Callers must not modify it. */
   get state(): MetadataState {
@@ -92,7 +92,7 @@ export class MetadataMachine implements StateMachine {
   }
 
   snapshot(): Generator<void, Uint8Array> {
-    this.#pending = { index: this.#index, ended: endedBy(this.#state) };
+    this.#pending = { index: this.#index, bounds: boundsOf(this.#state) };
     return this.encodeInSteps();
   }
 
@@ -121,14 +121,14 @@ export class MetadataMachine implements StateMachine {
     // The captured state is no longer modified, so the captures need no further updates.
     this.#captures.clear();
     this.#index = index;
-    this.#pending = { index, ended: endedBy(this.#state) };
+    this.#pending = { index, bounds: boundsOf(this.#state) };
     for (const follower of this.#followers) follower(null);
     this.#notify(null);
   }
 
   snapshotIsDurable(index: number): void {
     if (this.#pending === null || index < this.#pending.index) return;
-    this.#durable = this.#pending.ended;
+    this.#durable = this.#pending.bounds;
     this.#pending = null;
   }
 
@@ -137,12 +137,12 @@ export class MetadataMachine implements StateMachine {
   }
 }
 
-function endedBy({ deleted, firstSegmentMin: firstMin, partitions, topics }: MetadataState): Ended {
+function boundsOf({ deleted, firstSegmentMin, partitions, topics }: MetadataState): ClosedBounds {
   const names = new Map(deleted);
   for (const { name, topicEpoch } of topics.values()) names.set(name, topicEpoch);
   const open = new Map<string, number>();
   for (const partition of partitions.values()) {
     open.set(partition.name, openSegmentOf(partition).number);
   }
-  return { open, topics: names, firstMin };
+  return { open, topics: names, firstMin: firstSegmentMin };
 }

@@ -108,8 +108,8 @@ export class Metadata {
     this.#clock = deps.clock;
     this.#waiters = new PartitionWaiters(deps.clock);
     this.#machine.subscribe((change) => {
-      const isOfTopic = change?.kind === "partition" && change.segment === null;
-      if (change === null || isOfTopic) this.#topicsVersion++;
+      const isTopicChange = change?.kind === "partition" && change.segment === null;
+      if (change === null || isTopicChange) this.#topicsVersion++;
       if (change === null) this.#waiters.wakeAll();
       else if (change.kind === "partition" && !this.#isSealStarted(change)) {
         this.#waiters.wake(change.partition);

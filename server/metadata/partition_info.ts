@@ -58,7 +58,7 @@ export interface SegmentInfo {
   readonly manifest?: ManifestInfo;
 }
 
-/** The number of open segments that each node leads. It is maintained incrementally, so that no rollover scans. */
+/** The number of open segments that each node leads. Updated incrementally, so a segment roll needs no scan. */
 export type LeaderCounts = Counts<number>;
 
 /** The metadata of a topic. */

@@ -124,34 +124,34 @@ export class QueueTable {
   problemWith(
     { owner, partitions = 0, topic = "" }: { owner: string; topic?: string; partitions?: number },
   ): string | null {
-    const who = owner || "no user", ofTopic = this.of(topic), total = ofTopic.size;
-    const used = ofTopic.values().reduce((sum, queue) => sum + Number(queue.owner === owner), 0);
+    const ownerName = owner || "no user", siblings = this.of(topic), total = siblings.size;
+    const used = siblings.values().reduce((sum, queue) => sum + Number(queue.owner === owner), 0);
     // Without authorization there are no other users to reserve capacity for.
     const capacity = owner === ""
       ? TOPIC_QUEUES_MAX - total
       : Math.max(capacityIn({ max: TOPIC_QUEUES_MAX, total, used }), Number(used === 0));
     if (total >= TOPIC_QUEUES_MAX || capacity <= 0) {
       return `queue limit reached for ${topic}: it has ${total} of at most ${TOPIC_QUEUES_MAX} queues, ` +
-        `${used} of them owned by ${who}. List them with walrus cli queues, ` +
+        `${used} of them owned by ${ownerName}. List them with walrus cli queues, ` +
         `and delete unused ones with walrus cli queues delete`;
     }
     const shares = this.#partitionShares;
     if (partitions > 0 && partitions > shares.capacityFor(owner)) {
       const { max, total } = shares, used = shares.usedBy(owner);
       return `queue partition limit reached: a queue on ${topic} needs ${partitions} partitions, and the ` +
-        `cluster's queues use ${total} of at most ${max}, ${used} of them owned by ${who}. ` +
+        `cluster's queues use ${total} of at most ${max}, ${used} of them owned by ${ownerName}. ` +
         `Delete unused queues, or use a topic with fewer partitions`;
     }
     if (this.#shares.capacityFor(owner) > 0) return null;
     return `queue limit reached: the cluster has ${this.#shares.total} of at most ${CLUSTER_QUEUES_MAX} ` +
-      `queues, ${this.#shares.usedBy(owner)} of them owned by ${who}. Delete unused queues`;
+      `queues, ${this.#shares.usedBy(owner)} of them owned by ${ownerName}. Delete unused queues`;
   }
 
   /** Adds a queue without checking limits. Also used to load snapshots. */
   add(queue: QueueInfo): void {
     this.byId.set(queue.id, queue);
-    const ofTopic = this.#byTopic.get(queue.topic) ?? new Map<string, QueueInfo>();
-    this.#byTopic.set(queue.topic, ofTopic.set(queue.name, queue));
+    const siblings = this.#byTopic.get(queue.topic) ?? new Map<string, QueueInfo>();
+    this.#byTopic.set(queue.topic, siblings.set(queue.name, queue));
     this.#shares.add(queue.owner, 1);
     const count = this.#partitionCounts.get(queue.topic) ?? queue.partitions;
     this.#partitionCounts.set(queue.topic, count);
@@ -222,10 +222,10 @@ export class QueueTable {
     const queue = this.byId.get(id);
     if (queue === undefined) return;
     this.byId.delete(id);
-    const ofTopic = this.#byTopic.get(queue.topic)!;
-    ofTopic.delete(queue.name);
+    const siblings = this.#byTopic.get(queue.topic)!;
+    siblings.delete(queue.name);
     this.#partitionShares.add(queue.owner, -this.#partitionCounts.get(queue.topic)!);
-    if (ofTopic.size === 0) {
+    if (siblings.size === 0) {
       this.#byTopic.delete(queue.topic);
       this.#partitionCounts.delete(queue.topic);
     }

@@ -122,9 +122,9 @@ function replace(
   if (count !== command.count) {
     return `the compacted log of ${name} has ${command.count} offsets, expected ${count}`;
   }
-  const holders = replicas.filter((id) => state.nodes.has(id));
-  if (holders.length < copiesNeeded(state, topic)) {
-    return `the compacted log of ${name} has too few replicas (${holders.length})`;
+  const liveReplicas = replicas.filter((id) => state.nodes.has(id));
+  if (liveReplicas.length < copiesNeeded(state, topic)) {
+    return `the compacted log of ${name} has too few replicas (${liveReplicas.length})`;
   }
   const { producersSegment, queuesSegment } = partition;
   const hasQueues = old.some(({ number }) => number === queuesSegment);
@@ -155,7 +155,7 @@ function replace(
   segments.splice(at, old.length, {
     ...first,
     generation,
-    replicas: state.shared(holders),
+    replicas: state.shared(liveReplicas),
     // ⛔ Don't inherit the old logs' objects. Otherwise the new log could be offloaded without ever being uploaded.
     stored: command.object?.prefix ?? null,
     sha256: command.object?.sha256 ?? null,
@@ -199,8 +199,8 @@ function end(partition: PartitionInfo, command: CommandOf<"endCompaction">): str
  * Returns the index of the entry to drop: the one whose time is closest to that of its successor. ⛔ Its tombstones
  * inherit the successor's later time, so they never expire early.
  */
-function indexToDrop(dates: readonly TombstoneTime[]): number {
-  const distances = dates.slice(1).map(({ ms }, i) => ms - dates[i]!.ms);
+function indexToDrop(times: readonly TombstoneTime[]): number {
+  const distances = times.slice(1).map(({ ms }, i) => ms - times[i]!.ms);
   return distances.indexOf(Math.min(...distances));
 }
 

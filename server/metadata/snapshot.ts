@@ -63,7 +63,7 @@ const TRUNCATED_BY_RESTORE = 2;
 const STEP_BYTES = 16 * 1024;
 
 /** Dictionary that maps node epochs and bucket prefixes to indexes. Thousands of segments share a few values. */
-type Epochs = Map<string, number>;
+type Dictionary = Map<string, number>;
 
 function setOf<Item>(item: Field<Item>): Field<Set<Item>> {
   return mapped(list(item), { from: (set) => [...set], to: (items) => new Set(items) });
@@ -110,7 +110,7 @@ const HEAD = struct({
 });
 
 /** The dictionary of node epochs and bucket prefixes. It follows the queues and precedes the topics. */
-const EPOCHS = list(string);
+const DICTIONARY = list(string);
 
 const TOPIC: Field<Omit<TopicInfo, "leads" | "partitions">> = struct({
   name: string,
@@ -213,7 +213,7 @@ export function* encodeSnapshotInSteps(
 ): Generator<void, Uint8Array> {
   const writer = encodeHead(state);
   const topics = new ByteWriter(estimatedSnapshotBytes(state) + STEP_BYTES),
-    epochs: Epochs = new Map();
+    epochs: Dictionary = new Map();
   topics.u32(capture.topics.length);
   let pausedBytes = 0;
   for (const topic of capture.topics) {
@@ -226,7 +226,7 @@ export function* encodeSnapshotInSteps(
       yield;
     }
   }
-  EPOCHS.write(writer, [...epochs.keys()]);
+  DICTIONARY.write(writer, [...epochs.keys()]);
   return concatBytes([writer.view, topics.view]);
 }
 
@@ -260,7 +260,7 @@ function encodeHead(state: MetadataState): ByteWriter {
  * | … | {@link COMPACTION} |
  * | 4 + 4 n | assigned node ids |
  */
-function writePartition(writer: ByteWriter, partition: PartitionInfo, epochs: Epochs): void {
+function writePartition(writer: ByteWriter, partition: PartitionInfo, epochs: Dictionary): void {
   const { compaction, cursor, deleteRecordsOffset, producersSegment, segments } = partition;
   writer.u64(cursor).u64(deleteRecordsOffset).u32(producersSegment ?? 0).u32(
     partition.queuesSegment ?? 0,
@@ -292,7 +292,7 @@ function writePartition(writer: ByteWriter, partition: PartitionInfo, epochs: Ep
  * | 1 or 9 | presence flag, `stateBytes` |
  * | 1 or 45 | presence flag, {@link MANIFEST} |
  */
-function writeSegment(writer: ByteWriter, segment: SegmentInfo, epochs: Epochs): void {
+function writeSegment(writer: ByteWriter, segment: SegmentInfo, epochs: Dictionary): void {
   writer.u32(segment.number).u32(segment.generation).u32(segment.leader);
   writer.u32(indexIn(epochs, segment.leaderNodeEpoch));
   nodeIds.write(writer, segment.replicas);
@@ -327,8 +327,8 @@ export function* decodeSnapshotInSteps(bytes: Uint8Array): Generator<void, Metad
   for (const queue of deleted) state.queues.deleted.add(queue);
   state.queues.lastId = lastId;
   for (const queue of queues) state.queues.add(queue);
-  for (const ofName of settings) state.queues.addSettings(ofName);
-  const context = { epochs: EPOCHS.read(reader), state };
+  for (const entry of settings) state.queues.addSettings(entry);
+  const context = { epochs: DICTIONARY.read(reader), state };
   let pausedBytes = reader.remainingBytes;
   for (let left = reader.u32(); left > 0; left--) {
     for (const _partition of readTopic(reader, context)) {
@@ -403,7 +403,7 @@ function readSegment(
   const number = reader.u32();
   const generation = reader.u32();
   const leader = reader.u32();
-  const leaderNodeEpoch = nodeEpochAt(epochs, reader.u32());
+  const leaderNodeEpoch = dictionaryAt(epochs, reader.u32());
   const replicas = metadata.shared(nodeIds.read(reader));
   const state = reader.u8();
   const count = reader.u64();
@@ -421,7 +421,7 @@ function readSegment(
     leader,
     leaderNodeEpoch,
     replicas,
-    stored: prefix === 0 ? null : nodeEpochAt(epochs, prefix - 1),
+    stored: prefix === 0 ? null : dictionaryAt(epochs, prefix - 1),
     sha256: reader.bool() ? sha256Field.read(reader) : null,
     baseOffset,
     isSealing: state === STATE_SEALING,
@@ -439,12 +439,12 @@ function readSegment(
   return reader.bool() ? { ...segment, manifest: MANIFEST.read(reader) } : segment;
 }
 
-function indexIn(epochs: Epochs, epoch: string): number {
+function indexIn(epochs: Dictionary, epoch: string): number {
   if (!epochs.has(epoch)) epochs.set(epoch, epochs.size);
   return epochs.get(epoch)!;
 }
 
-function nodeEpochAt(epochs: readonly string[], index: number): string {
+function dictionaryAt(epochs: readonly string[], index: number): string {
   const epoch = epochs[index];
   if (epoch === undefined) {
     throw new MalformedError(`metadata snapshot has an invalid dictionary index ${index}`);

@@ -12,7 +12,7 @@ const BYTES = { partition: 128, segment: 116, aborted: 21 } as const;
 
 /** Metadata size at which the `check` command warns. */
 export const METADATA_WARNING_BYTES: number = MAX_SNAPSHOT_BYTES / 2;
-/** Metadata size at which `segment.ms` and `local.retention.ms` stop triggering rollovers. */
+/** Metadata size at which `segment.ms` and `local.retention.ms` stop triggering segment rolls. */
 export const METADATA_SOFT_LIMIT_BYTES: number = MAX_SNAPSHOT_BYTES * 3 / 4;
 
 /**

@@ -60,7 +60,7 @@ export const CLUSTER_PARTITIONS_MAX = 75_000;
 export const DELETED_NAMES_MAX = 10_000;
 
 /** Maximum number of interned replica sets. 48 nodes can form millions of different sets of five. */
-const SHARED_SETS_MAX = 65_536;
+const INTERNED_SETS_MAX = 65_536;
 const LEADER_NOT_REPLICA = "the leader of a segment must be one of its replicas";
 
 /** The cluster's nodes, topics, partitions and users as of the last applied command. Owned by `MetadataMachine`. */
@@ -202,8 +202,8 @@ export class MetadataState {
     }
     if (this.removed.has(node.incarnation)) return removedText(node.id);
     this.nodes.set(node.id, node);
-    const staying = this.nodes.size - this.draining.size;
-    if (!registered) this.expectedNodes = Math.max(this.expectedNodes, staying);
+    const activeCount = this.nodes.size - this.draining.size;
+    if (!registered) this.expectedNodes = Math.max(this.expectedNodes, activeCount);
     changes.push({ kind: "node", id: node.id });
     if (registered?.nodeEpoch !== node.nodeEpoch) this.#resumeSoleReplicas(node, changes);
     return null;
@@ -273,9 +273,9 @@ export class MetadataState {
       return this.queues.problemWithPartitions(name, count);
     }
     const used = this.shares.usedBy(owner);
-    const who = owner === "" ? "no user" : owner;
+    const ownerName = owner === "" ? "no user" : owner;
     return `cannot add ${count} partitions to ${name}: the cluster has ${total} of at most ${max} partitions, ` +
-      `${used} of them owned by ${who}. Delete unused topics, or have a superuser raise the quota with ` +
+      `${used} of them owned by ${ownerName}. Delete unused topics, or have a superuser raise the quota with ` +
       `walrus cli users quota <user> --partitions <n>`;
   }
 
@@ -325,18 +325,18 @@ export class MetadataState {
     const { topic } = partition;
     topic.partitions.push(partition);
     this.partitions.set(partition.name, partition);
-    this.#leads(partition, openSegmentOf(partition).leader, 1);
+    this.#countLeader(partition, openSegmentOf(partition).leader, 1);
     this.shares.add(topic.owner, 1);
     this.queues.updatePartitions(topic.name, topic.partitions.length);
   }
 
-  #leads({ topic }: PartitionInfo, node: number, count: 1 | -1): void {
+  #countLeader({ topic }: PartitionInfo, node: number, count: 1 | -1): void {
     topic.leads.add(node, count);
     this.leads.add(node, count);
   }
 
   #beginSeal(command: CommandOf<"beginSeal">, changes: Change[]): string | null {
-    const segment = this.#unsealed(command);
+    const segment = this.#segmentToSeal(command);
     if (typeof segment === "string") return segment;
     if (segment.isSealing) return null;
     segment.isSealing = true;
@@ -345,11 +345,11 @@ export class MetadataState {
   }
 
   #sealSegment(command: CommandOf<"sealSegment">, changes: Change[]): string | null {
-    const segment = this.#unsealed(command);
+    const segment = this.#segmentToSeal(command);
     if (typeof segment === "string") return segment;
-    const misfit = sealProblem(segment, command.expectedNodeEpoch);
-    if (misfit !== null) {
-      return `segment ${segment.number} of ${command.partition} ${misfit}`;
+    const problem = sealProblem(segment, command.expectedNodeEpoch);
+    if (problem !== null) {
+      return `segment ${segment.number} of ${command.partition} ${problem}`;
     }
     if (!command.nextReplicas.includes(command.nextLeader)) return LEADER_NOT_REPLICA;
     const partition = this.partitions.get(command.partition)!;
@@ -373,8 +373,8 @@ export class MetadataState {
       replicas: this.shared(command.nextReplicas),
     }));
     if (isUnneeded(partition, segment)) partition.segments.splice(-2, 1);
-    this.#leads(partition, segment.leader, -1);
-    this.#leads(partition, command.nextLeader, 1);
+    this.#countLeader(partition, segment.leader, -1);
+    this.#countLeader(partition, command.nextLeader, 1);
     changes.push({ kind: "partition", partition: command.partition, segment: segment.number });
     if (isDropped) changes.push({ kind: "gone", partition: partition.name });
     return null;
@@ -472,7 +472,7 @@ export class MetadataState {
     const key = replicas.join();
     const interned = this.#replicaSets.get(key);
     if (interned !== undefined) return interned;
-    if (this.#replicaSets.size >= SHARED_SETS_MAX) this.#replicaSets.clear();
+    if (this.#replicaSets.size >= INTERNED_SETS_MAX) this.#replicaSets.clear();
     this.#replicaSets.set(key, replicas);
     return replicas;
   }
@@ -555,8 +555,8 @@ export class MetadataState {
     if (segment.count === null) {
       return `segment ${segment.number} of ${partition} is not sealed`;
     }
-    const isHeld = segment.replicas.includes(node);
-    if (isHeld === (command.kind === "addReplica")) return null;
+    const isReplica = segment.replicas.includes(node);
+    if (isReplica === (command.kind === "addReplica")) return null;
     if (command.expectedChanges !== segment.replicaChanges) {
       return `the replicas of segment ${segment.number} of ${partition} were modified concurrently`;
     }
@@ -575,7 +575,7 @@ export class MetadataState {
   }
 
   /** Returns the segment to seal, or the reason why it can't be sealed. */
-  #unsealed(command: { partition: string; segment: number }): SegmentInfo | string {
+  #segmentToSeal(command: { partition: string; segment: number }): SegmentInfo | string {
     const partition = this.partitions.get(command.partition);
     if (!partition) return `partition ${command.partition} doesn't exist`;
     const segment = segmentOf(partition, command.segment);
@@ -587,17 +587,17 @@ export class MetadataState {
   /** Creates an open segment. `replicas` must be interned by {@link shared}. */
   #openSegment(
     number: number,
-    parts: { baseOffset: number; leader: number; replicas: readonly number[] },
+    fields: { baseOffset: number; leader: number; replicas: readonly number[] },
   ): SegmentInfo {
     return {
       number,
       generation: 0,
-      leader: parts.leader,
-      leaderNodeEpoch: this.nodes.get(parts.leader)?.nodeEpoch ?? "",
-      replicas: parts.replicas,
+      leader: fields.leader,
+      leaderNodeEpoch: this.nodes.get(fields.leader)?.nodeEpoch ?? "",
+      replicas: fields.replicas,
       stored: null,
       sha256: null,
-      baseOffset: parts.baseOffset,
+      baseOffset: fields.baseOffset,
       isSealing: false,
       count: null,
       length: null,
@@ -661,8 +661,8 @@ function sealProblem(segment: SegmentInfo, expectedNodeEpoch: string | null): st
 /** Validates the placement of new partitions. Returns an error message, or `null`. */
 function problemWith(partitions: CommandOf<"createTopic">["partitions"]): string | null {
   if (partitions.length === 0) return "a topic must have at least one partition";
-  const isGood = partitions.every(({ leader, replicas }) => replicas.includes(leader));
-  return isGood ? null : LEADER_NOT_REPLICA;
+  const isValid = partitions.every(({ leader, replicas }) => replicas.includes(leader));
+  return isValid ? null : LEADER_NOT_REPLICA;
 }
 
 /** Returns the topic's effective retention limits. */

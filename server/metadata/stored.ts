@@ -113,7 +113,7 @@ function applyToLog(
   // ⛔ The object of another generation contains different records, and may cover fewer offsets.
   if (segment.generation !== generation || segment.count === null) return false;
   if (command.kind === "storeSegments") return store(segment, { prefix: command.prefix, sha256 });
-  return segment.sha256 === sha256 && release(partition, segment, command.prefix);
+  return segment.sha256 === sha256 && offload(partition, segment, command.prefix);
 }
 
 function store(
@@ -123,14 +123,14 @@ function store(
   // An offloaded segment can't be uploaded again. Keep the reference, as the object may be recovered from an archive.
   if (segment.stored === prefix || (prefix === null && isOffloaded(segment))) return false;
   // ⛔ An object must have a digest, and a copy under another prefix must have the same digest.
-  const isOther = sha256 === null || (segment.stored !== null && sha256 !== segment.sha256);
-  if (prefix !== null && isOther) return false;
+  const isMismatch = sha256 === null || (segment.stored !== null && sha256 !== segment.sha256);
+  if (prefix !== null && isMismatch) return false;
   segment.stored = prefix;
   if (prefix !== null) segment.sha256 = sha256;
   return true;
 }
 
-function release(partition: PartitionInfo, segment: SegmentInfo, prefix: string): boolean {
+function offload(partition: PartitionInfo, segment: SegmentInfo, prefix: string): boolean {
   // ⛔ Since the proposal, bucket garbage collection may have found that the object is missing, or a user may have
   // removed the topic's local retention limit.
   if (segment.stored !== prefix || localRetentionOf(partition.topic) === null) return false;

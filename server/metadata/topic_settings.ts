@@ -27,7 +27,7 @@ import {
 } from "../common/mod.ts";
 import type { Retention } from "./command.ts";
 
-/** Minimum `segment.bytes`. Each segment costs a metadata entry and a rollover. */
+/** Minimum `segment.bytes`. Each segment costs a metadata entry and a segment roll. */
 export const SEGMENT_BYTES_MIN = 1024 * 1024;
 /** Default segment size of a compacted topic. Small, because key lookups scan the uncompacted open segment. */
 const COMPACTED_SEGMENT_BYTES = 32 * 1024 * 1024;

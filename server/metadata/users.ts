@@ -46,7 +46,7 @@ export class UserTable {
   readonly acls: Map<string, readonly AclBinding[]> = new Map();
   /** The most recently assigned {@link UserInfo.version}. */
   lastVersion = 0;
-  /** Random bytes that only the nodes have. They derive a stable fake SCRAM salt from it for each unknown user. */
+  /** A random secret that only the nodes know. It seeds the stable fake SCRAM salt of each unknown user. */
   secret: Uint8Array = new Uint8Array(0);
 
   /** Total number of ACLs. */

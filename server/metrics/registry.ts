@@ -44,8 +44,8 @@ export class MetricRegistry {
   ];
 
   /** Registers the metrics and limits of components. Skips `undefined`, which stands for a disabled component. */
-  register(...parts: readonly ({ readonly metrics: Metrics } | undefined)[]): void {
-    for (const entry of parts.flatMap((part) => part?.metrics ?? [])) {
+  register(...components: readonly ({ readonly metrics: Metrics } | undefined)[]): void {
+    for (const entry of components.flatMap((each) => each?.metrics ?? [])) {
       if ("limit" in entry) this.#limits.push(entry);
       else this.#groups.push(entry);
     }

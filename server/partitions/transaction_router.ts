@@ -17,16 +17,16 @@ import { batchResult } from "./routing/messages.ts";
 import { ifLeading, isNotLeading, type Routes } from "./routing/routes.ts";
 
 /** Maximum number of transaction markers per RPC. */
-const ENDS_MAX = 4096;
+const MARKERS_MAX = 4096;
 
 /** A request to the leader of a segment to write a transaction marker. */
-type EndRequest = TransactionEnd & Omit<SegmentTarget, "generation">;
+type MarkerRequest = TransactionEnd & Omit<SegmentTarget, "generation">;
 
 /** A `null` result means that the node is not the segment's leader. */
 export const MARKER_RPC = defineService("partitions", {
   /** The result for a marker is 0 on success. */
-  endTransactions: rpc<readonly EndRequest[], (BatchResult | null)[]>({
-    request: binary(list(struct<EndRequest>({
+  endTransactions: rpc<readonly MarkerRequest[], (BatchResult | null)[]>({
+    request: binary(list(struct<MarkerRequest>({
       partition: string,
       topicEpoch: u32,
       segment: u32,
@@ -52,8 +52,8 @@ export function serveMarkers(routes: Routes): Endpoints {
 }
 
 /** A batch of marker requests for one node. */
-interface EndCall {
-  readonly ends: EndRequest[];
+interface MarkerBatch {
+  readonly ends: MarkerRequest[];
   readonly results: Promise<(BatchResult | null)[]>;
 }
 
@@ -61,7 +61,7 @@ interface EndCall {
 export class TransactionRouter implements TransactionPartitions {
   readonly #routes: Routes;
   /** The batch for each node that the next microtask sends. */
-  readonly #calls: Map<number, EndCall> = new Map();
+  readonly #calls: Map<number, MarkerBatch> = new Map();
 
   constructor(routes: Routes) {
     this.#routes = routes;
@@ -73,7 +73,7 @@ export class TransactionRouter implements TransactionPartitions {
     try {
       await routes.callLeader(end.partition, async ({ leader, number: segment }) => {
         if (routes.isDeleted(end)) return true;
-        // Local metadata is stale, and still has an earlier topic of that name.
+        // Local metadata is stale: it still has an earlier topic with the same name.
         if (segment < end.topicEpoch) return null;
         const request = { ...end, segment };
         const result = await (leader === routes.nodeId
@@ -89,15 +89,15 @@ export class TransactionRouter implements TransactionPartitions {
     }
   }
 
-  async #send(node: number, end: EndRequest): Promise<BatchResult | null> {
+  async #send(node: number, end: MarkerRequest): Promise<BatchResult | null> {
     const open = this.#calls.get(node);
-    const call = open !== undefined && open.ends.length < ENDS_MAX ? open : this.#beginCall(node);
+    const call = open !== undefined && open.ends.length < MARKERS_MAX ? open : this.#newBatch(node);
     const index = call.ends.push(end) - 1;
     return (await call.results)[index] ?? null;
   }
 
-  #beginCall(node: number): EndCall {
-    const ends: EndRequest[] = [];
+  #newBatch(node: number): MarkerBatch {
+    const ends: MarkerRequest[] = [];
     const results = Promise.resolve().then(() => {
       this.#calls.delete(node);
       return MARKER_RPC.endTransactions.call(this.#routes.peers, node, ends);
@@ -116,23 +116,23 @@ export class TransactionRouter implements TransactionPartitions {
     }, { isRead: MARKER_RPC.describeProducers.isIdempotent });
   }
 
-  oldestOpenHere(): OpenTransaction[] {
+  oldestOpenLocally(): OpenTransaction[] {
     const open: OpenTransaction[] = [];
     for (const [partition, led] of this.#routes.segments.allLeaderSegments) {
       if (led.transactions.firstUnstableOffset === null) continue;
       const oldest = led.batches.describeOldest();
       const info = this.#routes.partitionNow(partition);
       if (oldest === null || info === undefined) continue;
-      const place = { partition, topicEpoch: info.topicEpoch, endOffset: led.highWatermark };
-      open.push({ ...oldest, ...place, openFrom: oldest.openFrom! });
+      const position = { partition, topicEpoch: info.topicEpoch, endOffset: led.highWatermark };
+      open.push({ ...oldest, ...position, openFrom: oldest.openFrom! });
     }
     return open;
   }
 }
 
 /** Writes a marker as the leader. Returns errors instead of rejecting. */
-async function endAsLeader({ segments }: Routes, end: EndRequest): Promise<BatchResult | null> {
-  const led = segments.led(end.partition);
+async function endAsLeader({ segments }: Routes, end: MarkerRequest): Promise<BatchResult | null> {
+  const led = segments.leaderSegment(end.partition);
   if (led?.number !== end.segment) return null;
   try {
     await led.batches.end(end);
@@ -146,6 +146,6 @@ async function describeAsLeader(
   { segments }: Routes,
   { partition, segment }: SegmentTarget,
 ): Promise<ProducerDescription[] | null> {
-  const led = segments.led(partition);
+  const led = segments.leaderSegment(partition);
   return led?.number === segment && led.writer.hasLease ? await led.batches.describe() : null;
 }

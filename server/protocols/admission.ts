@@ -30,7 +30,7 @@ import type { AcceptedClient } from "./session.ts";
 
 /** Estimated request state per partition, in bytes. */
 export const PARTITION_STATE_BYTES = 512;
-/** State and responses up to this size need no reservation, in bytes. The connection limit bounds their total. */
+/** State and responses of up to this many bytes need no reservation. The connection limit bounds their total. */
 const UNRESERVED_BYTES_MAX = 64 * 1024;
 /** Maximum fraction of `requestState` per estimate. Otherwise a large request would wait for all others. */
 const ESTIMATE_FRACTION_MAX = 1 / 2;

@@ -22,7 +22,7 @@ import {
 import { type Holder, type MemoryPool, type Reservation, UnavailableError } from "../common/mod.ts";
 import type { UserQuotas } from "../quotas/mod.ts";
 
-/** Maximum size of one socket write, in bytes. A client that completes no write between two stall checks is closed. */
+/** Maximum size of one socket write, in bytes. A client must complete one write between two stall checks. */
 export const WRITE_CHUNK_BYTES = 1024 * 1024;
 /** Time allowed for handling a request, in milliseconds. After it, a request that holds memory counts as stalled. */
 const HANDLING_MS_MAX = 8000;
@@ -32,7 +32,7 @@ const HANDLING_MS_MAX = 8000;
  */
 const PENDING_RESPONSE_BYTES_MAX = 16 * 1024 * 1024;
 /** Interval at which a throttle delay is recomputed, in milliseconds, because the quota may have changed. */
-const STEP_MS = 1000;
+const THROTTLE_STEP_MS = 1000;
 
 const CLOSED = Object.freeze(new UnavailableError("the client's connection is closed"));
 
@@ -54,21 +54,21 @@ export class ClientConnection implements Connection {
   /** Bytes reserved for this client across all pools. */
   reservedBytes = 0;
   /** Whether the session calls {@link awaitQuota} before each request. If so, reads after a response aren't throttled. */
-  isPacedBySession = false;
+  isThrottledBySession = false;
   readonly #connection: Connection;
   readonly #quota: ConnectionQuota | null;
   /** Bytes that were pushed back by {@link unread}. */
   #unread: Uint8Array | null = null;
   /** Number of pending writes. */
-  #waiting = 0;
+  #pendingWrites = 0;
   #lastWrite: Promise<void> = Promise.resolve();
   #isEnding = false;
   #hasResponded = false;
   #pendingResponseBytes = 0;
   /** Bytes received before the request's user is known. */
-  #unownedBytes = 0;
-  /** See {@link letPass}. */
-  #mayPass = false;
+  #unchargedBytes = 0;
+  /** See {@link beginExemption}. */
+  #isExempt = false;
   /** Interrupts the current throttle delay. */
   #wake: (() => void) | null = null;
   #isClosed = false;
@@ -87,13 +87,13 @@ export class ClientConnection implements Connection {
 
   /** Whether a write is pending. */
   get isWriting(): boolean {
-    return this.#waiting > 0;
+    return this.#pendingWrites > 0;
   }
 
   /** The underlying socket's fast path. `null` while the connection is metered or has pushed-back bytes. */
   get direct(): DirectConnection | null {
-    const isPlain = this.#unread === null && !this.#isMetered;
-    return isPlain ? this.#connection.direct ?? null : null;
+    const allowsDirect = this.#unread === null && !this.#isMetered;
+    return allowsDirect ? this.#connection.direct ?? null : null;
   }
 
   read(into: Uint8Array): Promise<number | null> {
@@ -116,7 +116,7 @@ export class ClientConnection implements Connection {
 
   /** Resolves when the kernel has accepted all bytes. Concurrent writes are sent in order. */
   write(bytes: Uint8Array): Promise<void> {
-    return this.#isEnding ? Promise.reject(this.#ended()) : this.#write(bytes);
+    return this.#isEnding ? Promise.reject(this.#closedError()) : this.#write(bytes);
   }
 
   /** Sends without blocking and returns the number of bytes sent, possibly 0. Pass the remainder to {@link write}. */
@@ -204,33 +204,33 @@ export class ClientConnection implements Connection {
    * itself authenticates the user, or before the request acquires shared resources.
    */
   async awaitQuota(): Promise<void> {
-    this.#countUnowned();
+    this.#chargeEarlyBytes();
     if (this.delayMs(0) > 0) await this.#delay();
-    else if (this.isPacedBySession) this.#pendingResponseBytes = 0;
+    else if (this.isThrottledBySession) this.#pendingResponseBytes = 0;
   }
 
   /**
-   * Exempts reads from throttling until {@link endPass} is called. Call it after a request that must not be throttled,
+   * Exempts reads from throttling until {@link endExemption}. Call it after a request that must not be throttled,
    * because the next request is probably of the same type.
    */
-  letPass(): void {
-    this.#mayPass = true;
+  beginExemption(): void {
+    this.#isExempt = true;
     this.#pendingResponseBytes = 0;
     this.#wake?.(); // a read may already be throttled
   }
 
   /** Whether the last read may have bypassed throttling. */
-  get isPassing(): boolean {
-    return this.#mayPass;
+  get isExempt(): boolean {
+    return this.#isExempt;
   }
 
   /**
    * Ends the exemption before a request that is subject to the quota. Returns the delay that its read bypassed, if any.
    * ⛔ L3: otherwise a client could evade its quota by sending a heartbeat or a login before each request.
    */
-  endPass(): Promise<void> | undefined {
-    if (!this.#mayPass) return undefined;
-    this.#mayPass = false;
+  endExemption(): Promise<void> | undefined {
+    if (!this.#isExempt) return undefined;
+    this.#isExempt = false;
     return this.delayMs(0) > 0 ? this.#delay() : undefined;
   }
 
@@ -246,7 +246,7 @@ export class ClientConnection implements Connection {
   /** Counts the bytes of a lookup's response. See {@link awaitLookup}. */
   countLookup(bytes: number): void {
     const { user } = this;
-    if (user !== null) this.#quota!.quotas.lookedUp(user, bytes);
+    if (user !== null) this.#quota!.quotas.chargeLookup(user, bytes);
   }
 
   #lookupDelayMs(): number {
@@ -255,7 +255,7 @@ export class ClientConnection implements Connection {
   }
 
   #write(bytes: Uint8Array): Promise<void> {
-    const written = this.#waiting++ === 0
+    const written = this.#pendingWrites++ === 0
       ? this.#begin(bytes)
       : this.#lastWrite.then(() => this.#begin(bytes));
     return this.#lastWrite = written.then(this.#onWritten, this.#onFailed);
@@ -273,7 +273,7 @@ export class ClientConnection implements Connection {
   }
 
   #send(bytes: Uint8Array): Promise<void> {
-    this.#countUnowned();
+    this.#chargeEarlyBytes();
     const { user } = this;
     if (user !== null) this.#quota!.quotas.sent(user, bytes.length);
     this.#hasResponded = true;
@@ -282,16 +282,16 @@ export class ClientConnection implements Connection {
   }
 
   readonly #onWritten = (): void => {
-    this.#waiting--;
+    this.#pendingWrites--;
     this.writes++;
   };
 
   readonly #onFailed = (error: unknown): never => {
-    this.#waiting--;
+    this.#pendingWrites--;
     throw error;
   };
 
-  #ended(): NetworkError {
+  #closedError(): NetworkError {
     return new NetworkError("Other", `Connection with ${this.remote} was closed by the server.`);
   }
 
@@ -299,37 +299,37 @@ export class ClientConnection implements Connection {
     if (this.#quota === null) return false;
     const { quotas, user } = this.#quota;
     const name = user();
-    return name === null ? quotas.areUsed : quotas.isLimited(name);
+    return name === null ? quotas.hasLimitedUsers : quotas.isLimited(name);
   }
 
   /** Charges the bytes received before the user was known. An HTTP request carries its own credentials. */
-  #countUnowned(): void {
-    if (this.#unownedBytes === 0) return;
+  #chargeEarlyBytes(): void {
+    if (this.#unchargedBytes === 0) return;
     const user = this.#quota!.user();
-    if (user !== null) this.#quota!.quotas.received(user, this.#unownedBytes);
-    this.#unownedBytes = 0;
+    if (user !== null) this.#quota!.quotas.received(user, this.#unchargedBytes);
+    this.#unchargedBytes = 0;
   }
 
   /** Whether the next read must wait for the quota. */
-  #isReadDue(): boolean {
-    return (this.#hasResponded && !this.#mayPass && !this.isPacedBySession) ||
+  #mustThrottleRead(): boolean {
+    return (this.#hasResponded && !this.#isExempt && !this.isThrottledBySession) ||
       this.#pendingResponseBytes >= PENDING_RESPONSE_BYTES_MAX;
   }
 
   async #readMetered(into: Uint8Array): Promise<number | null> {
-    if (this.#isReadDue()) await this.#delay(() => !this.#isReadDue());
+    if (this.#mustThrottleRead()) await this.#delay(() => !this.#mustThrottleRead());
     const count = await this.#connection.read(into);
     if (count === null) return null;
     const user = this.#quota!.user();
-    if (user === null) this.#unownedBytes += count;
+    if (user === null) this.#unchargedBytes += count;
     else this.#quota!.quotas.received(user, count);
     this.#pendingResponseBytes += count;
     return count;
   }
 
-  async #delay(mayPass = () => false): Promise<void> {
+  async #delay(isExempt = () => false): Promise<void> {
     for (let waitMs; !this.#isClosed && (waitMs = this.delayMs(0)) > 0;) {
-      if (mayPass()) return;
+      if (isExempt()) return;
       await this.#sleep(waitMs);
       this.#wake = null;
     }
@@ -347,7 +347,7 @@ export class ClientConnection implements Connection {
   /** Resolves after one step of a throttle delay, or when `#wake` is called. */
   #sleep(waitMs: number): Promise<void> {
     return new Promise((resolve) => {
-      const timer = this.#quota!.clock.after(Math.min(waitMs, STEP_MS), resolve);
+      const timer = this.#quota!.clock.after(Math.min(waitMs, THROTTLE_STEP_MS), resolve);
       this.#wake = () => {
         timer.cancel();
         resolve();

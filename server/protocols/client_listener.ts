@@ -117,8 +117,8 @@ export class ClientListener {
     this.#listeners = deps.ownerListener ? [...listeners, deps.ownerListener] : listeners;
     this.#deps = deps;
     const { memory } = deps, bufferBytes = memory.bytesOf("connections");
-    const affordable = Math.floor(IDLE_FRACTION_MAX * bufferBytes / IDLE_SESSION_BYTES_MAX);
-    this.#connectionsMax = Math.min(CLIENT_CONNECTIONS_MAX, affordable);
+    const budgetedMax = Math.floor(IDLE_FRACTION_MAX * bufferBytes / IDLE_SESSION_BYTES_MAX);
+    this.#connectionsMax = Math.min(CLIENT_CONNECTIONS_MAX, budgetedMax);
     memory.observe("connections", () => this.#unreservedBytes());
     memory.observe("responses", () => this.#budgets.responses.usedBytes);
     this.#budgets = {
@@ -228,10 +228,10 @@ export class ClientListener {
     // The most recent `Access` applies. HTTP creates one per request.
     let access: Access;
     // HTTP authenticates each request. Count connections only when the user changes, because counting is expensive.
-    let counted: string | null = null;
+    let countedUser: string | null = null;
     const onLogIn = () => {
-      if (access.user !== counted) this.#requireCapacityFor(access.user);
-      counted = access.user;
+      if (access.user !== countedUser) this.#requireCapacityFor(access.user);
+      countedUser = access.user;
       keepOpen();
     };
     const open = (forwardedFor?: string | null) =>
@@ -376,8 +376,8 @@ export class ClientListener {
     this.#forEachSession((session, served) => {
       const { isDelayed, isWriting, writes } = served.connection;
       const progress = session.progress + writes;
-      const isStuck = (isWriting || session.isMidRequest) && progress === served.progress;
-      if (isStuck && !isDelayed) {
+      const isStalled = (isWriting || session.isMidRequest) && progress === served.progress;
+      if (isStalled && !isDelayed) {
         session.end(
           `no progress for ${SWEEP_MS} ms: incomplete frame or unread responses`,
         );
@@ -406,8 +406,8 @@ export class ClientListener {
       byUser.set(user, (byUser.get(user) ?? 0) + bufferedBytes);
     }
     const userBytes = ({ connection }: ServedSession) => byUser.get(connection.user)!;
-    const largest = [...this.#sessions].sort(([a, ofA], [b, ofB]) =>
-      userBytes(ofB) - userBytes(ofA) || b.bufferedBytes - a.bufferedBytes
+    const largest = [...this.#sessions].sort(([a, servedA], [b, servedB]) =>
+      userBytes(servedB) - userBytes(servedA) || b.bufferedBytes - a.bufferedBytes
     );
     this.#forEachSession((session) => {
       if (excessBytes <= 0) return;

@@ -89,17 +89,17 @@ Deno.test("ClientConnection stops throttling when it is closed or the quota is r
   assert.ok(clock.nowMs() < 2000);
 });
 
-Deno.test("ClientConnection.letPass() exempts reads until a request arrives that is subject to the quota", async () => {
+Deno.test("ClientConnection.beginExemption() exempts reads until a request arrives that is subject to the quota", async () => {
   const { clock, connect } = make({ alice: { ...NO_QUOTA, outBytesPerSecond: 1000 } });
   const [member, consumer] = [connect("alice"), connect("alice")];
   for (const connection of [member, consumer]) await connection.write(new Uint8Array(20_500));
   for (let heartbeats = 0; heartbeats < 3; heartbeats++) {
-    member.letPass();
+    member.beginExemption();
     await clock.settle(member.read(new Uint8Array(1)));
   }
   await clock.settle(member.read(new Uint8Array(1)));
   assert.equal(clock.nowMs(), 0);
-  await clock.settle(member.endPass()!);
+  await clock.settle(member.endExemption()!);
   assert.equal(clock.nowMs(), 40_000);
 });
 

@@ -22,10 +22,10 @@ const NOT_SERVING_READ_BYTES = 6;
  * Timeout for the byte that distinguishes a Kafka request from an oversized text frame, in milliseconds. A text client
  * may send only the length prefix and then wait for the error.
  */
-export const AMBIGUOUS_MS = 2000;
+export const DETECTION_TIMEOUT_MS = 2000;
 
 /** The log message for a TLS client on a plaintext port. The client cannot parse a response, so none is sent. */
-const NO_SESSIONS = "TLS handshake on a plaintext port: start the node with --tls-cert and " +
+const UNEXPECTED_TLS = "TLS handshake on a plaintext port: start the node with --tls-cert and " +
   "--tls-key, or disable TLS in the client";
 
 /** The session factory of each protocol. `null` closes such connections, and is only valid for `tls`. */
@@ -38,7 +38,7 @@ export class DetectedSession implements Session {
   readonly #maxFrameBytes: number;
   readonly #onBroken: (error: unknown) => void;
   readonly #first: Uint8Array = new Uint8Array(FIRST_READ_BYTES);
-  #firstCount = 0;
+  #firstBytes = 0;
   #isEnded = false;
   #protocol: Protocol | null = null;
   /** `null` until the protocol is detected. */
@@ -69,11 +69,11 @@ export class DetectedSession implements Session {
   }
 
   get progress(): number {
-    return this.#session?.progress ?? this.#firstCount;
+    return this.#session?.progress ?? this.#firstBytes;
   }
 
   get isMidRequest(): boolean {
-    return this.#session?.isMidRequest ?? this.#firstCount > 0;
+    return this.#session?.isMidRequest ?? this.#firstBytes > 0;
   }
 
   get disconnectsByItself(): boolean {
@@ -87,9 +87,9 @@ export class DetectedSession implements Session {
       // Yield to the scheduler, because a thousand clients may connect first and then authenticate simultaneously.
       await admitConnection(this.#client.budgets.scheduler);
       if (this.#isEnded) return;
-      this.#client.connection.unread(this.#first.subarray(0, this.#firstCount));
+      this.#client.connection.unread(this.#first.subarray(0, this.#firstBytes));
       const open = this.#sessions[protocol];
-      if (open === null) throw new DisconnectError(NO_SESSIONS);
+      if (open === null) throw new DisconnectError(UNEXPECTED_TLS);
       this.#session = open(this.#client);
       await this.#session.run();
     } catch (error) {
@@ -121,23 +121,23 @@ export class DetectedSession implements Session {
   /** Reads until the protocol is detected. Returns `null` if the connection closes first. */
   async #detect(): Promise<Protocol | null> {
     const { access, clock, connection } = this.#client;
-    let isCut = false;
+    let wasShortRead = false;
     for (;;) {
-      const first = this.#first.subarray(0, this.#firstCount);
+      const first = this.#first.subarray(0, this.#firstBytes);
       const protocol = protocolOf(first, this.#maxFrameBytes);
       // Only Kafka needs the short read. For other protocols, read the remainder of the first request.
-      if (protocol === "kafka" || (protocol !== null && !isCut)) return protocol;
+      if (protocol === "kafka" || (protocol !== null && !wasShortRead)) return protocol;
       const timer = mayAwaitResponse(first, this.#maxFrameBytes)
-        ? clock.after(AMBIGUOUS_MS, () => this.#rejectAmbiguous())
+        ? clock.after(DETECTION_TIMEOUT_MS, () => this.#rejectAmbiguous())
         : null;
-      const end: number = !isCut && access.broker().isNotServing
+      const end: number = !wasShortRead && access.broker().isNotServing
         ? NOT_SERVING_READ_BYTES
         : FIRST_READ_BYTES;
-      const count = await connection.read(this.#first.subarray(this.#firstCount, end))
+      const count = await connection.read(this.#first.subarray(this.#firstBytes, end))
         .finally(() => timer?.cancel());
       if (count === null) return null;
-      this.#firstCount += count;
-      isCut = end === NOT_SERVING_READ_BYTES && this.#firstCount === end;
+      this.#firstBytes += count;
+      wasShortRead = end === NOT_SERVING_READ_BYTES && this.#firstBytes === end;
     }
   }
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { SimClock } from "../../tests/sim/world/mod.ts";
 import { ClientConnection } from "./client_connection.ts";
-import { AMBIGUOUS_MS, DetectedSession } from "./detected_session.ts";
+import { DetectedSession, DETECTION_TIMEOUT_MS } from "./detected_session.ts";
 import type { AcceptedClient, Session } from "./session.ts";
 import { FakeConnection, sessionOptions } from "../../tests/helpers/text/mod.ts";
 
@@ -67,11 +67,11 @@ Deno.test("DetectedSession passes all bytes to the session, regardless of how th
 
 Deno.test("DetectedSession tolerates an idle client and reports one that stalls mid-request", async () => {
   const { clock, connection, session, ended } = detected();
-  await clock.runFor(100 * AMBIGUOUS_MS);
+  await clock.runFor(100 * DETECTION_TIMEOUT_MS);
   assert.ok(!connection.isClosed);
   assert.ok(!session.isMidRequest);
   connection.send(KAFKA_REQUEST.subarray(0, 3));
-  await clock.runFor(100 * AMBIGUOUS_MS);
+  await clock.runFor(100 * DETECTION_TIMEOUT_MS);
   assert.ok(!connection.isClosed, "the listener's sweep closes it");
   assert.ok(session.isMidRequest);
   session.finish();
@@ -82,14 +82,14 @@ Deno.test("DetectedSession tolerates an idle client and reports one that stalls 
 Deno.test("DetectedSession waits two seconds to distinguish a Kafka request from an oversized text frame", async () => {
   const inTime = detected();
   inTime.connection.send(KAFKA_REQUEST.subarray(0, 4));
-  await inTime.clock.runFor(AMBIGUOUS_MS - 1);
+  await inTime.clock.runFor(DETECTION_TIMEOUT_MS - 1);
   inTime.connection.send(KAFKA_REQUEST.subarray(4));
-  await inTime.clock.runFor(AMBIGUOUS_MS);
+  await inTime.clock.runFor(DETECTION_TIMEOUT_MS);
   assert.equal(inTime.opened[0]?.protocol, "kafka");
 
   const late = detected();
   late.connection.send(KAFKA_REQUEST.subarray(0, 4));
-  await late.clock.runFor(AMBIGUOUS_MS + 1);
+  await late.clock.runFor(DETECTION_TIMEOUT_MS + 1);
   assert.match(late.connection.responses[0]!, /^ERR frame exceeds 1000 bytes/);
   assert.ok(late.connection.isClosed);
   assert.deepEqual(late.opened, []);

@@ -43,7 +43,7 @@ export class LargeMessages {
    *
    * @throws {UnavailableError} if the reservation times out.
    */
-  read<Found extends Entries>(read: () => Promise<Found>): Promise<Found> {
+  read<Result extends Entries>(read: () => Promise<Result>): Promise<Result> {
     const retry = async () => {
       const bytes = this.#lastBytes;
       this.#lastBytes = 0; // after a timeout, the next call measures its own result
@@ -61,7 +61,7 @@ export class LargeMessages {
   }
 
   /** Reserves memory for `found` without waiting. If none is available, releases the records and returns `null`. */
-  tryAdmit<Found extends Entries>(found: Found): Found | null {
+  tryAdmit<Result extends Entries>(found: Result): Result | null {
     if (largeBytesOf(found) === 0) return found;
     const reservation = this.tryReserve(largeBytesOf(found));
     if (reservation !== null) return withReservation(found, reservation);
@@ -120,7 +120,7 @@ function discard(found: Entries): void {
   found.release?.();
 }
 
-function withReservation<Found extends Entries>(found: Found, held: Reservation | null): Found {
+function withReservation<Result extends Entries>(found: Result, held: Reservation | null): Result {
   if (held === null) return found;
   const release = () => {
     found.release?.();

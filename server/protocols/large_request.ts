@@ -12,9 +12,9 @@ import { ADMISSION_TIMEOUT_MS } from "./admission.ts";
 import { type ClientConnection, WRITE_CHUNK_BYTES } from "./client_connection.ts";
 import type { AcceptedClient } from "./session.ts";
 
-/** Minimum size of a request that needs a reservation, in bytes. */
+/** Requests of at least this many bytes need a memory reservation. */
 export const RESERVED_REQUEST_BYTES_MIN: number = 128 * 1024;
-/** Minimum size of a request that waits for the user's quota, and for the scheduler before each read, in bytes. */
+/** Requests of at least this many bytes first wait for the user's quota, and then yield before each read. */
 export const LARGE_REQUEST_BYTES_MIN: number = 1024 * 1024;
 /** Estimated CPU time per read of a large request, in milliseconds. A read may copy megabytes into new memory. */
 const READ_MS = 0.5;
@@ -63,13 +63,13 @@ export class LargeRequest {
     await this.#scheduler.admit("receive", READ_MS);
   }
 
-  /** Stops the stall timer after the last byte. Needed only if {@link arrived} isn't called immediately. */
-  received(): void {
+  /** Stops the stall timer after the last byte. Needed only if {@link detachReservation} isn't called immediately. */
+  stopStallTimer(): void {
     if (this.#reservation !== null) this.#connection.expectChunk(false);
   }
 
   /** Detaches the reservation. Returns a function to call once the request is handled, or `null` if there is none. */
-  arrived(): (() => void) | null {
+  detachReservation(): (() => void) | null {
     const reservation = this.#reservation;
     if (reservation === null) return null;
     this.#reservation = null;

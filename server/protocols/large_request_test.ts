@@ -21,15 +21,15 @@ Deno.test("LargeRequest waits until other large requests are handled, but doesn'
   await first.begin(2 * POOL_BYTES, 0);
   assert.equal(first.begin(2 * POOL_BYTES, 0), undefined, "its memory is already reserved");
   assert.equal(second.begin(1000, 0), undefined);
-  assert.equal(second.arrived(), null);
+  assert.equal(second.detachReservation(), null);
   let isIn = false;
   const waiting = second.begin(2e6, 0)!.then(() => isIn = true);
-  const onHandled = first.arrived()!;
+  const onHandled = first.detachReservation()!;
   await new Promise((resolve) => setTimeout(resolve));
   assert.ok(!isIn, "the first one has arrived, and isn't handled yet");
   onHandled();
   await waiting;
-  second.arrived()!();
+  second.detachReservation()!();
   assert.equal(pool.usedBytes, 0, "all memory is released");
 });
 
@@ -42,9 +42,9 @@ Deno.test("LargeRequest reserves no memory while its user is over quota", async 
   const other = new LargeRequest(clientWith(pool));
   await other.begin(POOL_BYTES, 0);
   quota.resolve();
-  other.arrived()!();
+  other.detachReservation()!();
   await begun;
-  limited.arrived()!();
+  limited.detachReservation()!();
 });
 
 Deno.test("LargeRequest limits the number of reads per event loop turn", async () => {

@@ -1,7 +1,7 @@
 /**
  * A global limit that is divided into fair shares per user.
  *
- * A user without a quota may use up to {@link PER_FREE} times the capacity that remains free, which is two thirds of
+ * A user without a quota may use up to {@link USAGE_RATIO_MAX} times the free capacity, which is two thirds of
  * what the other users have left. So no user can exhaust the resource, and the number of users needn't be known.
  * Network switches share buffers in this way (Choudhury and Hahne, "Dynamic queue length thresholds", 1998).
  *
@@ -9,7 +9,7 @@
  */
 
 /** Maximum ratio of a user's usage to the free capacity. */
-const PER_FREE = 2;
+const USAGE_RATIO_MAX = 2;
 
 /** Tracks each owner's usage of one resource, such as partitions. It does no I/O, so the metadata state can use it. */
 export class Shares {
@@ -67,5 +67,5 @@ export function fairCap(amounts: readonly number[], max: number): number {
 export function capacityIn(
   { max, total, used }: { max: number; total: number; used: number },
 ): number {
-  return Math.floor((PER_FREE * (max - total) - used) / (PER_FREE + 1));
+  return Math.floor((USAGE_RATIO_MAX * (max - total) - used) / (USAGE_RATIO_MAX + 1));
 }

@@ -146,12 +146,12 @@ export class StorageQuotas {
     if (account === null) return call();
     const begin = () => {
       this.charge(user, "state", cost.bytes);
-      return this.#reserving(account, call, Math.max(RESERVED_BYTES, cost.expectedBytes ?? 0));
+      return this.#runCall(account, call, Math.max(RESERVED_BYTES, cost.expectedBytes ?? 0));
     };
-    const turn = account.enter(cost.priority, cost.waitMsMax);
-    if (turn === undefined) return begin();
+    const admission = account.enter(cost.priority, cost.waitMsMax);
+    if (admission === undefined) return begin();
     this.throttledCalls++;
-    return turn.then((isAdmitted) => {
+    return admission.then((isAdmitted) => {
       if (isAdmitted || cost.isNeverRejected) return begin();
       throw new ThrottledError(
         `user ${user} has exceeded its quota of ${this.#deps.rateOf(user)} bytes per second ` +
@@ -171,7 +171,7 @@ export class StorageQuotas {
     }
   }
 
-  async #reserving<T>(account: StorageAccount, call: () => Promise<T>, bytes: number): Promise<T> {
+  async #runCall<T>(account: StorageAccount, call: () => Promise<T>, bytes: number): Promise<T> {
     let reservedBytes = bytes;
     const release = () => {
       account.refund(reservedBytes);

@@ -41,7 +41,7 @@ export class UserQuotas {
   }
 
   /** Whether any user with a byte-rate quota has used this node. */
-  get areUsed(): boolean {
+  get hasLimitedUsers(): boolean {
     return this.#limiters.size > 0;
   }
 
@@ -74,7 +74,7 @@ export class UserQuotas {
   }
 
   /** Charges a throttled user's lookup and its response. The bytes are also charged as received and sent. */
-  lookedUp(user: string, bytes: number): void {
+  chargeLookup(user: string, bytes: number): void {
     if (this.waitMs(user) > 0) {
       this.#limitersOf(user)!.lookups.take(bytes, this.#deps.clock.nowMs());
     }
@@ -115,11 +115,11 @@ export class UserQuotas {
     return { quota: null, in: null, out: null, lookups };
   }
 
-  #limit(present: RateLimit | null, bytesPerSecond: number | null): RateLimit | null {
+  #limit(current: RateLimit | null, bytesPerSecond: number | null): RateLimit | null {
     if (bytesPerSecond === null) return null;
     const nowMs = this.#deps.clock.nowMs();
-    if (present === null) return new RateLimit(bytesPerSecond, nowMs);
-    present.change(bytesPerSecond, nowMs);
-    return present;
+    if (current === null) return new RateLimit(bytesPerSecond, nowMs);
+    current.change(bytesPerSecond, nowMs);
+    return current;
   }
 }

@@ -32,21 +32,21 @@ const RELATIVE_COST: Readonly<Record<Codec, number>> = {
 };
 
 /** Validates the records of a batch with a valid header. @throws {RecordBatchError} with a non-retriable code. */
-export function mustBeReadable(batch: Uint8Array, decompression: DecompressionBudget): void {
+export function validateBatchRecords(batch: Uint8Array, decompression: DecompressionBudget): void {
   const codec = codecOf(batch);
   const bytesMax = codec === "none" ? batch.length : decompressedBytesMax(codec, batch);
-  const mayBeTooLarge = codec !== "none" && bytesMax > DECOMPRESSED_BYTES_MAX;
-  if (mayBeTooLarge && decompression.isSpent) throw tooLargeError();
+  const canExceedLimit = codec !== "none" && bytesMax > DECOMPRESSED_BYTES_MAX;
+  if (canExceedLimit && decompression.isSpent) throw tooLargeError();
   const costBytes = RELATIVE_COST[codec] * bytesMax +
     (codec === "none" ? CHECK_BYTES : CODEC_BYTES);
-  if (!mayBeTooLarge && !decompression.mayCheck(costBytes, recordCountOf(batch))) return;
+  if (!canExceedLimit && !decompression.tryChargeCheck(costBytes, recordCountOf(batch))) return;
   const startMs = decompression.nowMs();
   let workBytes = 0;
   try {
     checkMessages(batch);
   } catch (error) {
     if (!(error instanceof RecordBatchError) || error.code !== "CORRUPT_MESSAGE") throw error;
-    if (mayBeTooLarge) {
+    if (canExceedLimit) {
       // The failed attempt has allocated this many bytes.
       workBytes = DECOMPRESSED_BYTES_MAX;
       throw tooLargeError();

@@ -9,8 +9,8 @@ import {
   type Codec,
   CODECS,
   DecompressionBudget,
-  mustBeReadable,
   type RecordBatchError,
+  validateBatchRecords,
 } from "./mod.ts";
 import { encodeBatch, recordedBatches } from "../../tests/helpers/records/mod.ts";
 import { decompressRecords } from "./codecs.ts";
@@ -43,14 +43,14 @@ function codeFor(
   decompression = new DecompressionBudget(new SimClock()),
 ): string | null {
   try {
-    mustBeReadable(batch, decompression);
+    validateBatchRecords(batch, decompression);
     return null;
   } catch (error) {
     return (error as RecordBatchError).code;
   }
 }
 
-Deno.test("mustBeReadable() accepts batches compressed by clients in other languages", async () => {
+Deno.test("validateBatchRecords() accepts batches compressed by clients in other languages", async () => {
   for (const { client, codec, records: batch } of await recordedBatches()) {
     assert.equal(codeFor(batch), null, `${client} ${codec}`);
     const records = batch.subarray(BATCH_HEADER_BYTES);
@@ -60,7 +60,7 @@ Deno.test("mustBeReadable() accepts batches compressed by clients in other langu
   }
 });
 
-Deno.test("mustBeReadable() rejects unreadable batches with a non-retriable error", async () => {
+Deno.test("validateBatchRecords() rejects unreadable batches with a non-retriable error", async () => {
   const lz4 = (await recordedBatches()).find(({ codec }) => codec === "lz4")!.records.slice();
   lz4[BATCH_HEADER_BYTES + 4]! &= ~0x20; // dependent blocks, as old versions of kafka-python wrote them
   const busy = new DecompressionBudget(new SimClock());
@@ -79,7 +79,7 @@ Deno.test("mustBeReadable() rejects unreadable batches with a non-retriable erro
   assert.equal(codeFor(packed("zstd", zstdCompressSync(headers))), null);
 });
 
-Deno.test("mustBeReadable() rejects batches that decompress to more than the request size limit", () => {
+Deno.test("validateBatchRecords() rejects batches that decompress to more than the request size limit", () => {
   const long = recordsOf(new Uint8Array(15_900_000));
   const tooLargeError = recordsOf(new Uint8Array(17_000_000));
   for (const pack of [gzipSync, zstdCompressSync]) {
@@ -92,7 +92,7 @@ Deno.test("mustBeReadable() rejects batches that decompress to more than the req
   }
 });
 
-Deno.test("mustBeReadable() skips most batches under load", () => {
+Deno.test("validateBatchRecords() skips most batches under load", () => {
   const clock = new SimClock();
   const decompression = new DecompressionBudget(clock);
   const bad = packed("none", concatBytes([recordsOf(new Uint8Array(100_000)), new Uint8Array(1)]));
@@ -102,7 +102,7 @@ Deno.test("mustBeReadable() skips most batches under load", () => {
   assert.ok(length >= 10 && length <= 20, `${length}`);
 });
 
-Deno.test("mustBeReadable() reports an oversized batch as a large step", async () => {
+Deno.test("validateBatchRecords() reports an oversized batch as a large step", async () => {
   const clock = new SimClock();
   const decompression = new DecompressionBudget(clock);
   const batch = packed("zstd", zstdCompressSync(recordsOf(new Uint8Array(17_000_000))));

@@ -49,10 +49,10 @@ export class BatchWriter {
   }
 
   /** Adds a message. */
-  add({ headers, key, value, ...place }: Message): void {
+  add({ headers, key, value, ...position }: Message): void {
     const fields = [key, value];
     for (const header of headers) fields.push(ENCODER.encode(header.name), header.value);
-    this.addFields(place, fields);
+    this.addFields(position, fields);
   }
 
   /**
@@ -61,7 +61,7 @@ export class BatchWriter {
    * @throws {RecordBatchError} if there are too many headers.
    */
   addFields(
-    place: { offset: number; timestampMs: number },
+    position: { offset: number; timestampMs: number },
     fields: readonly (Uint8Array | null)[],
   ): void {
     const headers = fields.length / 2 - 1;
@@ -69,7 +69,7 @@ export class BatchWriter {
     validateHeaderCount({ message: this.#count, headers, allHeaders: this.#headers });
     let bodyBytes = signedBytes(headers);
     for (const field of fields) bodyBytes += fieldBytes(field);
-    this.#begin(place, bodyBytes);
+    this.#begin(position, bodyBytes);
     this.#field(fields[0]!);
     this.#field(fields[1]!);
     this.#varint(headers);
@@ -125,9 +125,9 @@ export class BatchWriter {
   }
 
   #reserve(lengthBytes: number): void {
-    const need = this.#at + lengthBytes;
-    if (need <= this.#bytes.length) return;
-    const grown = new Uint8Array(Math.max(need, 2 * this.#bytes.length));
+    const neededBytes = this.#at + lengthBytes;
+    if (neededBytes <= this.#bytes.length) return;
+    const grown = new Uint8Array(Math.max(neededBytes, 2 * this.#bytes.length));
     grown.set(this.#bytes.subarray(0, this.#at));
     this.#bytes = grown;
   }

@@ -16,7 +16,7 @@ import { type Codec, RecordBatchError } from "./record_batch.ts";
 import { decompressSnappy } from "./snappy.ts";
 import { DECOMPRESSED_BYTES_MAX, decompressedBytesMaxOf } from "./decompressed_size.ts";
 
-/** Records of at least this size are decompressed into one buffer, in bytes. */
+/** Records that decompress to at least this many bytes are written into one preallocated buffer. */
 const PRESIZED_BYTES_MIN = 256 * 1024;
 
 type Decompress = (compressed: Uint8Array, bytesMax: number) => Uint8Array;
@@ -81,11 +81,11 @@ const COMPRESSORS: Readonly<Record<Codec, (records: Uint8Array) => Uint8Array>> 
 /** Compresses records. ⛔ It verifies the result by decompressing it, because it replaces the only copy of the data. */
 export function compressRecords(codec: Codec, records: Uint8Array): Uint8Array {
   const compressed = COMPRESSORS[codec](records);
-  const again = DECOMPRESSORS[codec](compressed, records.length + 1);
-  let same = again === records ? records.length : 0;
-  while (same < records.length && again[same] === records[same]) same++;
+  const decompressed = DECOMPRESSORS[codec](compressed, records.length + 1);
+  let at = decompressed === records ? records.length : 0;
+  while (at < records.length && decompressed[at] === records[at]) at++;
   assertLocal(
-    same === again.length && same === records.length,
+    at === decompressed.length && at === records.length,
     `${codec} compression must round-trip`,
   );
   return compressed;

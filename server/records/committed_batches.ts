@@ -21,7 +21,7 @@ import {
 import type { DecompressionBudget } from "./decompression_budget.ts";
 
 /** Options of {@link committedBatchesOf}. */
-export interface WantedBatches {
+export interface BatchReadOptions {
   /** The first requested offset. The first batch may start before it. */
   readonly offset: number;
   /** No further batch is added once the result has reached this size. */
@@ -45,9 +45,9 @@ export interface CommittedBatches {
  */
 export async function committedBatchesOf(
   { bytes, firstOffset, leaderEpoch }: StoredRecords & { leaderEpoch: number },
-  wanted: WantedBatches,
+  options: BatchReadOptions,
 ): Promise<CommittedBatches> {
-  const { maxBytes, offset, decompression } = wanted;
+  const { maxBytes, offset, decompression } = options;
   const batches: Uint8Array[] = [];
   let lengthBytes = 0, baseOffset = firstOffset;
   const reader = new RecordReader(bytes);
@@ -57,7 +57,7 @@ export async function committedBatchesOf(
     if (codecOf(batch) !== "none") {
       if (decompression.isSpent && batches.length > 0) break;
       if (decompression.mustWait(batch.length)) await decompression.next();
-      batch = decompress(batch, wanted);
+      batch = decompress(batch, options);
     }
     assignBatch(batch, { baseOffset, leaderEpoch });
     batches.push(batch);
@@ -66,7 +66,7 @@ export async function committedBatchesOf(
   return { bytes: concatBytes(batches), nextOffset: Math.max(offset, baseOffset) };
 }
 
-function decompress(batch: Uint8Array, { crc32c, decompression }: WantedBatches): Uint8Array {
+function decompress(batch: Uint8Array, { crc32c, decompression }: BatchReadOptions): Uint8Array {
   const header = decodeBatchHeader(batch), startMs = decompression.nowMs();
   let plain = batch;
   try {

@@ -22,7 +22,7 @@ const LARGE_BYTES_MIN = 8 * 1024 * 1024;
 
 /** ⛔ Maximum stored bytes that a reader may hold while it waits for a turn. The number of waiters is unbounded. */
 const HELD_BYTES_MAX = 2 * 1024 * 1024;
-/** Records up to this size are copied out of their read buffer before the reader waits for a turn, in bytes. */
+/** Records of up to this many bytes are copied out of their read buffer before the reader waits for the scheduler. */
 const COPIED_BYTES_MAX = 128 * 1024;
 
 /**
@@ -47,10 +47,10 @@ interface ReadRecords {
  * Copies small records and releases their read buffer. The buffer is larger than 1 MiB, and a reader may wait for
  * seconds to decompress a few hundred bytes.
  */
-function maybeCopySmall<Found extends ReadRecords>(found: Found): Found {
-  const { bytes, release } = found;
-  if (release === undefined || bytes.length > COPIED_BYTES_MAX) return found;
-  const copy = { ...found, bytes: bytes.slice(), headroomBefore: 0, release: undefined };
+function maybeCopySmall<Result extends ReadRecords>(result: Result): Result {
+  const { bytes, release } = result;
+  if (release === undefined || bytes.length > COPIED_BYTES_MAX) return result;
+  const copy = { ...result, bytes: bytes.slice(), headroomBefore: 0, release: undefined };
   release();
   return copy;
 }
@@ -97,7 +97,7 @@ export class DecompressionBudget {
   }
 
   /** Whether the budget allows an optional validation of this many bytes and messages. If so, charges it. */
-  mayCheck(bytes: number, messages: number): boolean {
+  tryChargeCheck(bytes: number, messages: number): boolean {
     const cost = bytes + ELEMENT_BYTES * messages;
     if (this.#checkedBytes + cost > CHECKED_BYTES) {
       if (this.#unchecked++ % BATCHES_PER_CHECK > 0) return false;
@@ -166,19 +166,19 @@ export class DecompressionBudget {
    * Reads records that the caller will parse. If the turn's budget is spent and they exceed {@link HELD_BYTES_MAX}, it
    * drops them, waits, and reads again. Small records are copied instead: see {@link maybeCopySmall}.
    */
-  readInTurn<Found extends ReadRecords>(
-    read: () => Promise<Found>,
-  ): Promise<Found> {
+  readInTurn<Result extends ReadRecords>(
+    read: () => Promise<Result>,
+  ): Promise<Result> {
     const readLater = (lengthBytes: number) =>
       this.next().then(() => {
         this.spend(lengthBytes, 0);
         return read();
       });
-    return read().then((found) => {
-      if (!this.isSpent) return found;
-      if (found.bytes.length <= HELD_BYTES_MAX) return maybeCopySmall(found);
-      found.release?.();
-      return readLater(found.bytes.length);
+    return read().then((result) => {
+      if (!this.isSpent) return result;
+      if (result.bytes.length <= HELD_BYTES_MAX) return maybeCopySmall(result);
+      result.release?.();
+      return readLater(result.bytes.length);
     });
   }
 

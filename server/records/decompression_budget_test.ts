@@ -42,7 +42,7 @@ Deno.test("DecompressionBudget gives other work as much time as a slow batch has
 Deno.test("DecompressionBudget lets a small batch overtake large ones, within a reserve", () => {
   const decompression = new DecompressionBudget(new SimClock());
   decompression.spend(32 * MIB, 0);
-  const isCut = (valueBytes: number) => {
+  const isThrottled = (valueBytes: number) => {
     const value = new Uint8Array(valueBytes);
     const message = { offset: 0, timestampMs: 1, key: null, value, headers: [] };
     const records = new RecordBatchBuilder();
@@ -53,8 +53,8 @@ Deno.test("DecompressionBudget lets a small batch overtake large ones, within a 
     const reader = new MessageReader({ ...records.copy(), firstOffset: 0 }, { decompression });
     return !reader.next();
   };
-  assert.deepEqual([isCut(MIB), isCut(100)], [true, false]);
-  assert.ok(Array.from({ length: 20 }, () => isCut(100)).at(-1));
+  assert.deepEqual([isThrottled(MIB), isThrottled(100)], [true, false]);
+  assert.ok(Array.from({ length: 20 }, () => isThrottled(100)).at(-1));
 });
 
 Deno.test("DecompressionBudget.readInTurn() releases the read buffer of small records that must wait", async () => {

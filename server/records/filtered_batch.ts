@@ -51,7 +51,7 @@ export function filterBatch(
   while (reader.next()) {
     if (!stays(reader)) continue;
     kept.push(
-      reader.place,
+      reader.relativeOffset,
       reader.attributesAt,
       reader.offsetAt,
       reader.fieldsAt,

@@ -76,8 +76,8 @@ export function decompressedLz4BytesMax(compressed: Uint8Array): number {
 export function decompressLz4Frame(compressed: Uint8Array, bytesMax: number): Uint8Array {
   requireIndependentBlocks(compressed);
   const blocks = blocksOf(compressed);
-  const most = blocks.reduce((sum, block) => sum + block.bytesMax, 0);
-  const decompressed = new Uint8Array(Math.min(most, bytesMax));
+  const upperBound = blocks.reduce((sum, block) => sum + block.bytesMax, 0);
+  const decompressed = new Uint8Array(Math.min(upperBound, bytesMax));
   let at = 0;
   for (const { bytes, isPlain, bytesMax } of blocks) {
     // An oversized block doesn't fit into the view, so both branches throw.
@@ -135,8 +135,8 @@ function blocksOf(compressed: Uint8Array): Block[] {
       throw new MalformedError(`The LZ4 frame has more than ${BLOCKS_MAX} blocks.`);
     }
     const bytes = compressed.subarray(start, end);
-    const most = isPlain ? bytes.length : Math.min(bytes.length * RATIO_MAX, blockBytesMax);
-    blocks.push({ bytes, isPlain, bytesMax: most });
+    const upperBound = isPlain ? bytes.length : Math.min(bytes.length * RATIO_MAX, blockBytesMax);
+    blocks.push({ bytes, isPlain, bytesMax: upperBound });
     at = end + (flags & HAS_BLOCK_CHECKSUM ? CHECKSUM_BYTES : 0);
   }
 }

@@ -23,7 +23,7 @@ const RECORD_BYTES = 17;
 /** Encodes a transaction marker. */
 export function encodeMarker(
   end: Pick<TransactionEnd, "isCommit" | "producerEpoch" | "producerId" | "transaction">,
-  { crc32c, leaderEpoch, ...place }: {
+  { crc32c, leaderEpoch, ...position }: {
     offset: number;
     timestampMs: number;
     leaderEpoch: number;
@@ -34,7 +34,7 @@ export function encodeMarker(
   const value = new Uint8Array(6);
   putInt32(value, 2, coordinatorEpochOf(transaction));
   const writer = new BatchWriter(RECORD_BYTES);
-  writer.addFields(place, [Uint8Array.of(0, 0, 0, Number(isCommit)), value]);
+  writer.addFields(position, [Uint8Array.of(0, 0, 0, Number(isCommit)), value]);
   const producer = {
     producerId,
     producerEpoch,

@@ -53,7 +53,7 @@ export class MessageReader {
   /** Offset of the current message. */
   offset = -1;
   /** Whether the reader stopped early because the next batch must wait for `DecompressionBudget.next()`. */
-  isCut = false;
+  isThrottled = false;
   /** The buffer that contains the current message's value. It may change with each message. */
   bytes: Uint8Array;
   /** Start of the value in `bytes`. */
@@ -100,7 +100,7 @@ export class MessageReader {
   /** Advances to the next message. Returns false at the end. */
   next(): boolean {
     while (!this.#nextInBatch()) {
-      if (this.isCut || !this.#records.next()) return false;
+      if (this.isThrottled || !this.#records.next()) return false;
       const { bytes, end, isBatch, isBlank, offsets, start } = this.#records;
       const offset = this.#recordEndOffset;
       this.#recordEndOffset += offsets;
@@ -110,9 +110,9 @@ export class MessageReader {
         continue;
       }
       if (isBatch) {
-        this.isCut = decompression?.mustWait(end - start) === true &&
+        this.isThrottled = decompression?.mustWait(end - start) === true &&
           !decompression.mayPass(workBytesMaxOf(this.#records.payload()));
-        if (this.isCut) this.#recordEndOffset = Math.max(offset, this.#fromOffset);
+        if (this.isThrottled) this.#recordEndOffset = Math.max(offset, this.#fromOffset);
         else this.#openBatch(offset);
         continue;
       }
@@ -141,7 +141,7 @@ export class MessageReader {
     return { offset, timestampMs: this.timestampMs, key: null, value, headers: NO_HEADERS };
   }
 
-  /** Returns views of the current message's key and value, followed by the name and value of each header. */
+  /** Returns views of the current message's key and value, followed by the key and value of each header. */
   fields(): (Uint8Array | null)[] {
     if (this.#batch === null) return [null, this.bytes.subarray(this.start, this.end)];
     this.#options.decompression?.spend(0, this.#batch.headerCount);
@@ -170,7 +170,7 @@ export class MessageReader {
     if (batch === null) return false;
     try {
       while (this.offset + 1 < this.#recordEndOffset && batch.next()) {
-        this.offset = this.#batchOffset + batch.place;
+        this.offset = this.#batchOffset + batch.relativeOffset;
         if (this.offset < this.#fromOffset) continue;
         this.start = batch.start;
         this.end = batch.end;

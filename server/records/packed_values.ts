@@ -33,29 +33,29 @@ export interface PackedValues {
  *
  * @param records ⛔ Modified in place.
  */
-export function encodeValues(records: StoredRecords, wanted: ValueRange): PackedValues {
-  const packed = encodeInPlace(records, wanted);
+export function encodeValues(records: StoredRecords, range: ValueRange): PackedValues {
+  const packed = encodeInPlace(records, range);
   if (packed.count > 0) return packed;
-  const reader = new MessageReader(records, wanted);
+  const reader = new MessageReader(records, range);
   const values = new RecordBatchBuilder(0);
   let count = 0, first = -1;
-  while (count < wanted.count && reader.next()) {
+  while (count < range.count && reader.next()) {
     if (count === 0) first = reader.offset;
     const lengthBytes = values.lengthBytes + RECORD_HEADER_BYTES + reader.end - reader.start;
-    if (reader.offset !== first + count || (count > 0 && lengthBytes > wanted.maxBytes)) break;
+    if (reader.offset !== first + count || (count > 0 && lengthBytes > range.maxBytes)) break;
     values.add(reader.bytes, reader.start, reader.end);
     count++;
   }
-  const firstOffset = Math.max(count === 0 ? reader.endOffset : first, wanted.offset);
-  return { bytes: values.bytes, count, firstOffset, mustWait: count === 0 && reader.isCut };
+  const firstOffset = Math.max(count === 0 ? reader.endOffset : first, range.offset);
+  return { bytes: values.bytes, count, firstOffset, mustWait: count === 0 && reader.isThrottled };
 }
 
 /**
  * The fast path for uncompressed messages without key and headers, as text clients produce them. Stops at any other
  * message. The output is smaller than the input, so it is written in place.
  */
-function encodeInPlace({ bytes, firstOffset }: StoredRecords, wanted: ValueRange): PackedValues {
-  const { count: countMax, maxBytes, offset: requestedOffset } = wanted;
+function encodeInPlace({ bytes, firstOffset }: StoredRecords, range: ValueRange): PackedValues {
+  const { count: countMax, maxBytes, offset: requestedOffset } = range;
   const records = new RecordReader(bytes);
   let start = 0, to = 0, count = 0, first = -1;
   let offset = firstOffset;

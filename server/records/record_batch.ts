@@ -215,7 +215,7 @@ export function firstTimestampOf(batch: Uint8Array): number {
   return getInt64(batch, BASE_TIMESTAMP_AT);
 }
 
-/** Returns the producer id of the batch at `at`. It allocates no BigInt for -1, which costs more than all other fields. */
+/** Returns the producer id of the batch at `at`. For -1, it avoids the expensive allocation of a BigInt. */
 export function producerIdOf(bytes: Uint8Array, at: number): bigint {
   const high = getInt32(bytes, at + PRODUCER_ID_AT), low = getInt32(bytes, at + PRODUCER_ID_AT + 4);
   if (high === -1 && low === -1) return NO_PRODUCER.producerId;
@@ -315,8 +315,8 @@ function inconsistencyIn(header: BatchHeader): string | null {
     return "A transactional batch requires a producer id.";
   }
   if (header.producerId >= 0n && (header.producerEpoch < 0 || header.baseSequence < 0)) {
-    return `Producer ${header.producerId} sent an invalid epoch or sequence: ${header.producerEpoch}, ` +
-      `${header.baseSequence}.`;
+    return `Producer ${header.producerId} sent an invalid epoch or sequence: ` +
+      `epoch ${header.producerEpoch}, sequence ${header.baseSequence}.`;
   }
   return null;
 }
@@ -392,7 +392,7 @@ export function encodeBatchHeader(
 
 /**
  * Clears the producer fields and the transactional flag of a batch. The caller must recompute the checksum.
- * ⛔ O2: {@link SERVER_EPOCH} is retained. Otherwise all queues would deliver a copy that was redriven for one.
+ * ⛔ O2: {@link SERVER_EPOCH} is retained. Otherwise a message redriven for one queue would reach all queues.
  */
 export function clearProducerFields(batch: Uint8Array): void {
   const isFromServer = getInt16(batch, 51) === SERVER_EPOCH;

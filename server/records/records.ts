@@ -10,7 +10,7 @@
  * | key             | varint length (-1 for null), bytes  |
  * | value           | varint length (-1 for null), bytes  |
  * | header count    | varint; the headers follow          |
- * | header name     | varint length, UTF-8 bytes          |
+ * | header key      | varint length, UTF-8 bytes          |
  * | header value    | varint length (-1 for null), bytes  |
  *
  * Varints are zigzag-encoded (n becomes 2n, or −2n − 1 if negative) and written in up to ten groups of 7 bits, least
@@ -60,13 +60,13 @@ export function* readMessages(
  *
  * @throws {RecordBatchError} with the indexes of the messages without a key, or if the batch is unreadable.
  */
-export function mustHaveKeys(batch: Uint8Array, decompressedBytesMax?: number): number {
-  const without: number[] = [];
+export function requireKeys(batch: Uint8Array, decompressedBytesMax?: number): number {
+  const keyless: number[] = [];
   const reader = new BatchReader(batch, decompressedBytesMax);
-  for (let index = 0; reader.next(); index++) if (!reader.hasKey) without.push(index);
-  if (without.length === 0) return reader.bytes.length;
+  for (let index = 0; reader.next(); index++) if (!reader.hasKey) keyless.push(index);
+  if (keyless.length === 0) return reader.bytes.length;
   const text = "a topic with cleanup.policy=compact does not accept messages without a key";
-  throw new RecordBatchError("INVALID_RECORD", text, without);
+  throw new RecordBatchError("INVALID_RECORD", text, keyless);
 }
 
 /** An allocation-free cursor over a batch's messages: `while (reader.next()) use(reader.start, reader.end)`. */
@@ -95,7 +95,7 @@ export class BatchReader {
   hasValue = false;
   /** Number of headers of the current message. */
   headerCount = 0;
-  #left: number;
+  #remaining: number;
   #at = 0;
   #headersAt = 0;
   #allHeaders = 0;
@@ -106,16 +106,16 @@ export class BatchReader {
     const records = batch.subarray(BATCH_HEADER_BYTES, header.lengthBytes);
     this.header = header;
     this.bytes = decompressRecords(header.codec, records, decompressedBytesMax);
-    this.#left = header.recordCount;
+    this.#remaining = header.recordCount;
   }
 
   /**
    * The current message's offset relative to the base offset. A client's `offsetDelta` may be unvalidated, so it is
    * used only for batches with offset gaps. Only compaction writes those, with correct deltas.
    */
-  get place(): number {
+  get relativeOffset(): number {
     const { lastOffsetDelta, recordCount } = this.header;
-    return recordCount > lastOffsetDelta ? recordCount - this.#left - 1 : this.offsetDelta;
+    return recordCount > lastOffsetDelta ? recordCount - this.#remaining - 1 : this.offsetDelta;
   }
 
   /** See `MessageReader.sizeBytes`. */
@@ -129,15 +129,15 @@ export class BatchReader {
   next(): boolean {
     this.#at = this.recordEnd;
     this.recordEnd = this.bytes.length;
-    if (this.#left <= 0) {
+    if (this.#remaining <= 0) {
       if (this.#at === this.recordEnd) return false;
       throw corrupt(`Unexpected data after the last record, at byte ${this.#at}.`);
     }
-    this.#left--;
+    this.#remaining--;
     const length = this.#varint();
     const recordEnd = this.#at + length;
     if (length < 0 || recordEnd > this.bytes.length) {
-      throw corrupt(`Invalid record length ${length} before byte ${this.#at}.`);
+      throw corrupt(`Invalid record length ${length} near byte ${this.#at}.`);
     }
     this.recordEnd = recordEnd;
     this.attributesAt = this.#at;
@@ -145,8 +145,8 @@ export class BatchReader {
     const { baseTimestampMs, hasAppendTime, maxTimestampMs } = this.header;
     const timestampMs = baseTimestampMs + this.#varint();
     // ⛔ Only the timestamps in the batch header were validated on produce. A record's own may be invalid.
-    const own = isTimestamp(timestampMs) ? timestampMs : NO_TIMESTAMP;
-    this.timestampMs = hasAppendTime ? maxTimestampMs : own;
+    const recordMs = isTimestamp(timestampMs) ? timestampMs : NO_TIMESTAMP;
+    this.timestampMs = hasAppendTime ? maxTimestampMs : recordMs;
     this.offsetAt = this.#at;
     this.offsetDelta = this.#varint();
     this.fieldsAt = this.#at;
@@ -166,7 +166,7 @@ export class BatchReader {
     return { offset, timestampMs, key, value, headers: this.#readHeaders([]) };
   }
 
-  /** Returns views of the current message's key and value, followed by the name and value of each header. */
+  /** Returns views of the current message's key and value, followed by the key and value of each header. */
   fields(): (Uint8Array | null)[] {
     const { bytes } = this;
     const fields = [
@@ -200,21 +200,21 @@ export class BatchReader {
   /** Decodes the headers into `headers`, or only validates them if it is `null`. */
   #readHeaders<T extends MessageHeader[] | null>(headers: T): T {
     const count = this.#varint();
-    if (count < 0) throw corrupt(`Invalid header count ${count} before byte ${this.#at}.`);
+    if (count < 0) throw corrupt(`Invalid header count ${count} near byte ${this.#at}.`);
     if (headers === null) {
       this.headerCount = count;
       if (count > 0) this.#countHeaders(count);
     }
     for (let index = 0; index < count; index++) {
       const nameBytes = this.#fieldLength();
-      if (nameBytes < 0) throw corrupt(`Null header name before byte ${this.#at}.`);
-      const nameAt = this.#at;
+      if (nameBytes < 0) throw corrupt(`Null header key near byte ${this.#at}.`);
+      const keyAt = this.#at;
       const nameEnd = this.#skip(nameBytes);
       const valueBytes = this.#fieldLength();
       const valueAt = this.#at;
       const valueEnd = this.#skip(Math.max(valueBytes, 0));
       headers?.push({
-        name: DECODER.decode(this.bytes.subarray(nameAt, nameEnd)),
+        name: DECODER.decode(this.bytes.subarray(keyAt, nameEnd)),
         value: valueBytes < 0 ? null : this.bytes.subarray(valueAt, valueEnd),
       });
     }
@@ -223,14 +223,14 @@ export class BatchReader {
 
   #countHeaders(count: number): void {
     this.#allHeaders += count;
-    const message = this.header.recordCount - this.#left - 1;
+    const message = this.header.recordCount - this.#remaining - 1;
     validateHeaderCount({ message, headers: count, allHeaders: this.#allHeaders });
   }
 
   /** Reads a field's length, which is -1 for null. */
   #fieldLength(): number {
     const length = this.#varint();
-    if (length < -1) throw corrupt(`Invalid field length ${length} before byte ${this.#at}.`);
+    if (length < -1) throw corrupt(`Invalid field length ${length} near byte ${this.#at}.`);
     return length;
   }
 
@@ -238,7 +238,7 @@ export class BatchReader {
   #skip(lengthBytes: number): number {
     if (lengthBytes > this.recordEnd - this.#at) {
       throw corrupt(
-        `${lengthBytes} bytes expected at byte ${this.#at}, but the record ends at ${this.recordEnd}.`,
+        `Expected ${lengthBytes} bytes at byte ${this.#at}, but the record ends at byte ${this.recordEnd}.`,
       );
     }
     return this.#at += lengthBytes;
@@ -269,7 +269,7 @@ export class BatchReader {
       if (byte < 0x80) return value % 2 === 0 ? value / 2 : -(value + 1) / 2;
       unit *= 128;
     }
-    throw corrupt(`The varint before byte ${this.#at} exceeds ${SIGNED_BYTES_MAX} bytes.`);
+    throw corrupt(`The varint near byte ${this.#at} exceeds ${SIGNED_BYTES_MAX} bytes.`);
   }
 }
 

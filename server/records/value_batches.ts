@@ -30,7 +30,7 @@ const MESSAGE_HEAD_BYTES_MAX = 17;
 /** One byte each for the attributes, the timestamp delta and the header count. */
 const FIXED_BYTES = 3;
 /** The varint encoding of -1, the length of a null key or value. */
-const ABSENT = 1;
+const NULL_LENGTH = 1;
 /** {@link KeyedMessages} are compressed if their average key size exceeds this many bytes. */
 const LONG_KEY_BYTES = 128;
 /** A batch with fewer messages is never compressed. */
@@ -62,11 +62,11 @@ export class KeyedMessages {
 
   /** Adds a message. A `null` value is a tombstone. */
   addMessage(key: Uint8Array, value: Uint8Array | null): void {
-    const valueBytes = value === null ? 1 : numberBytes(value.length) + value.length;
-    this.#writer.u32(numberBytes(key.length) + key.length + valueBytes);
+    const valueBytes = value === null ? 1 : varintBytes(value.length) + value.length;
+    this.#writer.u32(varintBytes(key.length) + key.length + valueBytes);
     this.#addField(key);
     this.#keyBytes += key.length;
-    if (value === null) this.#writer.u8(ABSENT);
+    if (value === null) this.#writer.u8(NULL_LENGTH);
     else this.#addField(value);
     this.count++;
   }
@@ -83,13 +83,13 @@ export class ValueBatches {
   readonly #clock: Pick<Clock, "wallMs">;
   readonly #crc32c: Crc32c;
   /** The cached timestamp, and its expiry time. */
-  #dateMs = 0;
-  #untilMs = -Infinity;
-  #own = new RecordBatchBuilder();
+  #cachedMs = 0;
+  #cacheExpiryMs = -Infinity;
+  #ownBuffer = new RecordBatchBuilder();
   /** The output buffer, the number of batches so far, and an upper bound for the size of the remaining messages. */
-  #records = this.#own;
+  #records = this.#ownBuffer;
   #batches = 0;
-  #leftBytes = 0;
+  #remainingBytes = 0;
   /** A template batch header with `#timestampMs`. */
   readonly #header = new Uint8Array(BATCH_HEADER_BYTES);
   #timestampMs = -1;
@@ -97,7 +97,7 @@ export class ValueBatches {
   #isCompressing = false;
   /** The current batch: its start, its current end, its maximum end, and its message count. */
   #start = 0;
-  #to = 0;
+  #end = 0;
   #endMax = 0;
   #messages = 0;
 
@@ -112,20 +112,20 @@ export class ValueBatches {
    * @param nowMs The current time on the monotonic clock.
    */
   dateMs(nowMs: number): number {
-    if (nowMs >= this.#untilMs) {
-      this.#dateMs = Math.round(this.#clock.wallMs());
-      this.#untilMs = nowMs + TIMESTAMP_CACHE_MS;
+    if (nowMs >= this.#cacheExpiryMs) {
+      this.#cachedMs = Math.round(this.#clock.wallMs());
+      this.#cacheExpiryMs = nowMs + TIMESTAMP_CACHE_MS;
     }
-    return this.#dateMs;
+    return this.#cachedMs;
   }
 
   /** Encodes values or keyed messages as record batches. ⚠ The result is valid only until the next call. */
   pack(entries: readonly Uint8Array[] | KeyedMessages, timestampMs: number): RecordBatch {
-    const records = this.#own;
+    const records = this.#ownBuffer;
     records.clear();
     this.encodeBatchesInto(records, entries, timestampMs);
     if (records.capacityBytes > RETAINED_BYTES_MAX) {
-      this.#records = this.#own = new RecordBatchBuilder();
+      this.#records = this.#ownBuffer = new RecordBatchBuilder();
     }
     return records;
   }
@@ -143,52 +143,54 @@ export class ValueBatches {
     if (timestampMs !== this.#timestampMs) this.#setTimestamp(timestampMs);
     this.#hasKeys = entries instanceof KeyedMessages;
     this.#isCompressing = entries instanceof KeyedMessages && entries.hasLargeKeys;
-    this.#to =
+    this.#end =
       this.#endMax =
       this.#messages =
       this.#batches =
-      this.#leftBytes =
+      this.#remainingBytes =
         0;
     const values = entries instanceof KeyedMessages ? entries.views() : entries;
-    for (const { length } of values) this.#leftBytes += MESSAGE_HEAD_BYTES_MAX + length;
+    for (const { length } of values) this.#remainingBytes += MESSAGE_HEAD_BYTES_MAX + length;
     for (const value of values) this.#add(value);
     this.#endBatch();
-    this.#records = this.#own;
+    this.#records = this.#ownBuffer;
     return this.#batches;
   }
 
   #add(value: Uint8Array): void {
     const valueBytes = value.length;
-    if (this.#to + MESSAGE_HEAD_BYTES_MAX + valueBytes > this.#endMax) this.#beginBatch(valueBytes);
+    if (this.#end + MESSAGE_HEAD_BYTES_MAX + valueBytes > this.#endMax) {
+      this.#beginBatch(valueBytes);
+    }
     const { buffer } = this.#records;
     const index = this.#messages++;
-    const bodyBytes = FIXED_BYTES + numberBytes(index) + valueBytes +
-      (this.#hasKeys ? 0 : 1 + numberBytes(valueBytes));
-    let to = putNumber(buffer, this.#to, bodyBytes);
+    const bodyBytes = FIXED_BYTES + varintBytes(index) + valueBytes +
+      (this.#hasKeys ? 0 : 1 + varintBytes(valueBytes));
+    let to = putVarint(buffer, this.#end, bodyBytes);
     buffer[to++] = 0;
     buffer[to++] = 0;
-    to = putNumber(buffer, to, index);
+    to = putVarint(buffer, to, index);
     if (!this.#hasKeys) {
-      buffer[to++] = ABSENT;
-      to = putNumber(buffer, to, valueBytes);
+      buffer[to++] = NULL_LENGTH;
+      to = putVarint(buffer, to, valueBytes);
     }
     buffer.set(value, to);
     to += valueBytes;
     buffer[to] = 0;
-    this.#to = to + 1;
-    this.#leftBytes -= MESSAGE_HEAD_BYTES_MAX + valueBytes;
+    this.#end = to + 1;
+    this.#remainingBytes -= MESSAGE_HEAD_BYTES_MAX + valueBytes;
   }
 
   /** Starts a batch. `valueBytes` is the size of its first message. */
   #beginBatch(valueBytes: number): void {
     this.#endBatch();
     const neededBytes = BATCH_HEADER_BYTES + MESSAGE_HEAD_BYTES_MAX + valueBytes;
-    const usualBytes = Math.min(BATCH_BYTES_MAX, BATCH_HEADER_BYTES + this.#leftBytes);
-    const lengthMax = Math.max(usualBytes, neededBytes);
+    const targetBytes = Math.min(BATCH_BYTES_MAX, BATCH_HEADER_BYTES + this.#remainingBytes);
+    const lengthMax = Math.max(targetBytes, neededBytes);
     this.#batches++;
     const start = this.#start = this.#records.beginBatch(lengthMax);
     this.#records.buffer.set(this.#header, start);
-    this.#to = start + BATCH_HEADER_BYTES;
+    this.#end = start + BATCH_HEADER_BYTES;
     this.#endMax = start + lengthMax;
   }
 
@@ -196,7 +198,7 @@ export class ValueBatches {
     const messages = this.#messages;
     if (messages === 0) return;
     if (this.#isCompressing && messages >= COMPRESSED_MESSAGES_MIN) this.#compress();
-    const end = this.#to;
+    const end = this.#end;
     this.#messages = 0;
     finishBatch(this.#records.buffer, {
       at: this.#start,
@@ -210,12 +212,12 @@ export class ValueBatches {
 
   /** Compresses the records of the current batch in place, if that reduces their size. */
   #compress(): void {
-    const batch = this.#records.buffer.subarray(this.#start, this.#to);
+    const batch = this.#records.buffer.subarray(this.#start, this.#end);
     const compressed = compressRecords("zstd", batch.subarray(BATCH_HEADER_BYTES));
     if (BATCH_HEADER_BYTES + compressed.length >= batch.length) return;
     batch.set(compressed, BATCH_HEADER_BYTES);
     setCodec(batch, "zstd");
-    this.#to = this.#start + BATCH_HEADER_BYTES + compressed.length;
+    this.#end = this.#start + BATCH_HEADER_BYTES + compressed.length;
   }
 
   #setTimestamp(timestampMs: number): void {
@@ -227,11 +229,11 @@ export class ValueBatches {
 }
 
 /** Returns the size of a non-negative number as a zigzag varint. */
-function numberBytes(value: number): number {
+function varintBytes(value: number): number {
   return value < 2 ** 6 ? 1 : value < 2 ** 13 ? 2 : value < 2 ** 20 ? 3 : value < 2 ** 27 ? 4 : 5;
 }
 
-function putNumber(bytes: Uint8Array, at: number, value: number): number {
+function putVarint(bytes: Uint8Array, at: number, value: number): number {
   let rest = asU32(2 * value);
   for (; rest >= 128; rest >>>= 7) bytes[at++] = rest & 127 | 128;
   bytes[at] = rest;

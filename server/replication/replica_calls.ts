@@ -46,10 +46,10 @@ import {
   type Digest,
   openStoredLog,
   ProducerTable,
+  type QueueRecordQuery,
   readProducers,
   readQueues,
   type SealedEnd,
-  type SealedQueues,
   type SegmentTarget,
   type StoredLogs,
   targetOf,
@@ -64,19 +64,19 @@ const POOLED_BYTES_MAX = 2 * CALL_BYTES;
 /** Identifies a segment. */
 const segmentTarget: Field<SegmentTarget> = struct({ partition: string, segment: u32 });
 
-const EXTENTS = ["rejected", "failed"] as const;
+const FAILURES = ["rejected", "failed"] as const;
 
 /** A replica's response: status (1 byte: 0 ok, 1 rejected, 2 failed), log end (8), durable position (8). */
 const extent: Field<ReplicateResponse> = {
   write(writer, response) {
-    if (typeof response === "string") writer.u8(1 + EXTENTS.indexOf(response)).u64(0).u64(0);
+    if (typeof response === "string") writer.u8(1 + FAILURES.indexOf(response)).u64(0).u64(0);
     else writer.u8(0).u64(response.end).u64(response.durable);
   },
   read(reader) {
     const kind = reader.u8();
     const positions = { end: reader.u64(), durable: reader.u64() };
-    if (kind > EXTENTS.length) throw new MalformedError(`Unknown replication status ${kind}.`);
-    return kind === 0 ? positions : EXTENTS[kind - 1]!;
+    if (kind > FAILURES.length) throw new MalformedError(`Unknown replication status ${kind}.`);
+    return kind === 0 ? positions : FAILURES[kind - 1]!;
   },
 };
 
@@ -116,7 +116,7 @@ const replicatedAppend = struct<ReplicatedAppend>({
 /** A request for one generation of a segment's log. */
 type ForLog<Request> = { target: SegmentTarget } & Request;
 
-const SLOW = { timeoutMs: COMPLETE_TIMEOUT_MS };
+const LONG_TIMEOUT = { timeoutMs: COMPLETE_TIMEOUT_MS };
 
 /** The replica RPCs. `probe` and `fence` are also binary, because a failover calls them for thousands of partitions. */
 export const REPLICA_RPC = defineService("replicas", {
@@ -128,20 +128,20 @@ export const REPLICA_RPC = defineService("replicas", {
     timeoutMs: FENCE_TIMEOUT_MS,
   }),
   /** Makes the node copy its missing records, up to `end`, from node `from`. */
-  completeReplica: rpc<ForLog<{ from: number; end: number }>, void>(SLOW),
+  completeReplica: rpc<ForLog<{ from: number; end: number }>, void>(LONG_TIMEOUT),
   /** Makes the node copy the next slice of a sealed segment. */
-  copySlice: rpc<ForLog<CopySlice>, CopiedSlice>(SLOW),
+  copySlice: rpc<ForLog<CopySlice>, CopiedSlice>(LONG_TIMEOUT),
   /**
    * Reads the records between two positions, including control records. For `chunk`, see `follower/chunk_streams.ts`.
    */
   copyRecords: rpc<ForLog<{ position: number; end: number; chunk: number | null }>, LocatedBatch>({
     response: binary(struct({ position: u64, batch: records })),
   }),
-  digest: rpc<SegmentTarget, Digest>(SLOW),
+  digest: rpc<SegmentTarget, Digest>(LONG_TIMEOUT),
   /** Reads the `ProducerTable` at the end of a sealed segment. Its ages are relative, so clocks need not agree. */
   producers: rpc<ForLog<SealedEnd>, Uint8Array>({ response: RAW }),
   /** Reads a queue state record of a sealed segment. */
-  queues: rpc<ForLog<SealedQueues>, Uint8Array>({ response: RAW }),
+  queues: rpc<ForLog<QueueRecordQuery>, Uint8Array>({ response: RAW }),
 });
 
 /** Serves {@link REPLICA_RPC} from the local replicas. */
@@ -154,19 +154,20 @@ export function serveReplicas(segments: Segments, clock: Clock): Endpoints {
     completeReplica: ({ target, ...source }) => replicas.complete(target, source),
     copySlice: ({ target, ...slice }) => replicas.copySlice(target, slice),
     copyRecords: async ({ target, position, end, chunk }) => {
-      const log = segments.mustHold(target), maxBytes = segments.messageBytes;
+      const log = segments.requireReplica(target), maxBytes = segments.messageBytes;
       if (chunk !== null) return replicas.chunks.read(log, { position, end, chunk, maxBytes });
       return { position, batch: await new BoundedLog(log, end).readAppendsAt(position, maxBytes) };
     },
     digest: (target) => replicas.digest(target),
     producers: async ({ baseOffset, length, target }) => {
-      const log = new BoundedLog(segments.mustHold(target), length), writer = new ByteWriter();
+      const log = new BoundedLog(segments.requireReplica(target), length),
+        writer = new ByteWriter();
       const table = await readProducers(log, { baseOffset, nowMs: clock.nowMs() });
       table.write(writer, clock.nowMs());
       return writer.view;
     },
     queues: ({ length, position, target }) =>
-      readQueues(new BoundedLog(segments.mustHold(target), length), position),
+      readQueues(new BoundedLog(segments.requireReplica(target), length), position),
   });
 }
 
@@ -200,10 +201,10 @@ export class ReplicaCalls implements ReplicaLink {
   /** Appends that are buffered until the next microtask, by node. */
   readonly #outgoing: Map<number, Outgoing> = new Map();
 
-  constructor(parts: { clock: Clock; peers: Peers; storedLogs?: StoredLogs | undefined }) {
-    this.#peers = parts.peers;
-    this.#clock = parts.clock;
-    this.#storedLogs = parts.storedLogs;
+  constructor(deps: { clock: Clock; peers: Peers; storedLogs?: StoredLogs | undefined }) {
+    this.#peers = deps.peers;
+    this.#clock = deps.clock;
+    this.#storedLogs = deps.storedLogs;
   }
 
   connected(node: number): Promise<void> | null {
@@ -224,7 +225,7 @@ export class ReplicaCalls implements ReplicaLink {
     return ProducerTable.read(new ByteReader(table), this.#clock.nowMs());
   }
 
-  queues(node: number, target: SegmentTarget, query: SealedQueues): Promise<Uint8Array> {
+  queues(node: number, target: SegmentTarget, query: QueueRecordQuery): Promise<Uint8Array> {
     return REPLICA_RPC.queues.call(this.#peers, node, { target: logOf(target), ...query });
   }
 
@@ -259,8 +260,8 @@ export class ReplicaCalls implements ReplicaLink {
    */
   send(node: number, append: ReplicatedAppend, listener: ReplicateListener): void {
     const outgoing = this.#outgoing.get(node) ?? this.#addOutgoing(node);
-    const filledBytes = outgoing.body.lengthBytes;
-    if (filledBytes > 0 && filledBytes + append.batch.bytes.length > CALL_BYTES) {
+    const bufferedBytes = outgoing.body.lengthBytes;
+    if (bufferedBytes > 0 && bufferedBytes + append.batch.bytes.length > CALL_BYTES) {
       this.#flush(node, outgoing);
     }
     replicatedAppend.write(outgoing.body, append);

@@ -43,7 +43,7 @@ export function verificationLines(statuses: readonly BucketStatus[]): string[] {
 export function backupProblems(statuses: readonly BucketStatus[]): ClusterProblem[] {
   const byUrl = Map.groupBy(statuses, ({ bucket }) => bucket?.url ?? "none");
   const nodes = statuses.flatMap(({ bucket, id }) => bucket ? [{ ...bucket, id }] : []);
-  const own = nodes.flatMap(({ id, problem }): ClusterProblem[] => {
+  const accessProblems = nodes.flatMap(({ id, problem }): ClusterProblem[] => {
     const text = `node ${id} cannot access the bucket: ${problem?.text}`;
     return problem ? [{ severity: "warning", text, advice: problem.advice }] : [];
   });
@@ -60,14 +60,19 @@ export function backupProblems(statuses: readonly BucketStatus[]): ClusterProble
         advice: "See docs/operating/buckets.md",
       }
     ));
-    return [...own, ...sharingProblems(nodes), ...progressProblems(newestOf(statuses)), ...notes];
+    return [
+      ...accessProblems,
+      ...sharingProblems(nodes),
+      ...progressProblems(newestOf(statuses)),
+      ...notes,
+    ];
   }
-  const groups = [...byUrl].map(([url, alike]) =>
-    `${url} (${alike.map(({ id }) => id).join(", ")})`
+  const groups = [...byUrl].map(([url, members]) =>
+    `${url} (${members.map(({ id }) => id).join(", ")})`
   );
   // A rolling restart that changes --bucket waits for `check` to pass. After it, a mismatch must fail the check.
   const isRestarting = statuses.some(({ uptimeMs }) => uptimeMs < RESTART_PAUSE_MS_MAX);
-  return [...own, {
+  return [...accessProblems, {
     severity: isRestarting ? "note" : "warning",
     text: `the nodes use different buckets, so the backup is incomplete: ${groups.join(", ")}`,
     advice: "Start all nodes with the same --bucket",

@@ -87,11 +87,11 @@ export function nodeProblems(nodes: readonly NodeReport[], queriedId: number): C
       });
     }
     if (isDraining) {
-      const how = isDeclaredLost ? "being removed, and was declared lost" : "being removed";
+      const state = isDeclaredLost ? "being removed, and was declared lost" : "being removed";
       problems.push({
         severity: "warning",
         text:
-          `node ${id} is ${how}: it still leads ${leaderCount} partitions and has ${replicaCount} replicas`,
+          `node ${id} is ${state}: it still leads ${leaderCount} partitions and has ${replicaCount} replicas`,
         advice: "Wait while they move to other nodes. The node leaves the cluster when it is empty",
       });
     }
@@ -201,11 +201,11 @@ export function lossProblems(partitions: readonly PartitionHealth[]): ClusterPro
   if (lossy.length === 0) return [];
   const count = lossy.reduce((sum, partition) => sum + partition.lossy_segments, 0);
   const names = lossy.slice(0, NAMED_MAX).map(({ name }) => name).join(", ");
-  const isMore = lossy.length > NAMED_MAX;
+  const hasMore = lossy.length > NAMED_MAX;
   return [{
     severity: "note",
-    text: `${names}${isMore ? " and more" : ""}: ${
-      isMore ? "segments" : segments(count)
+    text: `${names}${hasMore ? " and more" : ""}: ${
+      hasMore ? "segments" : segments(count)
     } may have lost acknowledged messages`,
     advice: "A leader failed together with other replicas, or a restored backup was incomplete. " +
       "Compare the data with what your producers sent",

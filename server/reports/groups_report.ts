@@ -67,8 +67,11 @@ export async function groupsReport(view: GroupsView): Promise<GroupReport[]> {
   const put = (group: string, name: string, position: Position) => {
     const partition = partitionNow(name);
     if (partition === undefined) return;
-    const own = rows.get(group) ?? new Map<string, GroupOffset>();
-    rows.set(group, own.set(name, rowOf(partition, view.ends.get(name)?.next ?? null, position)));
+    const groupRows = rows.get(group) ?? new Map<string, GroupOffset>();
+    rows.set(
+      group,
+      groupRows.set(name, rowOf(partition, view.ends.get(name)?.next ?? null, position)),
+    );
   };
   for (const { groupId, commitMetadata, offset, partition } of positions) {
     if (++rowCount % ROWS_PER_CHECK === 0) await maybeYield();
@@ -76,8 +79,8 @@ export async function groupsReport(view: GroupsView): Promise<GroupReport[]> {
     const committed_ms = commitMetadata?.committedMs ?? null;
     put(groupId, partition.name, { committed: offset, committed_ms, member: null });
   }
-  const heads = new Map<string, Omit<GroupReport, "positions" | "lag">>();
-  for (const { group, members: each, ...head } of members) {
+  const summaries = new Map<string, Omit<GroupReport, "positions" | "lag">>();
+  for (const { group, members: each, ...summary } of members) {
     for (const { id, partitions } of each) {
       for (const name of namesOf(partitions)) {
         if (++rowCount % ROWS_PER_CHECK === 0) await maybeYield();
@@ -85,18 +88,18 @@ export async function groupsReport(view: GroupsView): Promise<GroupReport[]> {
         put(group, name, { committed, committed_ms, member: id });
       }
     }
-    heads.set(group, {
+    summaries.set(group, {
       group,
-      ...head,
+      ...summary,
       members: each.map(({ partitions: _, ...member }) => member),
     });
   }
   const reports: GroupReport[] = [];
-  for (const group of [...new Set([...rows.keys(), ...heads.keys()])].sort()) {
-    const own = [...rows.get(group)?.values() ?? []].sort(byPartition);
-    const head = heads.get(group) ?? { group, kind: null, state: "empty", members: [] };
-    reports.push({ ...head, positions: own, lag: totalLagOf(own) });
-    if ((rowCount += own.length) < ROWS_PER_CHECK) continue;
+  for (const group of [...new Set([...rows.keys(), ...summaries.keys()])].sort()) {
+    const groupRows = [...rows.get(group)?.values() ?? []].sort(byPartition);
+    const summary = summaries.get(group) ?? { group, kind: null, state: "empty", members: [] };
+    reports.push({ ...summary, positions: groupRows, lag: totalLagOf(groupRows) });
+    if ((rowCount += groupRows.length) < ROWS_PER_CHECK) continue;
     await maybeYield();
     rowCount = 0;
   }

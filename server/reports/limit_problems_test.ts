@@ -67,8 +67,8 @@ Deno.test("limitProblems() counts delayed messages by partition", async () => {
     createdMs: 0,
   });
   const reports = [12e6, 4e6].map((delayed, index) => ({ ...emptyReport(1, index), delayed }));
-  const led = { lost: 0, report: () => Promise.resolve(reports) };
-  const meter = new QueueMeter({ clock: new SimClock(), metadata: { state }, led });
+  const leader = { lost: 0, report: () => Promise.resolve(reports) };
+  const meter = new QueueMeter({ clock: new SimClock(), metadata: { state }, leader });
   assert.match((await problemsOf(meter.metrics)).join(), /75 % .* delayed .*, topic t, queue q$/);
 });
 

@@ -19,7 +19,7 @@ import {
   totalSegmentsOf,
 } from "../metadata/mod.ts";
 import { MisplacedSegments, type PlacementView } from "./misplaced_segments.ts";
-import { isBlocked } from "./topics_report.ts";
+import { isOffline } from "./topics_report.ts";
 
 /** Number of partitions whose recent segments are reported. */
 const RECENT_PARTITIONS = 12;
@@ -147,6 +147,6 @@ function healthOf(
     under_replicated_segments: underReplicated,
     lossy_segments: lossy,
     ...holes > 0 && { holes },
-    recovering: isBlocked(openSegmentOf(partition), isLive),
+    recovering: isOffline(openSegmentOf(partition), isLive),
   };
 }

@@ -62,7 +62,7 @@ export function tieredStorageReport(
 /** Describes whether the cluster depends on its bucket, and on which prefixes. Returns no lines without a bucket. */
 export function tieredStorageLines(report: TieredStorageReport): string[] {
   if (!report.hasBucket) return [];
-  const { offloadedSegments: released, rehydratingSegments: returning } = report;
+  const { offloadedSegments: offloaded, rehydratingSegments: rehydrating } = report;
   const bytes = report.offloadedBytes;
   const size = bytes < 1e10 ? `${Math.ceil(bytes / 1e6)} MB` : `${Math.round(bytes / 1e9)} GB`;
   const others = Object.entries(report.inOtherPrefixes).map(([prefix, count]) =>
@@ -73,10 +73,10 @@ export function tieredStorageLines(report: TieredStorageReport): string[] {
     ? "the cluster depends only on its own prefix in the bucket"
     : "keep the other prefixes in the bucket: this cluster's first backup is not yet complete";
   return [
-    released === 0
+    offloaded === 0
       ? "all segments have local replicas: the bucket is needed only as a backup"
-      : `${released} segments (${size}) are only in the bucket` +
-        (returning > 0 ? `, and ${returning} of them are being rehydrated` : ""),
+      : `${offloaded} segments (${size}) are only in the bucket` +
+        (rehydrating > 0 ? `, and ${rehydrating} of them are being rehydrated` : ""),
     ...others.length > 0 ? others : [own],
   ];
 }

@@ -46,7 +46,7 @@ export function partitionRows(topics: Iterable<TopicInfo>, view: TopicsView): Pa
         cursor_offset: led?.cursor ?? null,
         under_replicated_segments: partition.segments.filter(isUnderReplicated).length,
         lossy_segments: partition.segments.filter(isLossy).length,
-        recovering: isBlocked(open, view.isLive),
+        recovering: isOffline(open, view.isLive),
       };
     })
   );
@@ -56,7 +56,7 @@ export function partitionRows(topics: Iterable<TopicInfo>, view: TopicsView): Pa
  * Whether a partition is offline for writes. If the leader has the only replica of the open segment, no recovery
  * starts, and the partition waits for that node.
  */
-export function isBlocked(open: SegmentInfo, isLive: (node: number) => boolean): boolean {
+export function isOffline(open: SegmentInfo, isLive: (node: number) => boolean): boolean {
   return open.isSealing || (open.replicas.length === 1 && !isLive(open.leader));
 }
 

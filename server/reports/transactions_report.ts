@@ -94,14 +94,14 @@ export async function transactionsReport(view: TransactionsView): Promise<Transa
   }
   const waiting = view.statuses.flatMap((status) => status.openTransactions)
     .sort((a, b) => b.openMs - a.openMs);
-  const examined = await Promise.all(
+  const details = await Promise.all(
     waiting.slice(0, EXAMINED_MAX).map(async (each) => ({
       isHanging: await isHanging(view, each),
-      groups: await groupsBefore(view, each),
+      groups: await blockedGroups(view, each),
     })),
   );
   for (const [i, each] of waiting.entries()) {
-    const { groups = null, isHanging = false } = examined[i] ?? {};
+    const { groups = null, isHanging = false } = details[i] ?? {};
     const key = isHanging ? `hanging ${each.producerId}` : each.producerId;
     const row = rows.get(key) ?? (isHanging ? hangingRow(each) : null);
     if (row === null) continue; // it has completed in the meantime
@@ -137,7 +137,7 @@ async function isHanging({ calls }: TransactionsView, waiting: WaitingPartition)
 }
 
 /** Returns the blocked groups. A group past the last stable offset uses `read_uncommitted`, and isn't blocked. */
-async function groupsBefore(
+async function blockedGroups(
   { positionsIn }: TransactionsView,
   { partition, lastStableOffset }: WaitingPartition,
 ): Promise<string[] | null> {
@@ -156,15 +156,15 @@ export function transactionProblems(report: TransactionsReport): ClusterProblem[
 function problemOf(row: Row): ClusterProblem {
   const { id, openMs, owner, partitions, producerId, state, timeoutMs, waiting } = row;
   const user = owner ? ` of user ${owner}` : "";
-  const whose = id === null ? `of producer ${producerId}` : `${id}${user}`;
+  const subject = id === null ? `of producer ${producerId}` : `${id}${user}`;
   const groups = [...new Set(waiting.flatMap(({ groups }) => groups ?? []))];
-  const readers = waiting.length === 0
+  const impact = waiting.length === 0
     ? ""
     : `: it blocks read_committed consumers of ${
       listNames(waiting.map(({ partition }) => partition))
     }` +
       (groups.length === 0 ? "" : ` (groups: ${listNames(groups)})`);
-  const text = `the transaction ${whose} has been open for ${seconds(openMs)}${readers}`;
+  const text = `the transaction ${subject} has been open for ${seconds(openMs)}${impact}`;
   const abort = `walrus cli transactions abort ${producerId}`;
   if (state === "hanging") {
     const advice =

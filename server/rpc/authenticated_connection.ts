@@ -56,16 +56,16 @@ class PacketMacs {
 export class AuthenticatedConnection implements Connection {
   readonly remote: string;
   readonly #connection: Connection;
-  readonly #sent: PacketMacs;
-  readonly #received: PacketMacs;
+  readonly #sendMacs: PacketMacs;
+  readonly #receiveMacs: PacketMacs;
   readonly #in = new Uint8Array(READ_BUFFER_BYTES);
   readonly #inView = new DataView(this.#in.buffer);
-  /** The range of `#in` that is received but unread. Its first `#checkedBytes` are verified. */
+  /** The range of `#in` that is received but unread. Its first `#verifiedBytes` are verified. */
   #start = 0;
   #end = 0;
-  #checkedBytes = 0;
+  #verifiedBytes = 0;
   /** Unverified bytes that remain in the current payload, and that payload's header. */
-  #uncheckedBytes = 0;
+  #unverifiedBytes = 0;
   readonly #head = new Uint8Array(HEAD_BYTES_MAX);
   #macAt = 0;
 
@@ -81,8 +81,8 @@ export class AuthenticatedConnection implements Connection {
   }) {
     this.remote = connection.remote;
     this.#connection = connection;
-    this.#sent = new PacketMacs(packetMac ?? packetMacByCipher, sendKey);
-    this.#received = new PacketMacs(packetMac ?? packetMacByCipher, receiveKey);
+    this.#sendMacs = new PacketMacs(packetMac ?? packetMacByCipher, sendKey);
+    this.#receiveMacs = new PacketMacs(packetMac ?? packetMacByCipher, receiveKey);
     this.#in.set(arrived);
     this.#end = arrived.length;
   }
@@ -90,7 +90,7 @@ export class AuthenticatedConnection implements Connection {
   /** @throws {MalformedError} if the data was modified in transit. */
   async read(into: Uint8Array): Promise<number | null> {
     let count = 0;
-    while ((count = this.#take(into)) === 0) {
+    while ((count = this.#copyVerified(into)) === 0) {
       if (this.#start > 0) this.#in.copyWithin(0, this.#start, this.#end);
       this.#end -= this.#start;
       this.#start = 0;
@@ -102,48 +102,48 @@ export class AuthenticatedConnection implements Connection {
   }
 
   /** Copies verified bytes, and returns their number. */
-  #take(into: Uint8Array): number {
+  #copyVerified(into: Uint8Array): number {
     let count = 0;
-    while (count < into.length && (this.#checkedBytes > 0 || this.#checkNext())) {
-      const bytes = Math.min(this.#checkedBytes, into.length - count);
+    while (count < into.length && (this.#verifiedBytes > 0 || this.#verifyNext())) {
+      const bytes = Math.min(this.#verifiedBytes, into.length - count);
       into.set(this.#in.subarray(this.#start, this.#start + bytes), count);
       this.#start += bytes;
-      this.#checkedBytes -= bytes;
+      this.#verifiedBytes -= bytes;
       count += bytes;
     }
     return count;
   }
 
   /** Verifies the next chunk. Returns false if it has not fully arrived. */
-  #checkNext(): boolean {
-    if (this.#uncheckedBytes === 0 && !this.#readHead()) return false;
-    const bytes = Math.min(this.#uncheckedBytes, CHUNK_BYTES);
+  #verifyNext(): boolean {
+    if (this.#unverifiedBytes === 0 && !this.#readHead()) return false;
+    const bytes = Math.min(this.#unverifiedBytes, CHUNK_BYTES);
     if (this.#start + bytes > this.#end) return false;
-    const mac = this.#received.next(this.#in, this.#start, this.#start + bytes);
+    const mac = this.#receiveMacs.next(this.#in, this.#start, this.#start + bytes);
     // Compare in constant time, so that timing reveals nothing about the correct MAC.
     let difference = 0;
     for (let i = 0; i < MAC_BYTES; i++) difference |= mac[i]! ^ this.#head[this.#macAt + i]!;
-    if (difference !== 0) throw this.#changed();
+    if (difference !== 0) throw this.#integrityError();
     this.#macAt += MAC_BYTES;
-    this.#uncheckedBytes -= bytes;
-    this.#checkedBytes = bytes;
+    this.#unverifiedBytes -= bytes;
+    this.#verifiedBytes = bytes;
     return true;
   }
 
   #readHead(): boolean {
     if (this.#start + 4 > this.#end) return false;
     const bytes = this.#inView.getUint32(this.#start, true);
-    if (bytes === 0 || bytes > WRITE_BYTES_MAX) throw this.#changed();
+    if (bytes === 0 || bytes > WRITE_BYTES_MAX) throw this.#integrityError();
     const end = this.#start + headBytesOf(bytes);
     if (end > this.#end) return false;
     this.#head.set(this.#in.subarray(this.#start, end));
     this.#macAt = 4;
-    this.#uncheckedBytes = bytes;
+    this.#unverifiedBytes = bytes;
     this.#start = end;
     return true;
   }
 
-  #changed(): MalformedError {
+  #integrityError(): MalformedError {
     return new MalformedError(
       `Integrity check failed: data from ${this.remote} was modified in transit.`,
     );
@@ -164,7 +164,7 @@ export class AuthenticatedConnection implements Connection {
       : new Uint8Array(buffer, byteOffset - headBytes, headBytes);
     putU32(head, 0, length);
     for (let from = 0, at = 4; from < length; from += CHUNK_BYTES, at += MAC_BYTES) {
-      head.set(this.#sent.next(bytes, from, Math.min(length, from + CHUNK_BYTES)), at);
+      head.set(this.#sendMacs.next(bytes, from, Math.min(length, from + CHUNK_BYTES)), at);
     }
     if (!isSeparate) {
       return this.#connection.write(new Uint8Array(buffer, head.byteOffset, headBytes + length));

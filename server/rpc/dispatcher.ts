@@ -42,7 +42,7 @@ export class RpcDispatcher {
   /** Handles one request. A bug fails only that RPC, and is logged here because the caller gets no stack trace. */
   readonly handle: RpcHandler = (caller, id, body) => {
     const endpoint = this.#endpoints.get(id);
-    if (endpoint === undefined) throw this.#rejectionOfMissing(id);
+    if (endpoint === undefined) throw this.#unknownMethodError(id);
     const { method } = endpoint;
     if (!caller.isAuthenticated || caller.purpose !== "stream") authorizeNonMember(caller, method);
     try {
@@ -55,7 +55,7 @@ export class RpcDispatcher {
     }
   };
 
-  #rejectionOfMissing(id: number): RpcRejection {
+  #unknownMethodError(id: number): RpcRejection {
     const node = `node ${this.#nodeId}`;
     return this.#isComplete
       ? new RpcRejection(
@@ -94,8 +94,8 @@ function authorizeNonMember(
   { allowedNonMembers }: Endpoint["method"],
 ): void {
   if (allowedNonMembers === "all" || (allowedNonMembers && clusterId === NO_CLUSTER)) return;
-  const why = allowedNonMembers
+  const reason = allowedNonMembers
     ? `node ${nodeId} already belongs to a cluster`
     : `node ${nodeId} is not connected as a member: it may only join or query node addresses`;
-  throw rejectionOf(new RejectedError(why));
+  throw rejectionOf(new RejectedError(reason));
 }

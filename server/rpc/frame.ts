@@ -92,7 +92,7 @@ export function encodeFrame(header: FrameHeader, body: Uint8Array): Uint8Array {
 /** A body that is being received into a separate buffer. */
 interface SeparateBody {
   readonly body: Uint8Array;
-  arrivedBytes: number;
+  receivedBytes: number;
 }
 
 /**
@@ -116,7 +116,7 @@ export class FrameReader {
   /** End of the received bytes. */
   #end = 0;
   /** Length of the incomplete frame at `#start`, if its length field has arrived, else 0. */
-  #wantBytes = 0;
+  #neededBytes = 0;
   /** The current frame's body while it is being received into a separate buffer. */
   #separateBody: SeparateBody | null = null;
   readonly maxBodyBytes: number;
@@ -132,15 +132,15 @@ export class FrameReader {
   /** Returns at least one byte of free space for the next read. Invalidates earlier bodies. */
   space(): Uint8Array {
     if (this.#separateBody !== null) {
-      return this.#separateBody.body.subarray(this.#separateBody.arrivedBytes);
+      return this.#separateBody.body.subarray(this.#separateBody.receivedBytes);
     }
     const capacityBytes = this.#bytes.length;
     if (this.#start === this.#end) {
       const retained = capacityBytes > this.#retainBytes ? this.#retainBytes : capacityBytes;
-      this.#moveTo(Math.max(retained, this.#wantBytes));
-    } else if (this.#start + this.#wantBytes > capacityBytes) {
+      this.#moveTo(Math.max(retained, this.#neededBytes));
+    } else if (this.#start + this.#neededBytes > capacityBytes) {
       // The frame does not fit after #start. Its length was validated, so the buffer stays bounded.
-      this.#moveTo(Math.max(capacityBytes, this.#wantBytes));
+      this.#moveTo(Math.max(capacityBytes, this.#neededBytes));
     } else if (this.#start > 0 && capacityBytes - this.#end < capacityBytes / 4) {
       this.#moveTo(capacityBytes); // compacting is cheaper than small reads
     }
@@ -152,7 +152,7 @@ export class FrameReader {
   /** Call after `count` bytes were read into `space()`. */
   filled(count: number): void {
     if (this.#separateBody !== null) {
-      this.#separateBody.arrivedBytes += count;
+      this.#separateBody.receivedBytes += count;
       return;
     }
     this.#end += count;
@@ -166,7 +166,7 @@ export class FrameReader {
    */
   next(): boolean {
     if (this.#separateBody !== null) return this.#nextSeparateBody(this.#separateBody);
-    this.#wantBytes = 0;
+    this.#neededBytes = 0;
     const at = this.#start;
     if (this.#end - at < 4) return false;
     const length = this.#view.getUint32(at, true);
@@ -176,12 +176,12 @@ export class FrameReader {
       }
       throw new MalformedError(
         `Invalid frame length ${length}: expected ${LENGTH_OVERHEAD_BYTES} to ` +
-          `${LENGTH_OVERHEAD_BYTES + this.maxBodyBytes}.`,
+          `${LENGTH_OVERHEAD_BYTES + this.maxBodyBytes} bytes.`,
       );
     }
     const frameBytes = 4 + length;
     if (this.#end - at < frameBytes) {
-      if (!this.#beginSeparateBody(frameBytes - FRAME_HEADER_BYTES)) this.#wantBytes = frameBytes;
+      if (!this.#beginSeparateBody(frameBytes - FRAME_HEADER_BYTES)) this.#neededBytes = frameBytes;
       return false;
     }
     this.#readHeader(at);
@@ -206,16 +206,16 @@ export class FrameReader {
     this.#readHeader(this.#start);
     const memory = this.bodyMemory(this, bodyBytes);
     if (memory === null) return false;
-    const arrived = this.#bytes.subarray(bodyStart, this.#end);
-    memory.set(arrived);
-    this.#separateBody = { body: memory.subarray(0, bodyBytes), arrivedBytes: arrived.length };
+    const prefix = this.#bytes.subarray(bodyStart, this.#end);
+    memory.set(prefix);
+    this.#separateBody = { body: memory.subarray(0, bodyBytes), receivedBytes: prefix.length };
     this.#start = this.#end;
     return true;
   }
 
   /** The header fields are still valid from the start of the body, because frames are not interleaved. */
-  #nextSeparateBody({ body, arrivedBytes }: SeparateBody): boolean {
-    if (arrivedBytes < body.length) return false;
+  #nextSeparateBody({ body, receivedBytes }: SeparateBody): boolean {
+    if (receivedBytes < body.length) return false;
     this.body = body;
     this.isBodySeparate = true;
     this.#separateBody = null;

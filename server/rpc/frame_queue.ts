@@ -75,7 +75,7 @@ export class FrameQueue {
   readonly #spare: Buffer[] = [];
   /** Bytes of copied frames that are not written yet. */
   #copiedBytes = 0;
-  readonly #long: LargeFrame[] = [];
+  readonly #largeFrames: LargeFrame[] = [];
   #largeBytes = 0;
   #isBusy = false;
   #isClosed = false;
@@ -125,7 +125,7 @@ export class FrameQueue {
       release();
       return false;
     }
-    this.#long.push({ header, body });
+    this.#largeFrames.push({ header, body });
     this.#largeBytes += rest.length;
     this.#wake();
     return true;
@@ -151,7 +151,7 @@ export class FrameQueue {
       this.#copiedBytes -= buffer.at;
       buffer.at = 0;
     }
-    for (const { body } of this.#long.splice(0)) this.#release(body);
+    for (const { body } of this.#largeFrames.splice(0)) this.#release(body);
     this.#wakeDrainWaiters();
   }
 
@@ -165,8 +165,8 @@ export class FrameQueue {
         }
         const full = this.#full.shift();
         if (full !== undefined) await this.#writeBuffer(full);
-        const long = this.#long.shift();
-        if (long !== undefined) await this.#writeLarge(long);
+        const large = this.#largeFrames.shift();
+        if (large !== undefined) await this.#writeLarge(large);
         else if (full === undefined) await this.#writeBuffer(this.#takeFilling());
         if (this.#drainWaiters.length > 0) this.#wakeDrainWaiters();
       }
@@ -190,8 +190,8 @@ export class FrameQueue {
     await this.#write(bytes.subarray(0, at), HEAD_BYTES_MAX);
     this.#copiedBytes -= at;
     buffer.at = 0;
-    const isKept = bytes.length >= FIRST_BUFFER_BYTES && bytes.length <= RETAINED_BUFFER_BYTES;
-    if (isKept && this.#spare.length < SPARE_BUFFERS_MAX) this.#spare.push(buffer);
+    const isReusable = bytes.length >= FIRST_BUFFER_BYTES && bytes.length <= RETAINED_BUFFER_BYTES;
+    if (isReusable && this.#spare.length < SPARE_BUFFERS_MAX) this.#spare.push(buffer);
   }
 
   async #writeLarge({ header, body }: LargeFrame): Promise<void> {

@@ -194,7 +194,7 @@ export class HandshakeRejectedError extends Error {
   constructor(
     message: string,
     /** The remote node's rejection, or `null` if the local node rejected the connection. */
-    readonly byOther: Rejection | null,
+    readonly peerRejection: Rejection | null,
   ) {
     super(message);
   }
@@ -339,7 +339,7 @@ export function initiateHandshake(
       isAuthenticated: isValidProof("welcome")(welcomeProof, body),
       ...rotating && sessionOf(rotating, { generation, transcript }),
     };
-    const session = begin(connection, reader, options, {
+    const session = beginSession(connection, reader, options, {
       key: other.isAuthenticated ? key : null,
       isCaller: true,
       hasPacketMac: hasPacketMac && other.hasPacketMac,
@@ -400,7 +400,7 @@ export function acceptHandshake(
       : prove(key, "welcome", [...transcript, acceptorHello]);
     const welcome = new ByteWriter().bytes(welcomeProof).raw(acceptorHello).copy();
     await writeHandshake(connection, FrameKind.welcome, welcome);
-    const session = begin(connection, reader, options, {
+    const session = beginSession(connection, reader, options, {
       key: key ?? null,
       isCaller: false,
       hasPacketMac: hasPacketMac && hello.hasPacketMac,
@@ -451,7 +451,7 @@ async function sendRejection(
  * ⛔ An attacker at the old address of a node could relay the entire handshake to the node's new address. All later
  * traffic is therefore authenticated with keys that only the two nodes have.
  */
-function begin(
+function beginSession(
   connection: Connection,
   reader: FrameReader,
   { maxBodyBytes = MAX_BODY_BYTES, network }: HandshakeOptions,
@@ -481,10 +481,10 @@ async function withDeadline(
   options: HandshakeOptions,
   work: (reader: FrameReader) => Promise<HandshakeResult>,
 ): Promise<HandshakeResult> {
-  let isLate = false;
+  let hasTimedOut = false;
   // Closing the connection cancels a pending read or write.
   const timer = options.clock.after(options.timeoutMs, () => {
-    isLate = true;
+    hasTimedOut = true;
     connection.close();
   });
   try {
@@ -495,7 +495,7 @@ async function withDeadline(
     return await work(reader);
   } catch (error) {
     connection.close();
-    if (!isLate) throw error;
+    if (!hasTimedOut) throw error;
     throw new MalformedError(
       `The handshake with ${connection.remote} timed out after ${options.timeoutMs} ms.`,
     );

@@ -229,7 +229,7 @@ async function meet(
   });
   const [begun] = await world.settle(Promise.allSettled([beginning, accepting]));
   const error = begun.status === "rejected" ? begun.reason as HandshakeRejectedError : null;
-  return { ...seen, refusal: error?.byOther };
+  return { ...seen, refusal: error?.peerRejection };
 }
 
 const [ours, theirs] = [keysOf("ours"), keysOf("theirs")];

@@ -42,17 +42,17 @@ export function nodeEpochNumber(nodeEpoch: string): number | null {
 }
 
 /** Creates the next node epoch from a random `uuid`. */
-export function nextNodeEpoch(former: PastNodeEpochs, uuid: string): string {
-  const recorded = [...former.pending, ...former.confirmed === null ? [] : [former.confirmed]];
+export function nextNodeEpoch(past: PastNodeEpochs, uuid: string): string {
+  const recorded = [...past.pending, ...past.confirmed === null ? [] : [past.confirmed]];
   const number = Math.max(0, ...recorded.map((nodeEpoch) => nodeEpochNumber(nodeEpoch) ?? 0)) + 1;
   const digits = number.toString(16).padStart(8, "0");
   return `${digits}${uuid.slice(8, VERSION_AT)}8${uuid.slice(VERSION_AT + 1)}`;
 }
 
 /** Adds an epoch before it is sent to other nodes. Returns `null` if too many are pending. */
-export function withPending(former: PastNodeEpochs, nodeEpoch: string): PastNodeEpochs | null {
-  if (former.pending.length >= PENDING_NODE_EPOCHS_MAX) return null;
-  return { ...former, pending: [...former.pending, nodeEpoch] };
+export function withPending(past: PastNodeEpochs, nodeEpoch: string): PastNodeEpochs | null {
+  if (past.pending.length >= PENDING_NODE_EPOCHS_MAX) return null;
+  return { ...past, pending: [...past.pending, nodeEpoch] };
 }
 
 /**

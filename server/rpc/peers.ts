@@ -36,11 +36,11 @@ const CONNECT_TIMEOUT_MS = 2000;
 /** Backoff between connection attempts. */
 const CONNECT_BACKOFF = new Backoff({ minMs: 100, maxMs: 2000 });
 /** Number of attempts without backoff after a disconnect. A dying process often still accepts one more connection. */
-const QUICK_ATTEMPTS = 5;
+const FAST_RETRIES = 5;
 /** Minimum connection lifetime (ms) before those attempts apply. A peer may close every connection immediately. */
-const STEADY_MS = 250;
+const STABLE_MS_MIN = 250;
 /** After more consecutive failures than this, a message from the peer no longer triggers an immediate attempt. */
-const FAILURES_MANY = 5;
+const WAKE_FAILURES_MAX = 5;
 /**
  * Backoff for a peer on the same host. Attempts are cheap there, and a node with an empty disk waits only briefly for a
  * connection before it bootstraps a new cluster (`BOOTSTRAP_WAIT_LOOPBACK_MS`).
@@ -59,7 +59,7 @@ export interface PeersOptions extends Omit<HandshakeOptions, "timeoutMs"> {
   logger: Logger;
   /** Called when a peer, or another process at its address, rejects this node. */
   onRejected?: (nodeId: number, rejection: Rejection) => void;
-  /** Called, possibly repeatedly, when a peer's port is found closed. See {@link Peers.portClosedOf}. */
+  /** Called, possibly repeatedly, when a peer's port is found closed. See {@link Peers.epochIfPortClosed}. */
   onPeerPortClosed?: (nodeId: number) => void;
 }
 
@@ -82,11 +82,11 @@ export class Peers {
   readonly #links = new Map<number, PeerLink>();
   readonly #lastContactMs = new Map<number, number>();
   /** Time of the last contact on each peer's incoming connection only. */
-  readonly #lastCalledMs = new Map<number, number>();
+  readonly #lastInboundMs = new Map<number, number>();
   /**
    * Offset of each peer's wall clock from the local monotonic clock. Changes of the local wall clock do not affect it.
    */
-  readonly #wallStartsMs = new Map<number, number>();
+  readonly #wallOffsetsMs = new Map<number, number>();
   /** Peers that have an open incoming connection to this node. */
   readonly #callers = new Set<number>();
   readonly #oneShotConnections = new Set<{ close(): void }>();
@@ -99,7 +99,7 @@ export class Peers {
       onPortClosed: (nodeId) => this.#maybeReportPortClosed(nodeId),
       lastContactMs: (nodeId) => this.lastContactMs(nodeId),
       onWallClock: (nodeId, wallMs) =>
-        this.#wallStartsMs.set(nodeId, wallMs - options.clock.nowMs()),
+        this.#wallOffsetsMs.set(nodeId, wallMs - options.clock.nowMs()),
     };
   }
 
@@ -117,8 +117,8 @@ export class Peers {
     this.#links.get(nodeId)?.close(`Node ${nodeId} was removed.`);
     this.#links.delete(nodeId);
     this.#lastContactMs.delete(nodeId);
-    this.#lastCalledMs.delete(nodeId);
-    this.#wallStartsMs.delete(nodeId);
+    this.#lastInboundMs.delete(nodeId);
+    this.#wallOffsetsMs.delete(nodeId);
   }
 
   /** Ids of the known nodes. */
@@ -235,7 +235,7 @@ export class Peers {
   onContact(nodeId: number, address?: Address): void {
     this.#recordContact(nodeId);
     if (address !== undefined) {
-      this.#lastCalledMs.set(nodeId, this.#options.clock.nowMs());
+      this.#lastInboundMs.set(nodeId, this.#options.clock.nowMs());
       this.#callers.add(nodeId);
     }
     const link = this.#links.get(nodeId);
@@ -258,7 +258,7 @@ export class Peers {
    * the last contact, and the node's incoming connection has closed too. A load balancer may refuse new connections to
    * a healthy node.
    */
-  portClosedOf(nodeId: number): string | null {
+  epochIfPortClosed(nodeId: number): string | null {
     const link = this.#links.get(nodeId);
     if (link?.hello === undefined || this.#callers.has(nodeId)) return null;
     return link.refusedMs > this.lastContactMs(nodeId) ? link.hello.nodeEpoch : null;
@@ -290,8 +290,8 @@ export class Peers {
    * Returns the local time of the last contact on the node's incoming connection, or −Infinity. There may have been
    * later contact on the outgoing connection.
    */
-  lastCalledMs(nodeId: number): number {
-    return this.#lastCalledMs.get(nodeId) ?? -Infinity;
+  lastInboundMs(nodeId: number): number {
+    return this.#lastInboundMs.get(nodeId) ?? -Infinity;
   }
 
   /** Whether there was contact with the node within the last `withinMs`. */
@@ -300,9 +300,9 @@ export class Peers {
   }
 
   /** Returns the estimated current wall-clock times of the peers, as Unix time in milliseconds. */
-  wallsMs(): number[] {
+  wallClocksMs(): number[] {
     const nowMs = this.#options.clock.nowMs();
-    return [...this.#wallStartsMs.values()].map((startMs) => startMs + nowMs);
+    return [...this.#wallOffsetsMs.values()].map((startMs) => startMs + nowMs);
   }
 
   /** Closes the connections whose `hello` matches. They reconnect automatically. */
@@ -321,7 +321,7 @@ export class Peers {
   }
 
   #maybeReportPortClosed(nodeId: number): void {
-    if (this.portClosedOf(nodeId) !== null) this.#options.onPeerPortClosed?.(nodeId);
+    if (this.epochIfPortClosed(nodeId) !== null) this.#options.onPeerPortClosed?.(nodeId);
   }
 
   #recordContact(nodeId: number): void {
@@ -359,7 +359,7 @@ class PeerLink {
    */
   #rejection: PeerUnavailableError | null = null;
   /** The time at which the connection was lost. */
-  #missingSinceMs: number;
+  #disconnectedMs: number;
   /** The last logged failure, used to suppress duplicates. */
   #lastLogged = "";
   #waitingCalls = 0;
@@ -369,7 +369,7 @@ class PeerLink {
     this.nodeId = peer.nodeId;
     this.address = peer.address;
     this.#options = options;
-    this.#missingSinceMs = options.clock.nowMs();
+    this.#disconnectedMs = options.clock.nowMs();
     this.#logger = options.logger.child({
       peer: peer.nodeId,
       peerAddress: formatAddress(peer.address),
@@ -383,7 +383,7 @@ class PeerLink {
 
   /** The time at which the connection was lost, or Infinity while connected. */
   get disconnectedSinceMs(): number {
-    return this.#connection === null ? this.#missingSinceMs : Infinity;
+    return this.#connection === null ? this.#disconnectedMs : Infinity;
   }
 
   /** Resolves when there is a connection, or the link is closed. */
@@ -398,7 +398,7 @@ class PeerLink {
       return this.#callLater(method, body.slice(), options);
     }
     if (this.#connection) return this.#connection.call(method, body, options);
-    return Promise.reject(this.#rejection ??= this.#unavailable());
+    return Promise.reject(this.#rejection ??= this.#unavailableError());
   }
 
   /** Like `RpcConnection.send`, but also returns false while there is no connection. */
@@ -426,30 +426,30 @@ class PeerLink {
 
   async #keepConnected(): Promise<void> {
     const { clock } = this.#options;
-    for (let quickLeft = 0; !this.#isStopped;) {
+    for (let fastRetries = 0; !this.#isStopped;) {
       this.#attempt = Promise.withResolvers();
       this.#rejection = null;
-      const beganMs = clock.nowMs();
+      const attemptMs = clock.nowMs();
       try {
         await this.#connect();
-        if (clock.nowMs() - beganMs >= STEADY_MS) quickLeft = 1 + QUICK_ATTEMPTS;
+        if (clock.nowMs() - attemptMs >= STABLE_MS_MIN) fastRetries = 1 + FAST_RETRIES;
       } catch (error) {
         this.#onFailed(error);
-        if (this.#isConclusive(error, beganMs)) quickLeft = 0;
+        if (this.#isConclusive(error, attemptMs)) fastRetries = 0;
       }
-      if (quickLeft > 0) quickLeft--;
-      else if (!this.#isStopped) await this.#pause();
+      if (fastRetries > 0) fastRetries--;
+      else if (!this.#isStopped) await this.#backOff();
     }
   }
 
   /** Whether a failed attempt is conclusive, so that the next one can back off. Also reports a closed port. */
-  #isConclusive(error: unknown, beganMs: number): boolean {
+  #isConclusive(error: unknown, attemptMs: number): boolean {
     const code = error instanceof NetworkError ? error.code : null;
     if (code !== "Refused") return code === "Timeout" || error instanceof HandshakeRejectedError;
-    this.refusedMs = beganMs;
+    this.refusedMs = attemptMs;
     if (!this.#isStopped) this.#options.onPortClosed(this.nodeId);
     // The last bytes from an exited process may be read after the attempt started.
-    return this.#options.lastContactMs(this.nodeId) < beganMs;
+    return this.#options.lastContactMs(this.nodeId) < attemptMs;
   }
 
   get #isStopped(): boolean {
@@ -486,7 +486,7 @@ class PeerLink {
         onClosed: (reason) => {
           this.#connection = null;
           this.#connected = Promise.withResolvers();
-          this.#missingSinceMs = clock.nowMs();
+          this.#disconnectedMs = clock.nowMs();
           this.#lastError = reason;
           if (!this.#isStopped) this.#logger.log("warn", "connection to peer lost", { reason });
           resolve();
@@ -508,18 +508,18 @@ class PeerLink {
     this.#lastError = errorMessage(error);
     this.#endAttempt();
     if (this.#isStopped) return;
-    const rejection = error instanceof HandshakeRejectedError ? error.byOther : null;
+    const rejection = error instanceof HandshakeRejectedError ? error.peerRejection : null;
     if (rejection !== null) this.#options.onRejected?.(this.nodeId, rejection);
     if (this.#isStopped) return;
-    const missingMs = this.#options.clock.nowMs() - this.#missingSinceMs;
-    const level = missingMs < WARN_AFTER_MS ? "info" : "warn";
+    const downMs = this.#options.clock.nowMs() - this.#disconnectedMs;
+    const level = downMs < WARN_AFTER_MS ? "info" : "warn";
     const line = `${level} ${this.#lastError}`;
     if (line === this.#lastLogged) return;
     this.#lastLogged = line;
     this.#logger.log(level, "failed to connect to peer; retrying", { reason: this.#lastError });
   }
 
-  async #pause(): Promise<void> {
+  async #backOff(): Promise<void> {
     const { clock, random } = this.#options;
     const backoff = isLoopback(this.address.host) ? LOOPBACK_BACKOFF : CONNECT_BACKOFF;
     // A closed connection does not count as a failure, and is followed by half of the initial backoff.
@@ -527,7 +527,7 @@ class PeerLink {
     this.#cancelBackoff = new AbortController();
     const signal = AbortSignal.any([this.#cancelBackoff.signal, this.#stop.signal]);
     // Every message from the peer cancels the backoff. After repeated failures, its first part cannot be cancelled.
-    const firstMs = this.#failures > FAILURES_MANY ? Math.min(backoffMs, backoff.minMs / 2) : 0;
+    const firstMs = this.#failures > WAKE_FAILURES_MAX ? Math.min(backoffMs, backoff.minMs / 2) : 0;
     if (firstMs > 0) await sleep(clock, firstMs, this.#stop.signal).catch(() => {});
     await sleep(clock, backoffMs - firstMs, signal).catch(() => {});
     this.#cancelBackoff = null;
@@ -556,15 +556,15 @@ class PeerLink {
     const isInTime = await withLimit(clock, timeoutMs, attempted);
     this.#waitingCalls--;
     this.#waitingBytes -= body.length;
-    if (!isInTime) throw this.#unavailable(`no connection within ${timeoutMs} ms`);
-    if (this.#connection === null) throw this.#rejection ??= this.#unavailable();
+    if (!isInTime) throw this.#unavailableError(`no connection within ${timeoutMs} ms`);
+    if (this.#connection === null) throw this.#rejection ??= this.#unavailableError();
     return await this.#connection.call(method, body, {
       memory,
       timeoutMs: deadlineMs - clock.nowMs(),
     });
   }
 
-  #unavailable(reason = this.#lastError): PeerUnavailableError {
+  #unavailableError(reason = this.#lastError): PeerUnavailableError {
     return new PeerUnavailableError(
       `Node ${this.nodeId} at ${formatAddress(this.address)} is unreachable: ${reason}`,
     );

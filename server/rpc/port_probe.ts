@@ -23,9 +23,9 @@ export class PortProbe {
   #connection: Connection | null = null;
   #isClosed = false;
 
-  /** @param parts `lifeMs` is the time after which the probe closes itself. */
-  constructor(address: Address, parts: { clock: Clock; network: Network; lifeMs: number }) {
-    const { clock, lifeMs, network } = parts;
+  /** @param options `lifeMs` is the time after which the probe closes itself. */
+  constructor(address: Address, options: { clock: Clock; network: Network; lifeMs: number }) {
+    const { clock, lifeMs, network } = options;
     this.#clock = clock;
     this.#awaitAccept(WAITS_MAX);
     // ⛔ Do not use TLS. A paused process cannot complete a handshake, and would appear to be down.

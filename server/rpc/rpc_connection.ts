@@ -43,7 +43,7 @@ const PAUSE_READING_BYTES = 8 * 1024 * 1024;
  * Size of deferred requests at which reading stops, even for heartbeats. It therefore exceeds the replication bytes
  * that one node has in flight to another (`STREAMED_BYTES_MAX`).
  */
-const HELD_BYTES_MAX = 32 * 1024 * 1024;
+const DEFERRED_BYTES_MAX = 32 * 1024 * 1024;
 /** Approximate memory overhead of a deferred request, in bytes. */
 const REQUEST_BYTES = 128;
 const SMALL_RESPONSE_BYTES = 4096;
@@ -115,12 +115,12 @@ export class RpcConnection {
   readonly #reader: FrameReader;
   readonly #errorWriter = new ByteWriter();
   readonly #maxBodyBytes: number;
-  #handled = 0;
+  #activeRequests = 0;
   /** Requests that are deferred until the peer has consumed queued responses. */
-  #held: Request[] = [];
-  #heldBytes = 0;
+  #deferred: Request[] = [];
+  #deferredBytes = 0;
   /** Resolves when the deferred requests have been dispatched. */
-  #released: Promise<void> = Promise.resolve();
+  #deferredDone: Promise<void> = Promise.resolve();
   /** Size of the responses that wait for queue capacity. */
   #waitingBytes = 0;
   #isClosed = false;
@@ -174,8 +174,8 @@ export class RpcConnection {
         new PeerUnavailableError(`The connection to ${this.remote} is closed.`),
       );
     }
-    const tooLarge = this.#tooLarge(body);
-    if (tooLarge) return Promise.reject(tooLarge);
+    const sizeError = this.#sizeError(body);
+    if (sizeError) return Promise.reject(sizeError);
     try {
       const { callId, reply } = this.#calls.add(options);
       if (this.#push(FrameKind.request, { method, callId, body })) return reply;
@@ -192,7 +192,7 @@ export class RpcConnection {
 
   /** Sends a one-way message. Returns false if it was dropped, for example because the queue is full. */
   send(method: number, body: Uint8Array): boolean {
-    if (this.#isClosed || this.#tooLarge(body)) return false;
+    if (this.#isClosed || this.#sizeError(body)) return false;
     return this.#push(FrameKind.oneway, { method, callId: 0, body });
   }
 
@@ -207,10 +207,10 @@ export class RpcConnection {
     this.#options.onClosed(reason);
   }
 
-  #tooLarge(body: Uint8Array): CallTooLargeError | undefined {
+  #sizeError(body: Uint8Array): CallTooLargeError | undefined {
     if (body.length <= this.#maxBodyBytes) return undefined;
     return new CallTooLargeError(
-      `The message size of ${body.length} bytes exceeds the limit of ${this.#maxBodyBytes}.`,
+      `The message size of ${body.length} bytes exceeds the limit of ${this.#maxBodyBytes} bytes.`,
     );
   }
 
@@ -230,10 +230,10 @@ export class RpcConnection {
         this.#reader.filled(count);
         this.#options.onContact();
         this.#handleFrames();
-        if (this.#heldBytes > HELD_BYTES_MAX) {
+        if (this.#deferredBytes > DEFERRED_BYTES_MAX) {
           // Only the responding side pauses, so the two sides cannot deadlock.
           this.#isReadingPaused = true;
-          await this.#released;
+          await this.#deferredDone;
           this.#isReadingPaused = false;
         }
       }
@@ -247,7 +247,7 @@ export class RpcConnection {
     while (!this.#isClosed && reader.next()) {
       switch (reader.kind) {
         case FrameKind.request:
-          if (this.#shouldDefer) this.#hold(reader);
+          if (this.#shouldDefer) this.#defer(reader);
           else this.#handleRequest(reader);
           break;
         case FrameKind.response:
@@ -284,22 +284,22 @@ export class RpcConnection {
    */
   get #shouldDefer(): boolean {
     if (this.#options.dispatch === undefined) return false;
-    return this.#held.length > 0 || this.#queue.queuedBytes > PAUSE_READING_BYTES;
+    return this.#deferred.length > 0 || this.#queue.queuedBytes > PAUSE_READING_BYTES;
   }
 
-  #hold({ method, callId, body }: Request): void {
-    this.#heldBytes += REQUEST_BYTES + body.length;
-    if (this.#held.push({ method, callId, body: body.slice() }) === 1) {
-      this.#released = this.#handleHeld();
+  #defer({ method, callId, body }: Request): void {
+    this.#deferredBytes += REQUEST_BYTES + body.length;
+    if (this.#deferred.push({ method, callId, body: body.slice() }) === 1) {
+      this.#deferredDone = this.#handleDeferred();
     }
   }
 
-  async #handleHeld(): Promise<void> {
+  async #handleDeferred(): Promise<void> {
     await this.#drained();
-    const held = this.#held;
-    this.#held = [];
-    this.#heldBytes = 0;
-    for (const request of held) if (!this.#isClosed) this.#handleRequest(request);
+    const deferred = this.#deferred;
+    this.#deferred = [];
+    this.#deferredBytes = 0;
+    for (const request of deferred) if (!this.#isClosed) this.#handleRequest(request);
   }
 
   async #drained(): Promise<void> {
@@ -313,8 +313,8 @@ export class RpcConnection {
     if (dispatch === undefined) {
       throw new MalformedError("Unexpected request on an outgoing connection.");
     }
-    if (this.#handled >= MAX_CALLS_HANDLED) {
-      const message = `Too many requests in progress (${this.#handled}): retry later.`;
+    if (this.#activeRequests >= MAX_CALLS_HANDLED) {
+      const message = `Too many requests in progress (${this.#activeRequests}): retry later.`;
       return this.#respondError(callId, new RpcRejection(RpcCode.overloaded, message));
     }
     let result: DispatchResult;
@@ -324,14 +324,14 @@ export class RpcConnection {
       return this.#respondFailure(error, { callId, method });
     }
     if (!(result instanceof Promise)) return this.#reply(callId, result ?? EMPTY);
-    this.#handled++;
+    this.#activeRequests++;
     result.then(
       (reply) => {
-        this.#handled--;
+        this.#activeRequests--;
         this.#reply(callId, reply ?? EMPTY);
       },
       (error) => {
-        this.#handled--;
+        this.#activeRequests--;
         this.#respondFailure(error, { callId, method });
       },
     );
@@ -359,7 +359,7 @@ export class RpcConnection {
     if (this.#isClosed || bytes > this.#maxBodyBytes) {
       if (isLarge) body.release();
       const message =
-        `The response size of ${bytes} bytes exceeds the limit of ${this.#maxBodyBytes}.`;
+        `The response size of ${bytes} bytes exceeds the limit of ${this.#maxBodyBytes} bytes.`;
       return this.#respondError(callId, new RpcRejection(RpcCode.internal, message));
     }
     this.#sentSinceTick = true;
@@ -469,7 +469,7 @@ class CallTable {
         `Too many calls in flight to ${this.#remote} (${MAX_CALLS_IN_FLIGHT}): retry later.`,
       );
     }
-    const callId = this.#freeId();
+    const callId = this.#nextFreeId();
     const deadlineMs = this.#clock.nowMs() + timeoutMs;
     const reply = new Promise<Uint8Array>((resolve, reject) => {
       this.#pending.set(callId, { resolve, reject, deadlineMs, timeoutMs, memory });
@@ -493,14 +493,14 @@ class CallTable {
   }
 
   /**
-   * Completes a call. Ignores an unknown call id, whose call has timed out. The body is copied, unless `isOwn`
+   * Completes a call. Ignores an unknown call id, whose call has timed out. The body is copied, unless `isSeparate`
    * indicates that it is in a buffer from {@link memoryFor}.
    */
-  resolve(callId: number, body: Uint8Array, isOwn: boolean): void {
+  resolve(callId: number, body: Uint8Array, isSeparate: boolean): void {
     const call = this.#take(callId);
     if (call === undefined) return;
     // A caller that supplies response memory may reuse the entire underlying buffer, so it must not get a shared one.
-    if (isOwn) call.resolve(body);
+    if (isSeparate) call.resolve(body);
     else call.resolve(call.memory === undefined ? copyShort(body) : body.slice());
   }
 
@@ -529,7 +529,7 @@ class CallTable {
     return call;
   }
 
-  #freeId(): number {
+  #nextFreeId(): number {
     do {
       this.#nextId = (this.#nextId + 1) % CALL_IDS;
     } while (this.#pending.get(this.#nextId) !== undefined);

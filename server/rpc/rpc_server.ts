@@ -33,7 +33,7 @@ export const HANDSHAKE_TIMEOUT_MS = 5000;
 /** Maximum number of distinct handshake failures that are tracked to log each only once. */
 export const FAILURES_LOGGED_MAX = 64;
 /** Minimum interval between resets of a full set of tracked failures, in milliseconds. */
-const FORGET_FAILURES_MS = 60_000;
+const FAILURES_RESET_MS = 60_000;
 /** Minimum interval between warnings about the connection limit (ms). A flood would otherwise repeat the warning. */
 const FULL_LOG_MS = 60_000;
 
@@ -91,7 +91,7 @@ export class RpcServer {
   /** Handshake failures since the last successful persistent connection. Each reason is logged once. */
   readonly #failuresLogged = new Set<string>();
   /** The earliest time at which a full `#failuresLogged` may be cleared again. */
-  #keepFailuresMs = 0;
+  #nextResetMs = 0;
   #isClosed = false;
   readonly #fullLog = new LogLimiter({ intervalMs: FULL_LOG_MS });
 
@@ -185,8 +185,8 @@ export class RpcServer {
     if (this.#failuresLogged.size >= FAILURES_LOGGED_MAX) {
       // ⛔ An attacker can produce any number of distinct failures, and would fill the disk with log lines.
       const nowMs = this.#options.clock.nowMs();
-      if (nowMs < this.#keepFailuresMs) return;
-      this.#keepFailuresMs = nowMs + FORGET_FAILURES_MS;
+      if (nowMs < this.#nextResetMs) return;
+      this.#nextResetMs = nowMs + FAILURES_RESET_MS;
       this.#failuresLogged.clear();
     }
     this.#failuresLogged.add(reason);

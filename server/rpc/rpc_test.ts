@@ -518,7 +518,7 @@ Deno.test("Peers records contact with a caller while reading from it is paused",
   let silentMs = 0;
   for (let i = 0; i < 100; i++) {
     await simClock.runFor(100);
-    silentMs = Math.max(silentMs, simClock.nowMs() - other.peers.lastCalledMs(1));
+    silentMs = Math.max(silentMs, simClock.nowMs() - other.peers.lastInboundMs(1));
   }
   assert.ok(silentMs < 500, `${silentMs} ms`);
   await world.settle(Promise.all(calls));

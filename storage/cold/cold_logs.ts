@@ -170,7 +170,7 @@ export class ColdLogs implements ColdStorage {
       this.#cold[log.cold.ordinal] = undefined;
       this.#count--;
       for (const { range: { file, length, start } } of log.extents) {
-        file.cold.claim(start, start + length);
+        file.cold.remove(start, start + length);
       }
     }
     log.cold = null;
@@ -192,7 +192,7 @@ export class ColdLogs implements ColdStorage {
       this.makeWarm(log);
       this.#losses.total++;
       const text =
-        "failed to read the extents of a deleted log; its space is freed when the sealed-log index is rewritten";
+        "failed to read the extents of a deleted log; its space will be freed when the sealed-log index is next rewritten";
       this.#store.logger.log("warn", text, { log: log.name, error: String(error) });
     }
   }
@@ -294,19 +294,19 @@ export class ColdLogs implements ColdStorage {
         await this.#rewrite(pause);
       }
       const list = this.#list!, batch = new ColdBatch(list);
-      const logs = this.#encodeSome(waiting, batch);
+      const logs = this.#encodeReady(waiting, batch);
       if (logs.length > 0) await this.#append(list, batch);
       for (const [index, { changes, log }] of logs.entries()) {
         // ⛔ If the log changed during the append, its record must never become live.
-        const isSame = log.changes === changes && !log.isClosed && log.damaged.length === 0;
-        if (isSame) this.#makeCold(log, batch.places[index]!);
+        const isUnchanged = log.changes === changes && !log.isClosed && log.damaged.length === 0;
+        if (isUnchanged) this.#makeCold(log, batch.places[index]!);
       }
       await pause();
     }
   }
 
   /** Pops logs from `waiting`, and encodes those that are ready into the batch. */
-  #encodeSome(waiting: LogState[], batch: ColdBatch): { log: LogState; changes: number }[] {
+  #encodeReady(waiting: LogState[], batch: ColdBatch): { log: LogState; changes: number }[] {
     const logs: { log: LogState; changes: number }[] = [];
     while (waiting.length > 0 && batch.out.lengthBytes < BATCH_BYTES) {
       const log = waiting.pop()!;
@@ -328,7 +328,7 @@ export class ColdLogs implements ColdStorage {
     // ⛔ The eraser skips cold logs, so it must have finished with these extents.
     return log.extents.every((extent) => {
       const { file, length, start } = extent.range;
-      return !file.mayBeStale(start + extent.usedBytes, start + length + smallGapAfter(extent));
+      return !file.overlapsStale(start + extent.usedBytes, start + length + smallGapAfter(extent));
     });
   }
 
@@ -350,7 +350,7 @@ export class ColdLogs implements ColdStorage {
       const gapBytes = smallGapAfter(extent);
       if (gapBytes === 0) continue;
       extent.sizeBytes = extent.range.length + gapBytes;
-      files.claim(extent.range);
+      files.markAllocated(extent.range);
     }
   }
 

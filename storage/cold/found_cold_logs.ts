@@ -83,7 +83,7 @@ export class FoundColdLogs {
         log.extents = (await list.load(log.cold!)).extents;
         delete log.cold;
         for (const { fileNumber, sizeBytes, start } of log.extents) {
-          this.#occupied.get(fileNumber)!.claim(start, start + alignExtent(sizeBytes));
+          this.#occupied.get(fileNumber)!.remove(start, start + alignExtent(sizeBytes));
         }
         onLoaded?.(log);
       }
@@ -126,7 +126,7 @@ export class FoundColdLogs {
       const ordinal = coldRecordOrdinal(record);
       skipTo(ordinal);
       if (isLiveRecord(this.#image!, ordinal)) {
-        const log = decodeLogWithoutExtents(coldRecordBody(record), this.#take);
+        const log = decodeLogWithoutExtents(coldRecordBody(record), this.#markOccupied);
         log.cold = { ordinal, offset, lengthBytes: record.length };
         logs.push(log);
       }
@@ -136,7 +136,7 @@ export class FoundColdLogs {
     skipTo(list.records);
   }
 
-  readonly #take = (fileNumber: number, start: number, sizeBytes: number): void => {
+  readonly #markOccupied = (fileNumber: number, start: number, sizeBytes: number): void => {
     let space = this.#occupied.get(fileNumber);
     if (space === undefined) this.#occupied.set(fileNumber, space = new FreeSpace(0));
     space.release(start, start + alignExtent(sizeBytes));

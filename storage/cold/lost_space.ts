@@ -33,15 +33,15 @@ export class LostSpace {
   /** ⛔ Must be called with the record of every log that is still cold. Otherwise its extents would be overwritten. */
   keep(body: Uint8Array): void {
     decodeLogWithoutExtents(body, (fileNumber, start, sizeBytes) => {
-      this.#unreferenced.get(fileNumber)!.claim(start, start + alignExtent(sizeBytes));
+      this.#unreferenced.get(fileNumber)!.remove(start, start + alignExtent(sizeBytes));
     });
   }
 
   /** Removes the lost ranges from the cold space and returns them. ⛔ Excludes logs that have since become warm. */
   take(): ByteRange[] {
     return [...this.#unreferenced].flatMap(([number, space]) => {
-      const file = this.#files.get(number), spans = [...space.shared(file.cold)];
-      for (const { length, start } of spans) file.cold.claim(start, start + length);
+      const file = this.#files.get(number), spans = [...space.intersection(file.cold)];
+      for (const { length, start } of spans) file.cold.remove(start, start + length);
       return spans.map((span) => ({ file, ...span }));
     });
   }

@@ -25,7 +25,7 @@ export class StoreFailedError extends Error {
 }
 
 const DISK_ADVICE =
-  "Check the disk, then restart the process; acknowledged data is recovered from disk.";
+  "Check the disk, then restart the process; acknowledged data will be recovered from disk.";
 const LOST_FILES_ADVICE = "Stop the process, restore the files, and start it again.";
 /**
  * Returns the operator advice for an unusable data directory. ⛔ Never advise deleting or emptying the directory,

@@ -91,7 +91,7 @@ export interface RecordBatch {
 }
 
 /** The fields that precede a Kafka batch in its log record. */
-export interface BatchLocation {
+export interface BatchPrefix {
   readonly messages: number;
   readonly timestampMs: number;
   readonly isBlank?: boolean;
@@ -163,7 +163,7 @@ export class RecordBatchBuilder implements RecordBatch {
    * @param batch.isBlank Write a gap record, which occupies `messages` offsets. `source` may then be empty.
    * @param batch.timestampMs The segment's maximum timestamp up to and including this batch.
    */
-  addBatch(source: Uint8Array, batch: BatchLocation): void {
+  addBatch(source: Uint8Array, batch: BatchPrefix): void {
     const at = this.beginBatch(source.length);
     this.#buffer.set(source, at);
     this.endBatch(at + source.length, batch);
@@ -178,7 +178,7 @@ export class RecordBatchBuilder implements RecordBatch {
   }
 
   /** Completes the batch that the caller wrote to {@link buffer}, up to index `end`. */
-  endBatch(end: number, { isBlank, messages, timestampMs }: BatchLocation): void {
+  endBatch(end: number, { isBlank, messages, timestampMs }: BatchPrefix): void {
     assertLocal(
       messages > 0 && messages <= BATCH_MESSAGES_MAX,
       "the message count of a record must be in range",

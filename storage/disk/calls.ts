@@ -15,17 +15,17 @@ export function writeFully(
 ): void {
   let { start, fileOffset } = range;
   while (start < range.end) {
-    let wrote: number;
+    let written: number;
     try {
-      wrote = fs.writeSync(fd, range.bytes, start, range.end - start, fileOffset);
+      written = fs.writeSync(fd, range.bytes, start, range.end - start, fileOffset);
     } catch (error) {
       const code = (error as NodeJS.ErrnoException).code;
       if (code === "EINTR" || code === "EAGAIN") continue;
       throw error;
     }
-    if (wrote === 0) throw Object.assign(new Error("write returned 0 bytes"), { code: "EIO" });
-    start += wrote;
-    fileOffset += wrote;
+    if (written === 0) throw Object.assign(new Error("write returned 0 bytes"), { code: "EIO" });
+    start += written;
+    fileOffset += written;
   }
 }
 

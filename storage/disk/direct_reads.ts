@@ -60,9 +60,9 @@ async function readBlocks(
     );
     const { bytesRead } = await read(fd, blocks, 0, length, fileOffset + done - lead);
     if (bytesRead <= lead) break;
-    const got = blocks.subarray(lead, Math.min(bytesRead, end));
-    into.set(got, done);
-    done += got.length;
+    const chunk = blocks.subarray(lead, Math.min(bytesRead, end));
+    into.set(chunk, done);
+    done += chunk.length;
   }
   return done;
 }

@@ -66,7 +66,7 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
   readonly #shim: Shim | null;
   readonly #lock: DirectoryLock;
   readonly #files = new Set<OpenFile>();
-  readonly #small: SmallFiles;
+  readonly #smallFiles: SmallFiles;
   /** Targets of symbolic links whose removal failed, by link name. The link may no longer exist on retry. */
   readonly #linkTargets = new Map<string, string>();
   readonly #watch: NameWatch | null;
@@ -87,14 +87,14 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
     this.crc32c = options.shim?.crc32c ?? crc32cByTables;
     this.#lock = options.lock;
     const { directory, lock } = options;
-    this.#small = new SmallFiles(directory, {
+    this.#smallFiles = new SmallFiles(directory, {
       assertWritable: () => {
         lock.assertLocked(directory);
         this.assertWritable();
       },
       recordFailure: (error) => this.recordFailure(error),
     });
-    const restore = () => this.#small.restore();
+    const restore = () => this.#smallFiles.restore();
     this.#watch = options.isReadOnly ? null : new NameWatch(directory, this.#files, restore);
     if (this.#shim !== null) this.#shim.surviveSizeLimit();
     else Deno.addSignalListener("SIGXFSZ", this.#onSizeLimit);
@@ -111,8 +111,8 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
       const found: { name: string; sizeBytes: number }[] = [];
       for (const entry of await fs.promises.readdir(this.directory, { withFileTypes: true })) {
         // A file that was moved to a larger disk may be replaced by a symbolic link.
-        const mayBeFile = entry.isFile() || entry.isSymbolicLink();
-        if (!mayBeFile || !isOwnFile(entry.name)) continue;
+        const isFileOrLink = entry.isFile() || entry.isSymbolicLink();
+        if (!isFileOrLink || !isOwnFile(entry.name)) continue;
         try {
           // Use the synchronous call: dispatching to another thread takes ten times as long.
           const { isFile, size } = Deno.statSync(this.#path(entry.name));
@@ -312,13 +312,13 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
   async reload(files: readonly DiskFile[]): Promise<void> {
     this.assertWritable();
     for (let from = 0; from < files.length; from += FILES_PER_BATCH) {
-      const some = files.slice(from, from + FILES_PER_BATCH);
-      await this.descriptors.acquire([], some);
+      const batch = files.slice(from, from + FILES_PER_BATCH);
+      await this.descriptors.acquire([], batch);
       try {
-        await this.sync(some);
-        await dropPageCache(some.map(({ handle }) => handle));
+        await this.sync(batch);
+        await dropPageCache(batch.map(({ handle }) => handle));
       } finally {
-        release([], some);
+        release([], batch);
       }
     }
   }
@@ -341,9 +341,9 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
     this.assertWritable();
     try {
       this.#lock.assertLocked(this.directory);
-      const moved = await linkedFile(this.#path(name));
-      if (moved !== null) this.#linkTargets.set(name, moved);
-      await this.#small.remove(name);
+      const linkTarget = await linkedFile(this.#path(name));
+      if (linkTarget !== null) this.#linkTargets.set(name, linkTarget);
+      await this.#smallFiles.remove(name);
       await syncDirectory(this.directory);
       // Also delete the link's target. Do this last, because a dangling link would block the creation of a new file.
       const target = this.#linkTargets.get(name);
@@ -366,14 +366,14 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
 
   writeSmall(name: string, bytes: Uint8Array): Promise<void> {
     checkName(name);
-    return this.#small.write(name, bytes);
+    return this.#smallFiles.write(name, bytes);
   }
 
   async close(): Promise<void> {
     if (this.#closed) return;
     this.#closed = true;
     await this.#watch?.stop();
-    await this.#small.close();
+    await this.#smallFiles.close();
     for (const file of [...this.#files]) await this.closeFile(file);
     this.closeBackend();
     if (this.#shim !== null) this.#shim.close();

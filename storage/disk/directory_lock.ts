@@ -30,7 +30,7 @@ export class DirectoryLock {
    *
    * @throws the system error if the lock file cannot be created or locked.
    */
-  static async take(
+  static async acquire(
     path: string,
     { isReadOnly }: { isReadOnly: boolean },
   ): Promise<DirectoryLock | null> {
@@ -52,9 +52,9 @@ export class DirectoryLock {
    * writes by path would destroy that process's data. The lock file is checked only if the directory is not locked.
    */
   assertLocked(path: string): void {
-    const held = (this.#directory ?? this.#file)?.statSync();
+    const handle = (this.#directory ?? this.#file)?.statSync();
     const current = statAt(this.#directory === null ? `${path}/${LOCK_FILE}` : path);
-    if (current !== null && current.ino === held?.ino && current.dev === held.dev) return;
+    if (current !== null && current.ino === handle?.ino && current.dev === handle.dev) return;
     throw new Error(`${path} was emptied or replaced while this process was using it`);
   }
 
@@ -64,9 +64,9 @@ export class DirectoryLock {
    * locks it first and then needs the directory.
    */
   release(): void {
-    for (const held of [this.#directory, this.#file]) {
-      held?.unlockSync();
-      held?.close();
+    for (const handle of [this.#directory, this.#file]) {
+      handle?.unlockSync();
+      handle?.close();
     }
   }
 }

@@ -111,7 +111,7 @@ async function failOnce(
 ): Promise<boolean> {
   const directory = await Deno.makeTempDir({ prefix: "walrus_calls_" });
   using calls = new FaultyCalls();
-  const lock = (await DirectoryLock.take(directory, { isReadOnly: false }))!;
+  const lock = (await DirectoryLock.acquire(directory, { isReadOnly: false }))!;
   const disk = new FileDisk({ directory, isReadOnly: false, lock, reason: "a test", shim: null });
   try {
     const operation = await prepare(disk, directory);

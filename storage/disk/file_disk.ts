@@ -40,22 +40,22 @@ export class FileDisk extends DirectoryDisk implements Disk {
         throw error;
       });
     }
-    let isDone = false;
+    let hasSucceeded = false;
     onCommitStarted(syncs);
     try {
       for (const write of writes) this.writeOnMainThread(write);
       // Wait for all syncs even if one fails, so that none is still in flight when the commit returns.
-      const synced = await Promise.allSettled(
+      const syncResults = await Promise.allSettled(
         syncs.map((file) => settle((done) => fs.fdatasync(file.handle, done))),
       );
-      for (const [index, result] of synced.entries()) {
+      for (const [index, result] of syncResults.entries()) {
         if (result.status === "rejected") {
           throw this.recordFailure(diskErrorFrom(result.reason, "sync", syncs[index]!.name));
         }
       }
-      isDone = true;
+      hasSucceeded = true;
     } finally {
-      onCommitEnded(writes, isDone ? syncs : []);
+      onCommitEnded(writes, hasSucceeded ? syncs : []);
       release(writes, syncs);
       this.#committing = false;
     }
@@ -66,19 +66,19 @@ export class FileDisk extends DirectoryDisk implements Disk {
     if (opening !== undefined) await opening;
     try {
       let next = 0;
-      let failed: unknown = null;
+      let firstError: unknown = null;
       const work = async () => {
-        while (next < reads.length && failed === null) {
+        while (next < reads.length && firstError === null) {
           const read = reads[next++]!;
           try {
             read.got = await readFully(read);
           } catch (error) {
-            failed ??= diskErrorFrom(error, "read", read.file.name);
+            firstError ??= diskErrorFrom(error, "read", read.file.name);
           }
         }
       };
       await Promise.all(Array.from({ length: Math.min(READ_CONCURRENCY, reads.length) }, work));
-      if (failed !== null) throw failed;
+      if (firstError !== null) throw firstError;
     } finally {
       release(reads, []);
     }

@@ -21,7 +21,7 @@ const MISSING_FILE_ERRORS = ["ENOENT", "ENOTDIR", "ESTALE"];
 /** Returns the id of an open file, or `null` if the file system has no stable inode numbers. */
 export async function fileIdOf(fd: number, path: string): Promise<FileId | null> {
   const id = fs.fstatSync(fd);
-  return isSame(id, await fs.promises.stat(path)) ? { dev: id.dev, ino: id.ino } : null;
+  return isSameFile(id, await fs.promises.stat(path)) ? { dev: id.dev, ino: id.ino } : null;
 }
 
 /** Owns the timer that checks a disk's open files. The timer does not keep the process alive. */
@@ -83,14 +83,14 @@ export class NameWatch {
 
   async #isAtPath({ id, name }: OpenFile): Promise<boolean> {
     try {
-      const found = await fs.promises.stat(`${this.#directory}/${name}`);
-      return id === null || isSame(id, found);
+      const currentId = await fs.promises.stat(`${this.#directory}/${name}`);
+      return id === null || isSameFile(id, currentId);
     } catch (error) {
       return !MISSING_FILE_ERRORS.includes((error as NodeJS.ErrnoException).code ?? "");
     }
   }
 }
 
-function isSame(a: FileId, b: FileId): boolean {
+function isSameFile(a: FileId, b: FileId): boolean {
   return a.dev === b.dev && a.ino === b.ino;
 }

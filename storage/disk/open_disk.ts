@@ -56,10 +56,10 @@ export async function openDisk(options: OpenDiskOptions): Promise<RealDisk> {
       : opened.ok
       ? openRings(opened.shim)
       : opened;
-    const own = { directory, isReadOnly, lock };
-    if (!rings.ok) return new FileDisk({ ...own, shim, reason: rings.reason });
+    const diskOptions = { directory, isReadOnly, lock };
+    if (!rings.ok) return new FileDisk({ ...diskOptions, shim, reason: rings.reason });
     const reason = "the native shim is loaded, and the kernel supports io_uring";
-    return new UringDisk({ ...own, reason, shim: shim!, watcher, ...rings });
+    return new UringDisk({ ...diskOptions, reason, shim: shim!, watcher, ...rings });
   } catch (error) {
     lock.release();
     throw diskErrorFrom(error, "open", "");
@@ -71,14 +71,14 @@ async function lockDirectory(directory: string, isReadOnly: boolean): Promise<Di
   let lock: DirectoryLock | null;
   try {
     if (!isReadOnly) await makeDirectory(directory);
-    lock = await DirectoryLock.take(directory, { isReadOnly });
+    lock = await DirectoryLock.acquire(directory, { isReadOnly });
   } catch (error) {
     const { code } = diskErrorFrom(error, "open", "");
     throw new DiskError(
       "open",
       code,
       "",
-      `Can't use ${directory} as data directory: ${detail(error)}. ` +
+      `Can't use ${directory} as data directory: ${errorSummary(error)}. ` +
         `Choose a directory that this user can ${isReadOnly ? "read" : "write"}.`,
       { cause: error },
     );
@@ -129,6 +129,6 @@ function openRings(
 }
 
 /** Returns the first clause of Deno's error message, without the details of the call. */
-function detail(error: unknown): string {
+function errorSummary(error: unknown): string {
   return errorMessage(error).split(/ ?\(os error|: (?:open|mkdir) '/)[0]!;
 }

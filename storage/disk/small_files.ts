@@ -29,9 +29,9 @@ export class SmallFiles {
   readonly #directory: string;
   readonly #owner: SmallFilesOwner;
   /** Descriptors by name. */
-  readonly #written = new Map<string, number>();
+  readonly #descriptors = new Map<string, number>();
   /** Tail of the write queue. Writes are serialized, so that none closes a descriptor that another is reading. */
-  #last: Promise<unknown> = Promise.resolve();
+  #queueTail: Promise<unknown> = Promise.resolve();
 
   constructor(directory: string, owner: SmallFilesOwner) {
     this.#directory = directory;
@@ -45,10 +45,10 @@ export class SmallFiles {
 
   /** Rewrites files that were deleted externally. After a failure, the next check retries. */
   async restore(): Promise<void> {
-    for (const name of [...this.#written.keys()]) {
+    for (const name of [...this.#descriptors.keys()]) {
       if (await this.#exists(name)) continue;
       await this.#enqueue(async () => {
-        const fd = this.#written.get(name);
+        const fd = this.#descriptors.get(name);
         if (fd !== undefined) await this.#write(name, readFully(fd));
       }).catch(() => {});
     }
@@ -57,13 +57,13 @@ export class SmallFiles {
   /** Deletes any file in the directory. A small file remains subject to `restore` until its deletion succeeds. */
   remove(name: string): Promise<void> {
     const unlink = () => fs.promises.rm(`${this.#directory}/${name}`, { force: true });
-    if (!this.#written.has(name)) return unlink();
+    if (!this.#descriptors.has(name)) return unlink();
     return this.#enqueue(() => unlink().then(() => this.#setDescriptor(name, null)));
   }
 
   async close(): Promise<void> {
-    await this.#last;
-    for (const name of [...this.#written.keys()]) this.#setDescriptor(name, null);
+    await this.#queueTail;
+    for (const name of [...this.#descriptors.keys()]) this.#setDescriptor(name, null);
   }
 
   /** Returns true unless the file is known to be missing, so that other errors cause no rewrite. */
@@ -73,8 +73,8 @@ export class SmallFiles {
   }
 
   #enqueue(work: () => Promise<void>): Promise<void> {
-    const done = this.#last.then(work);
-    this.#last = done.catch(() => {});
+    const done = this.#queueTail.then(work);
+    this.#queueTail = done.catch(() => {});
     return done;
   }
 
@@ -87,17 +87,17 @@ export class SmallFiles {
     try {
       this.#owner.assertWritable();
       const { O_RDONLY, O_RDWR, O_CREAT, O_TRUNC } = fs.constants;
-      const opened = fd = await openDescriptor(temporary, O_RDWR | O_CREAT | O_TRUNC);
+      const temporaryFd = fd = await openDescriptor(temporary, O_RDWR | O_CREAT | O_TRUNC);
       // Use `Deno.writeFile`, because `fs.write` would also run on this thread.
       if (bytes.length > INLINE_WRITE_BYTES_MAX) {
         await Deno.writeFile(temporary, bytes, { create: false });
-      } else writeFully(opened, { bytes, start: 0, end: bytes.length, fileOffset: 0 });
+      } else writeFully(temporaryFd, { bytes, start: 0, end: bytes.length, fileOffset: 0 });
       // A failure here loses nothing, because the old file still exists. Some file systems report ENOSPC only now.
-      await settle((done) => fs.fsync(opened, done));
+      await settle((done) => fs.fsync(temporaryFd, done));
       // ⛔ Open the directory before the rename. A failed sync is fatal, and EMFILE must not be mistaken for one.
       const parent = directory = await openDescriptor(this.#directory, O_RDONLY);
       await fs.promises.rename(temporary, path);
-      this.#setDescriptor(name, opened);
+      this.#setDescriptor(name, temporaryFd);
       fd = null;
       op = "sync";
       await settle((done) => fs.fsync(parent, done));
@@ -112,10 +112,10 @@ export class SmallFiles {
   }
 
   #setDescriptor(name: string, fd: number | null): void {
-    const former = this.#written.get(name);
-    if (fd === null) this.#written.delete(name);
-    else this.#written.set(name, fd);
-    if (former !== undefined) closeDescriptor(former);
+    const previousFd = this.#descriptors.get(name);
+    if (fd === null) this.#descriptors.delete(name);
+    else this.#descriptors.set(name, fd);
+    if (previousFd !== undefined) closeDescriptor(previousFd);
   }
 }
 

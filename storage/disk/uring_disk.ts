@@ -102,16 +102,16 @@ export class UringDisk extends DirectoryDisk implements Disk {
   readonly #idleReaders: Worker[] = [];
   /** The ring for writes outside commits. Opened on first use. */
   #writer: Worker | null = null;
-  #readers = 0;
+  #readerCount = 0;
   /** `null` if the kernel is too old. */
   readonly #inlineCommits: InlineCommits | null;
   /** Whether direct writes are enabled. False after one was rejected, or if the file system lacks `fallocate`. */
-  #direct = true;
-  #waiting: WaitingReads[] = [];
+  #useDirect = true;
+  #waitingReads: WaitingReads[] = [];
   /** The writes of the in-flight commit. The reference keeps their buffers alive while the kernel reads them. */
-  #committing: readonly DiskWrite[] | null = null;
+  #inFlightWrites: readonly DiskWrite[] | null = null;
   /** The promise of the most recent commit. */
-  #committed: Promise<void> = Promise.resolve();
+  #lastCommit: Promise<void> = Promise.resolve();
 
   constructor(
     options: DirectoryDiskOptions & {
@@ -148,32 +148,32 @@ export class UringDisk extends DirectoryDisk implements Disk {
     if (writes.length === 0 && syncs.length === 0) return Promise.resolve();
     let opening: Promise<void> | undefined;
     try {
-      assert(this.#committing === null, "only one commit may be in flight");
+      assert(this.#inFlightWrites === null, "only one commit may be in flight");
       this.assertWritable();
       opening = this.descriptors.acquire(writes, syncs);
     } catch (error) {
       return Promise.reject(error);
     }
-    this.#committing = writes;
-    if (opening === undefined) return this.#committed = this.#commit(writes, syncs);
-    return this.#committed = opening.then(() => this.#commit(writes, syncs), (error) => {
-      this.#committing = null;
+    this.#inFlightWrites = writes;
+    if (opening === undefined) return this.#lastCommit = this.#commit(writes, syncs);
+    return this.#lastCommit = opening.then(() => this.#commit(writes, syncs), (error) => {
+      this.#inFlightWrites = null;
       throw error;
     });
   }
 
   #commit(writes: readonly DiskWrite[], syncs: readonly DiskFile[]): Promise<void> {
     onCommitStarted(syncs);
-    if (this.#inlineCommits === null || !this.#direct) return this.#commitLarge(writes, syncs);
+    if (this.#inlineCommits === null || !this.#useDirect) return this.#runThreaded(writes, syncs);
     const { promise, resolve, reject } = Promise.withResolvers<void>();
-    const isShort = this.#inlineCommits.start(writes, syncs, (outcome) => {
-      if (outcome === "repeat") return void this.#commitLarge(writes, syncs).then(resolve, reject);
+    const isInline = this.#inlineCommits.start(writes, syncs, (outcome) => {
+      if (outcome === "repeat") return void this.#runThreaded(writes, syncs).then(resolve, reject);
       this.#release(writes, syncs, outcome === "done");
       if (outcome === "done") return resolve();
       const { op, errno } = outcome;
       reject(this.recordFailure(diskError(errnoName(errno), op, syncs[0]!.name)));
     });
-    return isShort ? promise : this.#commitLarge(writes, syncs);
+    return isInline ? promise : this.#runThreaded(writes, syncs);
   }
 
   /**
@@ -185,16 +185,16 @@ export class UringDisk extends DirectoryDisk implements Disk {
    */
   override async write(writes: readonly DiskWrite[]): Promise<void> {
     this.assertWritable();
-    const committed = this.#committed;
-    const busy = new Set(this.#committing?.map(({ file }) => file));
+    const lastCommit = this.#lastCommit;
+    const committingFiles = new Set(this.#inFlightWrites?.map(({ file }) => file));
     const opening = this.descriptors.acquire(writes, []);
     if (opening !== undefined) await opening;
     try {
-      await this.#writeCached(writes.filter(({ file }) => !busy.has(file)));
-      const later = writes.filter(({ file }) => busy.has(file));
-      if (later.length === 0) return;
-      await committed.catch(() => {}); // the commit's caller handles a failure
-      await this.#writeCached(later);
+      await this.#writeCached(writes.filter(({ file }) => !committingFiles.has(file)));
+      const deferredWrites = writes.filter(({ file }) => committingFiles.has(file));
+      if (deferredWrites.length === 0) return;
+      await lastCommit.catch(() => {}); // the commit's caller handles a failure
+      await this.#writeCached(deferredWrites);
     } finally {
       markWritten(writes);
       release(writes, []);
@@ -224,7 +224,7 @@ export class UringDisk extends DirectoryDisk implements Disk {
     if (opening !== undefined) await opening;
     if (this.#maybeReadCached(reads)) return release(reads, []);
     await new Promise<void>((resolve, reject) => {
-      this.#waiting.push({ reads, resolve, reject, needsOwnBatch: false });
+      this.#waitingReads.push({ reads, resolve, reject, needsOwnBatch: false });
       this.#maybeRead();
     });
   }
@@ -241,17 +241,17 @@ export class UringDisk extends DirectoryDisk implements Disk {
   }
 
   protected override avoidDirectWrites(): void {
-    this.#direct = false;
+    this.#useDirect = false;
   }
 
   /** Performs a threaded commit. */
-  async #commitLarge(writes: readonly DiskWrite[], syncs: readonly DiskFile[]): Promise<void> {
+  async #runThreaded(writes: readonly DiskWrite[], syncs: readonly DiskFile[]): Promise<void> {
     let failure: JobFailure | null | undefined;
     try {
       failure = await this.#runCommit(writes, syncs);
-      if (failure?.op === "write" && failure.errno === EINVAL && this.#direct) {
+      if (failure?.op === "write" && failure.errno === EINVAL && this.#useDirect) {
         // The file system supports direct writes, but requires a different alignment.
-        this.#direct = false;
+        this.#useDirect = false;
         failure = await this.#runCommit(writes, syncs);
       }
     } finally {
@@ -265,7 +265,7 @@ export class UringDisk extends DirectoryDisk implements Disk {
   #release(writes: readonly DiskWrite[], syncs: readonly DiskFile[], isDone: boolean): void {
     onCommitEnded(writes, isDone ? syncs : []);
     release(writes, syncs);
-    this.#committing = null;
+    this.#inFlightWrites = null;
   }
 
   async #runCommit(
@@ -274,12 +274,12 @@ export class UringDisk extends DirectoryDisk implements Disk {
   ): Promise<JobFailure | null> {
     const job = this.#commitJob;
     job.clear();
-    let mayBeDirect = this.#direct;
+    let allowsDirect = this.#useDirect;
     // Without a sync, nothing waits for the device, so a copy to the page cache is enough.
-    if (syncs.length === 0 && lengthOf(writes) <= CACHED_WRITE_BYTES_MAX) mayBeDirect = false;
+    if (syncs.length === 0 && lengthOf(writes) <= CACHED_WRITE_BYTES_MAX) allowsDirect = false;
     for (const write of writes) {
       const { handle, directFd } = write.file as OpenFile;
-      const isDirect = mayBeDirect && write.throughCache !== true;
+      const isDirect = allowsDirect && write.throughCache !== true;
       job.addTransfer({ fd: handle, directFd: isDirect ? directFd : null }, write);
     }
     for (const file of syncs) job.addSync(file.handle);
@@ -290,7 +290,7 @@ export class UringDisk extends DirectoryDisk implements Disk {
   /** Attempts the reads from the page cache. For small reads, this is cheaper than waking another thread. */
   #maybeReadCached(reads: readonly DiskRead[]): boolean {
     const lengthBytes = lengthOf(reads);
-    const isOnlyRead = this.#idleReaders.length === this.#readers;
+    const isOnlyRead = this.#idleReaders.length === this.#readerCount;
     const limitBytes = isOnlyRead ? SINGLE_READ_BYTES_MAX : CACHED_READ_BYTES_MAX;
     if (reads.length > CACHED_READS_MAX || lengthBytes > limitBytes) return false;
     const job = this.#cachedJob;
@@ -308,13 +308,13 @@ export class UringDisk extends DirectoryDisk implements Disk {
 
   #addReader(ring: Ring): void {
     this.#idleReaders.push({ ring, job: this.#shim.newJob(READ_RING_ENTRIES) });
-    this.#readers++;
+    this.#readerCount++;
   }
 
   /** Dispatches as many waiting calls as fit into one batch to an idle ring. */
   #maybeRead(): void {
-    if (this.#waiting.length === 0) return;
-    if (this.#idleReaders.length === 0 && this.#readers < READ_RINGS_MAX) {
+    if (this.#waitingReads.length === 0) return;
+    if (this.#idleReaders.length === 0 && this.#readerCount < READ_RINGS_MAX) {
       // If another ring cannot be opened (no memory or descriptors), continue with the existing ones.
       const opened = this.#shim.openRing(READ_RING_ENTRIES);
       if (opened.ok) this.#addReader(opened.ring);
@@ -325,14 +325,14 @@ export class UringDisk extends DirectoryDisk implements Disk {
 
   #takeWaiting(): WaitingReads[] {
     let calls = 1;
-    let transfers = this.#waiting[0]!.reads.length;
-    while (calls < this.#waiting.length && !this.#waiting[calls - 1]!.needsOwnBatch) {
-      const { reads, needsOwnBatch } = this.#waiting[calls]!;
+    let transfers = this.#waitingReads[0]!.reads.length;
+    while (calls < this.#waitingReads.length && !this.#waitingReads[calls - 1]!.needsOwnBatch) {
+      const { reads, needsOwnBatch } = this.#waitingReads[calls]!;
       transfers += reads.length;
       if (needsOwnBatch || transfers > READ_RING_ENTRIES) break;
       calls++;
     }
-    return this.#waiting.splice(0, calls);
+    return this.#waitingReads.splice(0, calls);
   }
 
   async #runReads(reader: Worker, batch: WaitingReads[]): Promise<void> {
@@ -346,7 +346,7 @@ export class UringDisk extends DirectoryDisk implements Disk {
     this.#idleReaders.push(reader);
     if (failure !== null && batch.length > 1) {
       // One bad block must not fail the other calls in its batch, so retry each call separately.
-      this.#waiting.unshift(...batch.map((call) => ({ ...call, needsOwnBatch: true })));
+      this.#waitingReads.unshift(...batch.map((call) => ({ ...call, needsOwnBatch: true })));
     } else {
       let index = 0;
       for (const { reads, resolve, reject } of batch) {

@@ -65,9 +65,9 @@ export function encodeColdRecord(
 /** Returns the record length from a header, or 0 if the header does not belong to this list. */
 export function coldRecordLength(header: Uint8Array, key: ColdKey): number {
   if (header.length < COLD_HEADER_BYTES) return 0;
-  const isOfList = getU32(header, SALT_AT) === key.salt &&
+  const belongsToList = getU32(header, SALT_AT) === key.salt &&
     getU32(header, GENERATION_AT) === key.generation;
-  return isOfList ? getU32(header, LENGTH_AT) : 0;
+  return belongsToList ? getU32(header, LENGTH_AT) : 0;
 }
 
 /** Returns whether the bytes are exactly one valid record of this list. */

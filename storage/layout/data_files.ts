@@ -97,14 +97,14 @@ export class DataFile {
   }
 
   /** Whether `[start, end)` may hold deleted data. */
-  mayBeStale(start: number, end: number): boolean {
+  overlapsStale(start: number, end: number): boolean {
     return this.stale.overlaps(start, end) || this.erasing.overlaps(start, end);
   }
 
   /** Records that `[start, end)` no longer contains deleted data. */
   markErased(start: number, end: number): void {
-    this.stale.claim(start, end);
-    this.erasing.claim(start, end);
+    this.stale.remove(start, end);
+    this.erasing.remove(start, end);
   }
 
   /** Moves all stale ranges to `erasing`. */
@@ -112,12 +112,12 @@ export class DataFile {
     for (const { start, length } of this.stale.within(0, Infinity)) {
       this.erasing.add(start, start + length);
     }
-    this.stale.claim(0, Infinity);
+    this.stale.remove(0, Infinity);
   }
 }
 
 /** Amount of hole space to fill at a time, in maximum-size extents. */
-const FILLED_EXTENTS = 4;
+const EXTENTS_PER_HOLE_FILL = 4;
 /** Number of files that are opened concurrently. */
 const OPEN_CONCURRENCY = 32;
 /** Number of newest files that are opened at startup. Older files get their descriptors on first use. */
@@ -132,8 +132,8 @@ export class DataFiles {
   readonly #limits: StorageLimits;
   readonly #byNumber = new Map<number, DataFile>();
   /** The files that may have free space or holes. In a large store most files are full. */
-  readonly #maybeWithSpace = new Set<DataFile>();
-  /** Cached sorted copy of `#maybeWithSpace`, or `null` if it must be rebuilt. */
+  readonly #spaceCandidates = new Set<DataFile>();
+  /** Cached sorted copy of `#spaceCandidates`, or `null` if it must be rebuilt. */
   #withSpace: DataFile[] | null = null;
   /** Sizes of the directory's other files at open time, by name. */
   readonly otherFiles: Map<string, number> = new Map();
@@ -148,15 +148,15 @@ export class DataFiles {
   /** Opens the directory's data files. No file can be created or deleted until {@link allowChanges} is called. */
   static async open(disk: ReadableDisk, limits: StorageLimits): Promise<DataFiles> {
     const files = new DataFiles(disk, limits);
-    const ascending: number[] = [];
+    const fileNumbers: number[] = [];
     for (const { name, sizeBytes } of await disk.list()) {
       const number = dataFileNumber(name);
       if (number === null) files.otherFiles.set(name, sizeBytes);
-      else ascending.push(number);
+      else fileNumbers.push(number);
     }
-    ascending.sort((a, b) => a - b);
-    if (disk.openIdle !== undefined && ascending.length > OPENED_FILES_MAX) {
-      const older = ascending.splice(0, ascending.length - OPENED_FILES_MAX);
+    fileNumbers.sort((a, b) => a - b);
+    if (disk.openIdle !== undefined && fileNumbers.length > OPENED_FILES_MAX) {
+      const older = fileNumbers.splice(0, fileNumbers.length - OPENED_FILES_MAX);
       let storeId = "";
       await disk.openIdle(older.map(dataFileName), {
         tailBytes: FILE_FOOTER_BYTES,
@@ -171,8 +171,8 @@ export class DataFiles {
         },
       });
     }
-    for (let from = 0; from < ascending.length; from += OPEN_CONCURRENCY) {
-      const opening = ascending.slice(from, from + OPEN_CONCURRENCY).map(async (number) => {
+    for (let from = 0; from < fileNumbers.length; from += OPEN_CONCURRENCY) {
+      const opening = fileNumbers.slice(from, from + OPEN_CONCURRENCY).map(async (number) => {
         const file = await disk.open(dataFileName(number), { create: false });
         return files.#newFile(number, file, await readIdentity(disk, file));
       });
@@ -189,7 +189,7 @@ export class DataFiles {
 
   /**
    * Enables creating and deleting files. ⛔ Call it only after recovery has found all required files and all extents
-   * have claimed their space. Unused files of another store are left untouched, because they may be its only copy.
+   * have marked their space as allocated. Unused files of another store are left untouched, because they may be its only copy.
    * Files whose creation was interrupted by a crash are deleted.
    */
   async allowChanges(disk: Disk, storeId: string): Promise<void> {
@@ -217,7 +217,7 @@ export class DataFiles {
       file.stale.add(span.start, span.start + span.length);
       const units = file.disk?.isSparse ? this.#unitsIn(span) : null;
       if (units === null) continue;
-      file.free.claim(units.start, units.start + units.length);
+      file.free.remove(units.start, units.start + units.length);
       file.holes.release(units.start, units.start + units.length);
     }
   }
@@ -248,11 +248,11 @@ export class DataFiles {
   /** Returns a superset of the files with free space or holes, in ascending order. */
   withSpace(): readonly DataFile[] {
     if (this.#withSpace !== null) return this.#withSpace;
-    for (const file of this.#maybeWithSpace) {
+    for (const file of this.#spaceCandidates) {
       const isFull = file.free.freeBytes + file.holes.freeBytes === 0 && !file.isUnused;
-      if (isFull || !this.has(file)) this.#maybeWithSpace.delete(file);
+      if (isFull || !this.has(file)) this.#spaceCandidates.delete(file);
     }
-    return this.#withSpace = [...this.#maybeWithSpace].sort((a, b) => a.number - b.number);
+    return this.#withSpace = [...this.#spaceCandidates].sort((a, b) => a.number - b.number);
   }
 
   /** Returns the file with the given number, or a placeholder if it is missing. */
@@ -261,48 +261,48 @@ export class DataFiles {
   }
 
   /** Marks an extent's space as allocated. Called when the store is opened. */
-  claim(range: ByteRange): void {
+  markAllocated(range: ByteRange): void {
     const { file, start, length } = range;
-    file.free.claim(start, start + length);
+    file.free.remove(start, start + length);
     file.writtenBytes = Math.max(file.writtenBytes, start + length);
   }
 
   /** Withholds a free range from allocation until it is passed to `release`. */
   hold({ file, start, length }: ByteRange): void {
-    file.free.claim(start, start + length);
+    file.free.remove(start, start + length);
   }
 
   /** Allocates space for an extent from the first file that has enough. Returns `null` if none has: see {@link grow}. */
-  take(length: number): ByteRange | null {
+  allocate(length: number): ByteRange | null {
     for (const file of this.withSpace()) {
-      const start = file.free.take(length);
+      const start = file.free.allocate(length);
       if (start >= 0) return { file, start, length };
     }
     return null;
   }
 
-  /** Like {@link take}, but restricted to previously written or to never-written space. */
-  takeOnly(which: "written" | "unwritten", length: number): ByteRange | null {
+  /** Like {@link allocate}, but restricted to previously written or to never-written space. */
+  allocateOnly(which: "written" | "unwritten", length: number): ByteRange | null {
     for (const file of this.withSpace()) {
       const { writtenBytes, sizeBytes } = file;
       const within = which === "written"
         ? { from: 0, to: writtenBytes }
         : { from: writtenBytes, to: sizeBytes };
-      const start = file.free.takeWithin(length, within);
+      const start = file.free.allocateWithin(length, within);
       if (start >= 0) return { file, start, length };
     }
     return null;
   }
 
   /**
-   * Like {@link take}, but adds a file if necessary. That file may fill the disk, because a new journal epoch needs the
+   * Like {@link allocate}, but adds a file if necessary. That file may fill the disk, because a new journal epoch needs the
    * space, and nothing can be deleted without a journal.
    *
    * @throws {DiskError} For example `NoSpace`.
    */
-  async takeOrGrow(length: number): Promise<ByteRange> {
+  async allocateOrGrow(length: number): Promise<ByteRange> {
     for (;;) {
-      const range = this.take(length);
+      const range = this.allocate(length);
       if (range !== null) return range;
       await this.grow(length, { mayFillDisk: true });
     }
@@ -316,11 +316,11 @@ export class DataFiles {
   /** Returns the free parts of `ranges` that can be punched as holes. */
   punchable(file: DataFile, ranges: FreeSpace): Span[] {
     if (file.free.largeRangeBytes === 0) return [];
-    return [...ranges.shared(file.free)].flatMap((span) => this.#unitsIn(span) ?? []);
+    return [...ranges.intersection(file.free)].flatMap((span) => this.#unitsIn(span) ?? []);
   }
 
   /** Removes and returns the first complete hole units in `[from, to)` of `source` (the file's `free` or `holes`). */
-  takeUnits(
+  removeUnits(
     file: DataFile,
     source: FreeSpace,
     { bytesMax, from, to }: { from: number; to: number; bytesMax: number },
@@ -330,9 +330,9 @@ export class DataFiles {
       const units = this.#unitsIn({ start, length });
       if (units === null) continue;
       const unitsMax = Math.max(1, Math.floor(bytesMax / this.#holeUnitBytes));
-      const taken = Math.min(units.length, unitsMax * this.#holeUnitBytes);
-      source.claim(units.start, units.start + taken);
-      return { file, start: units.start, length: taken };
+      const rangeBytes = Math.min(units.length, unitsMax * this.#holeUnitBytes);
+      source.remove(units.start, units.start + rangeBytes);
+      return { file, start: units.start, length: rangeBytes };
     }
     return null;
   }
@@ -344,10 +344,10 @@ export class DataFiles {
    */
   async fillHole(range: ByteRange): Promise<void> {
     const { file, start, length } = range;
-    file.holes.claim(start, start + length);
+    file.holes.remove(start, start + length);
     let target = file.holes;
     try {
-      await this.#changeable.fillHole(diskRangeOf(range));
+      await this.#writableDisk.fillHole(diskRangeOf(range));
       target = file.free;
     } finally {
       target.release(start, start + length);
@@ -373,14 +373,14 @@ export class DataFiles {
    * afterwards. Otherwise small holes could consume all released reserved space, and no checkpoint could be written.
    */
   async #fillHolesWithSpare(length: number): Promise<boolean> {
-    const disk = this.#changeable, held: ByteRange[] = [];
+    const disk = this.#writableDisk, spareRanges: ByteRange[] = [];
     let bytesMax = this.#limits.fileSpareBytes;
     try {
       for (const file of this.withSpace()) {
         while (bytesMax > 0) {
-          const range = this.takeUnits(file, file.holes, { from: 0, to: Infinity, bytesMax });
+          const range = this.removeUnits(file, file.holes, { from: 0, to: Infinity, bytesMax });
           if (range === null) break;
-          held.push(range);
+          spareRanges.push(range);
           bytesMax -= range.length;
           await disk.fillHole(diskRangeOf(range));
         }
@@ -390,7 +390,7 @@ export class DataFiles {
       if (error instanceof DiskError && error.code === "NoSpace") return false;
       throw error;
     } finally {
-      for (const range of held) {
+      for (const range of spareRanges) {
         // Ranges in `holes` may be allocated, so a failure only wastes space.
         await disk.punchHole(diskRangeOf(range)).catch(() => {});
         range.file.holes.release(range.start, range.start + range.length);
@@ -401,26 +401,26 @@ export class DataFiles {
   /** Fills the first holes that are large enough for a request of `length` bytes. Returns whether any were filled. */
   async #fillHoles(length: number): Promise<boolean> {
     const { extentBytesMax } = this.#limits, unit = this.#holeUnitBytes;
-    const inUnits = (bytes: number) => Math.ceil(bytes / unit) * unit;
+    const roundUpToUnit = (bytes: number) => Math.ceil(bytes / unit) * unit;
     // A log accepts a smaller extent than it requested, unless a single frame needs the full size.
     const lengthMin = length > extentBytesMax ? length : unit;
-    const wanted = inUnits(Math.max(length, FILLED_EXTENTS * extentBytesMax));
-    let filled = 0;
+    const preferredBytes = roundUpToUnit(Math.max(length, EXTENTS_PER_HOLE_FILL * extentBytesMax));
+    let filledBytes = 0;
     for (const file of this.withSpace()) {
-      while (filled < wanted && this.has(file)) {
+      while (filledBytes < preferredBytes && this.has(file)) {
         const hole = file.holes.within(0, Infinity).find((span) => span.length >= lengthMin);
         if (hole === undefined) break;
-        const range = { file, start: hole.start, length: Math.min(hole.length, wanted) };
+        const range = { file, start: hole.start, length: Math.min(hole.length, preferredBytes) };
         try {
           await this.fillHole(range);
         } catch (error) {
           if (!(error instanceof DiskError && error.code === "NoSpace")) throw error;
-          return filled > 0;
+          return filledBytes > 0;
         }
-        filled += range.length;
+        filledBytes += range.length;
       }
     }
-    return filled > 0;
+    return filledBytes > 0;
   }
 
   /**
@@ -432,21 +432,21 @@ export class DataFiles {
    */
   async grow(length: number, { lengthMin = length, mayFillDisk = false } = {}): Promise<void> {
     if (this.holeBytes > 0 && await this.#fillHolesWithSpare(length)) return;
-    const { fileBytesMin, fileBytesMax, fileShare } = this.#limits;
-    const share = 2 ** Math.floor(Math.log2(Math.max(1, this.#totalBytes / fileShare)));
-    const wanted = Math.min(fileBytesMax, Math.max(fileBytesMin, share));
+    const { fileBytesMin, fileBytesMax, fileSizeDivisor } = this.#limits;
+    const scaledBytes = 2 ** Math.floor(Math.log2(Math.max(1, this.#totalBytes / fileSizeDivisor)));
+    const preferredBytes = Math.min(fileBytesMax, Math.max(fileBytesMin, scaledBytes));
     const { number, disk } = await this.#create();
     try {
-      await this.#allocate(number, {
-        wanted: Math.max(wanted, alignExtent(length)),
+      await this.#allocateFile(number, {
+        preferredBytes: Math.max(preferredBytes, alignExtent(length)),
         length,
         lengthMin,
         disk,
         spareBytesMin: mayFillDisk ? 0 : this.#limits.fileSpareBytes,
       });
     } catch (error) {
-      await this.#changeable.closeFile(disk).catch(() => {});
-      await this.#changeable.remove(dataFileName(number)).catch(() => {});
+      await this.#writableDisk.closeFile(disk).catch(() => {});
+      await this.#writableDisk.remove(dataFileName(number)).catch(() => {});
       throw error;
     }
     this.#add(this.#newFile(number, disk, { number, storeId: this.#storeId }));
@@ -455,10 +455,10 @@ export class DataFiles {
   /** Removes and returns the files without extents. Retains one such file if space for the next extent is scarce. */
   takeUnused(): DataFile[] {
     const unused = this.withSpace().filter((file) => file.isUnused);
-    const isSpare = unused.length === this.#byNumber.size ||
+    const needsSpareFile = unused.length === this.#byNumber.size ||
       this.#largeRangeBytes - unused.reduce((sum, file) => sum + file.free.freeBytes, 0) <
         this.#limits.extentBytesMax;
-    if (isSpare) unused.pop();
+    if (needsSpareFile) unused.pop();
     for (const file of unused) this.#drop(file);
     return unused;
   }
@@ -466,7 +466,7 @@ export class DataFiles {
   /** Deletes a file that {@link takeUnused} returned. */
   async remove(file: DataFile): Promise<void> {
     if (file.disk !== null) await this.#disk.closeFile(file.disk);
-    await this.#changeable.remove(file.name);
+    await this.#writableDisk.remove(file.name);
   }
 
   async close(): Promise<void> {
@@ -477,7 +477,7 @@ export class DataFiles {
     for (const file of files) if (file.disk !== null) await this.#disk.closeFile(file.disk);
   }
 
-  get #changeable(): Disk {
+  get #writableDisk(): Disk {
     assert(this.#writable !== null, "data files must not change before recovery completes");
     return this.#writable;
   }
@@ -488,7 +488,7 @@ export class DataFiles {
       const number = this.#nextNumber++;
       try {
         const options = { create: true, mustBeNew: true };
-        return { number, disk: await this.#changeable.open(dataFileName(number), options) };
+        return { number, disk: await this.#writableDisk.open(dataFileName(number), options) };
       } catch (error) {
         if (!(error instanceof DiskError && error.code === "Exists")) throw error;
       }
@@ -496,24 +496,24 @@ export class DataFiles {
   }
 
   /** Allocates a new file's space. Retries with smaller sizes if the disk is nearly full. */
-  async #allocate(
+  async #allocateFile(
     number: number,
     options:
       & { disk: DiskFile }
-      & Record<"wanted" | "length" | "lengthMin" | "spareBytesMin", number>,
+      & Record<"preferredBytes" | "length" | "lengthMin" | "spareBytesMin", number>,
   ): Promise<void> {
-    const { disk, length, lengthMin, spareBytesMin, wanted } = options;
-    const least = alignExtent(wanted > alignExtent(length) ? length : lengthMin);
+    const { disk, length, lengthMin, spareBytesMin, preferredBytes } = options;
+    const smallestBytes = alignExtent(preferredBytes > alignExtent(length) ? length : lengthMin);
     const tail = encodeFileFooter({ number, storeId: this.#storeId });
-    const sizeBytes = wanted + FILE_FOOTER_BYTES;
-    const spareBytes = wanted > least ? this.#limits.fileSpareBytes : spareBytesMin;
+    const sizeBytes = preferredBytes + FILE_FOOTER_BYTES;
+    const spareBytes = preferredBytes > smallestBytes ? this.#limits.fileSpareBytes : spareBytesMin;
     try {
-      await this.#changeable.allocate(disk, sizeBytes + spareBytes, tail);
-      if (spareBytes > 0) await this.#changeable.allocate(disk, sizeBytes, tail);
+      await this.#writableDisk.allocate(disk, sizeBytes + spareBytes, tail);
+      if (spareBytes > 0) await this.#writableDisk.allocate(disk, sizeBytes, tail);
     } catch (error) {
-      if (wanted <= least) throw error;
-      const smaller = Math.max(least, alignExtent(wanted / 8));
-      await this.#allocate(number, { ...options, wanted: smaller });
+      if (preferredBytes <= smallestBytes) throw error;
+      const smallerBytes = Math.max(smallestBytes, alignExtent(preferredBytes / 8));
+      await this.#allocateFile(number, { ...options, preferredBytes: smallerBytes });
     }
   }
 
@@ -550,8 +550,8 @@ export class DataFiles {
   }
 
   #trackSpace(file: DataFile): void {
-    if (this.#maybeWithSpace.has(file)) return;
-    this.#maybeWithSpace.add(file);
+    if (this.#spaceCandidates.has(file)) return;
+    this.#spaceCandidates.add(file);
     this.#withSpace = null;
   }
 

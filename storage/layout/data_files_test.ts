@@ -36,7 +36,7 @@ Deno.test("DataFiles does not count small gaps in many files as capacity", async
   const disk = newDrive().mount();
   const files = await DataFiles.open(disk, { ...TINY_LIMITS, ...sizes });
   await files.allowChanges(disk, "00000000-0000-4000-8000-000000000000");
-  for (let index = 0; index < 20; index++) await files.takeOrGrow(extentBytes);
+  for (let index = 0; index < 20; index++) await files.allocateOrGrow(extentBytes);
   assert(files.freeBytes > extentBytes);
   assert(!files.hasCapacityFor(extentBytes));
 

@@ -162,7 +162,7 @@ export class Extent implements ExtentFields {
   /** See `ExtentImage`. */
   get hasStaleTail(): boolean {
     const { start } = this;
-    return this.file.mayBeStale(start + this.usedBytes, start + alignExtent(this.sizeBytes));
+    return this.file.overlapsStale(start + this.usedBytes, start + alignExtent(this.sizeBytes));
   }
 
   /** Marks the space after the extent's frames as possibly containing deleted data. */

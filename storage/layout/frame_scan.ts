@@ -45,16 +45,16 @@ export class FrameScanner {
   }
 
   /**
-   * Validates the bytes at `at`. `extentRest` is the distance from there to the end of the extent; the window may be
+   * Validates the bytes at `at`. `extentBytesLeft` is the distance from there to the extent's end; the window may be
    * shorter. After the verdict "frame", `header` holds the frame's fields.
    */
-  validate(at: number, extentRest: number): FrameVerdict {
-    if (extentRest < FRAME_HEADER_BYTES) return "empty";
+  validate(at: number, extentBytesLeft: number): FrameVerdict {
+    if (extentBytesLeft < FRAME_HEADER_BYTES) return "empty";
     const availableBytes = this.#buffer.bytes.length - at;
     if (availableBytes < FRAME_HEADER_BYTES) return "short";
     const { header } = this;
     decodeFrameHeader(this.#buffer.view, at, header);
-    if (!this.#isPlausible(header, extentRest)) return this.#isZero(at) ? "empty" : "bad";
+    if (!this.#isPlausible(header, extentBytesLeft)) return this.#isZero(at) ? "empty" : "bad";
     if (FRAME_HEADER_BYTES + header.bodyBytes > availableBytes) return "short";
     const { bodyBytes } = header;
     return isChecksumValid(this.#buffer, at, { bodyBytes, key: this.#key }) ? "frame" : "bad";
@@ -88,12 +88,12 @@ export class FrameScanner {
   }
 
   /** Cheap checks that run before the checksum is computed. */
-  #isPlausible(header: FrameHeader, extentRest: number): boolean {
+  #isPlausible(header: FrameHeader, extentBytesLeft: number): boolean {
     const owner = this.#owner;
     return header.logId === owner.logId && header.journalEpoch === owner.journalEpoch &&
       header.generation === owner.generation && header.count > 0 &&
       header.entryCount <= header.count &&
-      FRAME_HEADER_BYTES + header.bodyBytes <= extentRest &&
+      FRAME_HEADER_BYTES + header.bodyBytes <= extentBytesLeft &&
       header.unsyncedPositions <= header.firstPosition;
   }
 

@@ -22,7 +22,7 @@ export class FreeSpace {
   #freeBytes = 0;
   #largeRangeBytes = 0;
   /** Upper bound of the largest range's length. Avoids searches that cannot succeed. */
-  #longestAtMost = 0;
+  #longestRangeBound = 0;
 
   /** @param largeRangeBytesMin Minimum length of a range that counts as large. */
   constructor(sizeBytes: number, largeRangeBytesMin = 0) {
@@ -40,43 +40,43 @@ export class FreeSpace {
   }
 
   /** Allocates `length` contiguous bytes (first fit). Returns their start, or -1 if no range is large enough. */
-  take(length: number): number {
-    if (length > this.#longestAtMost) return -1;
+  allocate(length: number): number {
+    if (length > this.#longestRangeBound) return -1;
     let longest = 0;
     for (let index = 0; index < this.#starts.length; index++) {
       const start = this.#starts[index]!;
       const availableBytes = this.#ends[index]! - start;
       if (availableBytes >= length) {
-        this.claim(start, start + length);
+        this.remove(start, start + length);
         return start;
       }
       longest = Math.max(longest, availableBytes);
     }
-    this.#longestAtMost = longest;
+    this.#longestRangeBound = longest;
     return -1;
   }
 
-  /** Like {@link take}, but only within `[from, to)`. */
-  takeWithin(length: number, { from, to }: { from: number; to: number }): number {
-    if (length > this.#longestAtMost) return -1;
+  /** Like {@link allocate}, but only within `[from, to)`. */
+  allocateWithin(length: number, { from, to }: { from: number; to: number }): number {
+    if (length > this.#longestRangeBound) return -1;
     for (let index = this.#firstEndingAfter(from); index < this.#starts.length; index++) {
       const start = Math.max(from, this.#starts[index]!);
       if (start + length > to) return -1;
       if (start + length > this.#ends[index]!) continue;
-      this.claim(start, start + length);
+      this.remove(start, start + length);
       return start;
     }
     return -1;
   }
 
   /** Removes `[start, end)` from the set. Parts of it may already be absent. */
-  claim(start: number, end: number): void {
+  remove(start: number, end: number): void {
     let index = this.#firstEndingAfter(start);
     while (index < this.#starts.length && this.#starts[index]! < end) {
       const [from, to] = [this.#starts[index]!, this.#ends[index]!];
       this.#freeBytes -= Math.min(to, end) - Math.max(from, start);
-      this.#largeRangeBytes += this.#ifLarge(start - from) + this.#ifLarge(to - end) -
-        this.#ifLarge(to - from);
+      this.#largeRangeBytes += this.#largeBytesOf(start - from) + this.#largeBytesOf(to - end) -
+        this.#largeBytesOf(to - from);
       const rest: [number, number][] = [];
       if (from < start) rest.push([from, start]);
       if (end < to) rest.push([end, to]);
@@ -102,19 +102,19 @@ export class FreeSpace {
     const to = joinsAfter ? this.#ends[index]! : end;
     if (joinsBefore) this.#ends[index - 1] = to;
     else if (joinsAfter) this.#starts[index] = from;
-    else this.#insert(index, from, to);
-    if (joinsBefore && joinsAfter) this.#remove(index);
+    else this.#insertAt(index, from, to);
+    if (joinsBefore && joinsAfter) this.#removeAt(index);
     this.#freeBytes += end - start;
-    this.#largeRangeBytes += this.#ifLarge(to - from) - this.#ifLarge(start - from) -
-      this.#ifLarge(to - end);
-    this.#longestAtMost = Math.max(this.#longestAtMost, to - from);
+    this.#largeRangeBytes += this.#largeBytesOf(to - from) - this.#largeBytesOf(start - from) -
+      this.#largeBytesOf(to - end);
+    this.#longestRangeBound = Math.max(this.#longestRangeBound, to - from);
     this.onFree?.();
   }
 
   /** Adds `[start, end)` to the set. Parts of it may already be present. */
   add(start: number, end: number): void {
     if (start >= end) return;
-    this.claim(start, end);
+    this.remove(start, end);
     this.release(start, end);
   }
 
@@ -134,7 +134,7 @@ export class FreeSpace {
   }
 
   /** Yields the intersection of both sets, in ascending order. ⚠ Do not modify either while iterating. */
-  *shared(other: FreeSpace): Generator<Span> {
+  *intersection(other: FreeSpace): Generator<Span> {
     if (other.#freeBytes === 0) return;
     for (const { start, length } of this.within(0, Infinity)) {
       yield* other.within(start, start + length);
@@ -142,10 +142,10 @@ export class FreeSpace {
   }
 
   /** Avoids `splice`, which allocates, because startup inserts millions of ranges. */
-  #insert(index: number, start: number, end: number): void {
+  #insertAt(index: number, start: number, end: number): void {
     const starts = this.#starts, ends = this.#ends;
     if (starts.length === 0) {
-      // Growing an empty array allocates 17 slots, but most files of a large store have only one cold range.
+      // Growing an empty array allocates 17 slots, but the sets of most files hold only one range.
       this.#starts = [start];
       this.#ends = [end];
       return;
@@ -158,7 +158,7 @@ export class FreeSpace {
     ends[index] = end;
   }
 
-  #remove(index: number): void {
+  #removeAt(index: number): void {
     const starts = this.#starts, ends = this.#ends;
     for (let at = index + 1; at < starts.length; at++) {
       starts[at - 1] = starts[at]!;
@@ -168,7 +168,7 @@ export class FreeSpace {
     ends.pop();
   }
 
-  #ifLarge(length: number): number {
+  #largeBytesOf(length: number): number {
     return length >= this.#largeRangeBytesMin ? length : 0;
   }
 

@@ -21,7 +21,7 @@ Deno.test("FreeSpace matches a naive bitmap, and never allocates a byte twice", 
         const within = what === 0
           ? { from: 0, to: SIZE }
           : { from: location, to: location + 2 * length };
-        const start = what === 0 ? space.take(length) : space.takeWithin(length, within);
+        const start = what === 0 ? space.allocate(length) : space.allocateWithin(length, within);
         const naive = isFree.findIndex((_, at) =>
           at >= within.from && at + length <= Math.min(SIZE, within.to) &&
           isFree.slice(at, at + length).every(Boolean)
@@ -37,7 +37,7 @@ Deno.test("FreeSpace matches a naive bitmap, and never allocates a byte twice", 
       } else if (what === 2) {
         const end = Math.min(SIZE, location + length);
         for (let at = location; at < end; at++) if (isFree[at]) owned.push([at, at + 1]);
-        space.claim(location, end);
+        space.remove(location, end);
         isFree.fill(false, location, end);
       }
       assert.equal(space.freeBytes, isFree.filter(Boolean).length);

@@ -13,7 +13,7 @@ export interface StorageLimits {
   fileBytesMin: number;
   fileBytesMax: number;
   /** A new file is about the store's size divided by this, which keeps the unused fraction small. */
-  fileShare: number;
+  fileSizeDivisor: number;
   /**
    * Disk space that must remain free after a data file is created; otherwise a smaller file is created. The store
    * cannot operate without space for checkpoints.
@@ -96,7 +96,7 @@ const MIB = 1024 * KIB;
 export const DEFAULT_LIMITS: StorageLimits = {
   fileBytesMin: 16 * MIB,
   fileBytesMax: 1024 * MIB,
-  fileShare: 32,
+  fileSizeDivisor: 32,
   fileSpareBytes: 4 * MIB,
   freeBytesRetained: 40 * MIB,
   extentBytesMin: 4 * KIB,

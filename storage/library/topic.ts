@@ -40,9 +40,9 @@ export interface TopicHost {
 }
 
 /** Read-ahead size for `readNext`, and the maximum number of cached topics: 64 MiB in total. */
-const AHEAD = { bytes: 256 * 1024, topicsMax: 256 };
+const READ_AHEAD = { bytes: 256 * 1024, topicsMax: 256 };
 /** Storage overhead per entry, including the control record that advances the read position. */
-const ENTRY_BYTES = 16;
+const ENTRY_OVERHEAD_BYTES = 16;
 
 /** Prefix of the topics' log names. It distinguishes them from the logs of a server node. */
 const PREFIX = "t/";
@@ -62,14 +62,14 @@ export class Topic {
   readonly log: Log;
   readonly #host: TopicHost;
   /** One past the last acknowledged entry. Later entries are not yet readable. */
-  #readable: number;
+  #readableEndOffset: number;
   /** Offset of the next entry to return. Valid after {@link #loadReadPosition}. */
-  #next = 0;
+  #readOffset = 0;
   /** The durable read position. */
-  #persisted = 0;
+  #durableOffset = 0;
   #loadingPosition: Promise<void> | null = null;
   /** In-flight read position updates, in order: the record's log position, and the previous read position. */
-  readonly #moves: { position: number; before: number }[] = [];
+  readonly #pendingUpdates: { position: number; previousOffset: number }[] = [];
   /** Tail of the read queue. Reads are serialized, but wait concurrently for their updates to become durable. */
   #readQueue: Promise<unknown> = Promise.resolve();
   /** Bytes consumed since the last trim attempt. */
@@ -80,7 +80,7 @@ export class Topic {
   constructor(log: Log, host: TopicHost) {
     this.log = log;
     this.#host = host;
-    this.#readable = log.endOffset;
+    this.#readableEndOffset = log.endOffset;
   }
 
   /** Resolves on the next acknowledged append, or when {@link wake} is called. */
@@ -92,7 +92,7 @@ export class Topic {
   async next(): Promise<number> {
     await this.#loadReadPosition();
     this.#undoRejected();
-    return this.#next;
+    return this.#readOffset;
   }
 
   /** Appends a batch, and resolves with the offset of its first entry. */
@@ -101,7 +101,7 @@ export class Topic {
     const { endOffset } = this.log;
     const { entryCount } = batch;
     await this.log.append(batch);
-    this.#readable = Math.max(this.#readable, endOffset + entryCount);
+    this.#readableEndOffset = Math.max(this.#readableEndOffset, endOffset + entryCount);
     this.wake();
     return endOffset;
   }
@@ -112,9 +112,9 @@ export class Topic {
       throw new RangeError(`Invalid maxBytes ${maxBytes}: expected a non-negative number.`);
     }
     const entries: TopicEntry[] = [];
-    if (offset >= this.#readable) return entries;
+    if (offset >= this.#readableEndOffset) return entries;
     const reader = new RecordReader((await this.log.readFromOffset(offset, { maxBytes })).bytes);
-    while (offset < this.#readable && reader.next()) {
+    while (offset < this.#readableEndOffset && reader.next()) {
       if (!reader.isControl) entries.push({ offset: offset++, payload: reader.payload().slice() });
     }
     return entries;
@@ -122,9 +122,9 @@ export class Topic {
 
   /** Reads one entry, or up to `maxBytes`, at the read position. Advances the position if `checkpoint` is set. */
   async read(options: { maxBytes: number | null; checkpoint: boolean }): Promise<Uint8Array[]> {
-    const taking = this.#readQueue.then(() => this.#take(options));
-    this.#readQueue = taking.catch(() => {});
-    const { entries, moved } = await taking;
+    const reading = this.#readQueue.then(() => this.#consume(options));
+    this.#readQueue = reading.catch(() => {});
+    const { entries, moved } = await reading;
     // Wait outside the queue, so that the next read can start before this update is durable.
     await moved;
     if (this.#readBytes >= this.#host.trimEveryBytes) void this.trim();
@@ -134,7 +134,7 @@ export class Topic {
   /** Persists the read position, and frees the space before it. */
   async settle(): Promise<void> {
     await this.#readQueue;
-    if (this.#next > this.#persisted) await this.#move(this.#persisted);
+    if (this.#readOffset > this.#durableOffset) await this.#persistPosition(this.#durableOffset);
     await this.trim();
   }
 
@@ -152,35 +152,35 @@ export class Topic {
     return this.#trimming ??= this.#trim().catch(() => {}).finally(() => this.#trimming = null);
   }
 
-  async #take(
+  async #consume(
     { maxBytes, checkpoint }: { maxBytes: number | null; checkpoint: boolean },
   ): Promise<{ entries: TopicEntry[]; moved: Promise<void> | null }> {
     let from: number, entries: TopicEntry[];
     do {
       from = await this.next();
       entries = maxBytes === null
-        ? await this.#takeOne(from, checkpoint)
+        ? await this.#readOne(from, checkpoint)
         : await this.readFrom(from, maxBytes);
       // A rejected update may have rolled back the position while this read was waiting for the disk.
       this.#undoRejected();
-    } while (this.#next !== from);
+    } while (this.#readOffset !== from);
     if (!checkpoint || entries.length === 0) return { entries, moved: null };
-    this.#next = from + entries.length;
-    for (const { payload } of entries) this.#readBytes += payload.length + ENTRY_BYTES;
+    this.#readOffset = from + entries.length;
+    for (const { payload } of entries) this.#readBytes += payload.length + ENTRY_OVERHEAD_BYTES;
     // Compare with the durable position, because everything after it is redelivered after a crash.
-    const isDue = this.#next - this.#persisted >= this.#host.persistEvery;
-    return { entries, moved: isDue ? this.#move(from) : null };
+    const isDue = this.#readOffset - this.#durableOffset >= this.#host.persistEvery;
+    return { entries, moved: isDue ? this.#persistPosition(from) : null };
   }
 
-  async #takeOne(offset: number, checkpoint: boolean): Promise<TopicEntry[]> {
+  async #readOne(offset: number, checkpoint: boolean): Promise<TopicEntry[]> {
     const { ahead } = this.#host;
     let entries = ahead.get(this) ?? [];
-    if (entries[0]?.offset !== offset) entries = await this.readFrom(offset, AHEAD.bytes);
+    if (entries[0]?.offset !== offset) entries = await this.readFrom(offset, READ_AHEAD.bytes);
     const taken = entries.slice(0, 1);
     ahead.delete(this);
     if (checkpoint) entries.shift();
     if (entries.length > 0) ahead.set(this, entries);
-    if (ahead.size > AHEAD.topicsMax) ahead.delete(ahead.keys().next().value!);
+    if (ahead.size > READ_AHEAD.topicsMax) ahead.delete(ahead.keys().next().value!);
     return taken;
   }
 
@@ -196,25 +196,25 @@ export class Topic {
       return null;
     }).then((found) => {
       const moved = found === null ? 0 : new ByteReader(found.payload).u64();
-      this.#next = this.#persisted = Math.max(this.log.startOffset, moved);
+      this.#readOffset = this.#durableOffset = Math.max(this.log.startOffset, moved);
     }).catch((error) => {
       this.#loadingPosition = null;
       throw error;
     });
   }
 
-  /** Appends the read position to the log. If the append is rejected, the position rolls back to `before`. */
-  async #move(before: number): Promise<void> {
-    const offset = this.#next;
-    this.#moves.push({ position: this.log.endPosition, before });
+  /** Appends the read position to the log. If the append is rejected, the position rolls back to `previousOffset`. */
+  async #persistPosition(previousOffset: number): Promise<void> {
+    const offset = this.#readOffset;
+    this.#pendingUpdates.push({ position: this.log.endPosition, previousOffset });
     try {
       await this.log.append(batchOf(new ByteWriter(8).u64(offset).view, "control"));
     } catch (error) {
       this.#undoRejected();
       throw error;
     }
-    this.#moves.shift();
-    this.#persisted = Math.max(this.#persisted, offset);
+    this.#pendingUpdates.shift();
+    this.#durableOffset = Math.max(this.#durableOffset, offset);
   }
 
   /**
@@ -224,16 +224,16 @@ export class Topic {
    */
   #undoRejected(): void {
     const { endPosition } = this.log;
-    for (let last; (last = this.#moves.at(-1)) && last.position >= endPosition;) {
-      this.#next = last.before;
-      this.#moves.pop();
+    for (let last; (last = this.#pendingUpdates.at(-1)) && last.position >= endPosition;) {
+      this.#readOffset = last.previousOffset;
+      this.#pendingUpdates.pop();
     }
   }
 
   async #trim(): Promise<void> {
     const { log } = this;
     this.#readBytes = 0;
-    const offset = Math.min(this.#persisted, log.durableOffset);
+    const offset = Math.min(this.#durableOffset, log.durableOffset);
     if (offset <= log.startOffset) return;
     let position = log.durablePosition;
     if (offset < log.endOffset) {

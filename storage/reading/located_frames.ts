@@ -58,10 +58,10 @@ function cursorAt(frames: LocatedFrames, deps: FrameReaderDeps): ExtentCursor {
       const { buffer, bufferOffset, fileOffset, length } = read;
       const into = buffer.subarray(bufferOffset, bufferOffset + length);
       // Reuse the start of this frame from the previous read. No result has overwritten those bytes.
-      const kept = last.bytes.subarray(fileOffset - last.fileOffset).subarray(0, length);
-      into.set(kept);
-      const rest = { fileOffset: fileOffset + kept.length, into: into.subarray(kept.length) };
-      read.got = kept.length + await deps.readFile(name, rest).catch((error) => {
+      const overlap = last.bytes.subarray(fileOffset - last.fileOffset).subarray(0, length);
+      into.set(overlap);
+      const rest = { fileOffset: fileOffset + overlap.length, into: into.subarray(overlap.length) };
+      read.got = overlap.length + await deps.readFile(name, rest).catch((error) => {
         throw new UnreadableFramesError(`${name}: ${error.message}`);
       });
       last = { fileOffset, bytes: into.subarray(0, read.got) };

@@ -108,8 +108,8 @@ export class LogReader {
       const { at, endLocation, location, validEnd } = from === extent.first.position
         ? this.#cursor(log, { extent, point: null, moreBytes: 0 })
         : await this.#cursorAt(log, { measure: "position", at: from });
-      const written = Math.min(validEnd.position, log.extentsWritten.position);
-      const end = Math.min(to, written), { generation, journalEpoch, start } = extent;
+      const writtenEnd = Math.min(validEnd.position, log.extentsWritten.position);
+      const end = Math.min(to, writtenEnd), { generation, journalEpoch, start } = extent;
       if (end <= from) throw new StaleRead();
       return {
         from,
@@ -119,7 +119,7 @@ export class LogReader {
         at,
         location,
         endLocation,
-        lengthBytes: (endLocation - location) * (end - from) / (written - at.position),
+        lengthBytes: (endLocation - location) * (end - from) / (writtenEnd - at.position),
         logId: log.id,
         journalEpoch,
         generation,
@@ -449,7 +449,7 @@ function hasControlBefore(body: Uint8Array, first: number, position: number): bo
 export function checkRange(log: LogState, position: number): void {
   if (position >= log.start.position && position <= log.endPosition) return;
   throw new OutOfRangeError(
-    `Position ${position} is out of range for log ${log.name}, which spans ${log.start.position} to ${log.endPosition}.`,
+    `Position ${position} is out of range for log ${log.name}, which has positions ${log.start.position} to ${log.endPosition}.`,
   );
 }
 
@@ -461,7 +461,7 @@ export function checkRange(log: LogState, position: number): void {
 function checkOffset(log: LogState, offset: number): void {
   if (offset >= log.start.offset && offset < log.writtenOffset) return;
   throw new OutOfRangeError(
-    `Offset ${offset} is out of range for log ${log.name}, which spans ${log.start.offset} to ${log.writtenOffset}.`,
+    `Offset ${offset} is out of range for log ${log.name}, which has offsets ${log.start.offset} to ${log.writtenOffset}.`,
   );
 }
 

@@ -9,7 +9,7 @@ import type { LogPoint } from "../layout/mod.ts";
 import { type ReadLimits, type ReadResult, RecordReader } from "../common/mod.ts";
 
 /** The contents of a validated frame. */
-interface TakenFrame {
+interface ValidFrame {
   count: number;
   entryCount: number;
   /** Encoded records. */
@@ -27,7 +27,7 @@ export class ReadBuilder {
   readonly #maxRecords: number;
   readonly #wholeFrames: boolean;
   #isContinued = false;
-  readonly #parts: Uint8Array[] = [];
+  readonly #slices: Uint8Array[] = [];
   #bytes = 0;
   #entryCount = 0;
   #firstPosition: number;
@@ -44,7 +44,7 @@ export class ReadBuilder {
   }
 
   /** Adds the requested records of the frame at `at`. Ignores records at or after `validEnd`. */
-  take(frame: TakenFrame, { at, validEnd }: { at: Readonly<LogPoint>; validEnd: number }): void {
+  take(frame: ValidFrame, { at, validEnd }: { at: Readonly<LogPoint>; validEnd: number }): void {
     const { count, entryCount, body } = frame;
     const end = at.position + count;
     if (end <= this.#position) return;
@@ -59,13 +59,13 @@ export class ReadBuilder {
       if (this.count === 0) this.#firstOffset = at.offset;
       this.#add(body, count, entryCount);
     } else {
-      this.#takePart(body, { at, validEnd });
+      this.#addPartialFrame(body, { at, validEnd });
     }
   }
 
   /** @param mayMove Whether the frames are in order in one buffer that may be overwritten. */
   finish({ mayMove, isCutShort = false }: { mayMove: boolean; isCutShort?: boolean }): ReadResult {
-    const bytes = mayMove && this.#parts.length > 1 ? this.#moved() : joinBytes(this.#parts);
+    const bytes = mayMove && this.#slices.length > 1 ? this.#compact() : joinBytes(this.#slices);
     return {
       bytes,
       count: this.count,
@@ -78,13 +78,13 @@ export class ReadBuilder {
   }
 
   #add(bytes: Uint8Array, count: number, entryCount: number): void {
-    this.#parts.push(bytes);
+    this.#slices.push(bytes);
     this.#bytes += bytes.length;
     this.count += count;
     this.#entryCount += entryCount;
   }
 
-  #takePart(
+  #addPartialFrame(
     body: Uint8Array,
     { at, validEnd }: { at: Readonly<LogPoint>; validEnd: number },
   ): void {
@@ -118,14 +118,14 @@ export class ReadBuilder {
   }
 
   /** Compacts the records in place, over the frame headers. This is cheaper than allocating a zeroed buffer. */
-  #moved(): Uint8Array {
-    const { buffer, byteOffset } = this.#parts[0]!;
+  #compact(): Uint8Array {
+    const { buffer, byteOffset } = this.#slices[0]!;
     const bytes = new Uint8Array(buffer, byteOffset, this.#bytes);
     let at = 0;
-    for (const part of this.#parts) {
-      assert(part.buffer === buffer && part.byteOffset >= byteOffset + at, "slices are in order");
-      if (at > 0) bytes.set(part, at);
-      at += part.length;
+    for (const slice of this.#slices) {
+      assert(slice.buffer === buffer && slice.byteOffset >= byteOffset + at, "slices are in order");
+      if (at > 0) bytes.set(slice, at);
+      at += slice.length;
     }
     return bytes;
   }

@@ -66,17 +66,17 @@ export async function findContinuation(
   if (journal === undefined || last === undefined) return { isContinued: "no", position: 0 };
   const { position } = journal.knownEnd;
   const mayContinue = isNearExtentEnd(last, world.limits) &&
-    await mayBeLink(last, { world, position });
+    await isPossibleLink(last, { world, position });
   if (!mayContinue) return { isContinued: "no", position };
   const search = new ContinuationSearch(last, { world, end: journal.knownEnd });
-  return { isContinued: await search.searchFreeSpace(unclaimed(image, world)), position };
+  return { isContinued: await search.searchFreeSpace(freeRanges(image, world)), position };
 }
 
 /** Returns whether the extent is full enough that the bad frame, or the one after it, could be a link. */
 function isNearExtentEnd({ sizeBytes, usedBytes }: ExtentImage, limits: StorageLimits): boolean {
   const { frameBytesTarget, extentWriteBytesMin } = limits;
-  const longest = frameBytes(frameBytesTarget + extentWriteBytesMin);
-  return sizeBytes - usedBytes <= 2 * LINK_BYTES + RECORDS_RESERVE_BYTES + 2 * longest;
+  const frameBytesMax = frameBytes(frameBytesTarget + extentWriteBytesMin);
+  return sizeBytes - usedBytes <= 2 * LINK_BYTES + RECORDS_RESERVE_BYTES + 2 * frameBytesMax;
 }
 
 /**
@@ -84,7 +84,7 @@ function isNearExtentEnd({ sizeBytes, usedBytes }: ExtentImage, limits: StorageL
  * the header fields are all valid, neither the length nor the record matches a link, and only zeroes follow the frame.
  * If the frame also ends in zeroes, a lost sector may have contained a link.
  */
-async function mayBeLink(
+async function isPossibleLink(
   { journalEpoch, generation, fileNumber, start, sizeBytes, usedBytes }: ExtentImage,
   { world, position }: { world: ContinuationWorld; position: number },
 ): Promise<boolean> {
@@ -126,12 +126,12 @@ function isLinkRecord(bytes: Uint8Array): boolean {
 }
 
 /** Returns the ranges of each file that no known log owns, in ascending order and with aligned starts. */
-function unclaimed({ logs }: StoreImage, { coldRanges, files }: ContinuationWorld): ByteRange[] {
+function freeRanges({ logs }: StoreImage, { coldRanges, files }: ContinuationWorld): ByteRange[] {
   const all = [...files.all()];
   const free = new Map(all.map(({ number, sizeBytes }) => [number, new FreeSpace(sizeBytes)]));
   for (const { extents } of [...logs, { extents: coldRanges }]) {
     for (const { fileNumber, start, sizeBytes } of extents) {
-      free.get(fileNumber)?.claim(start, start + alignExtent(sizeBytes));
+      free.get(fileNumber)?.remove(start, start + alignExtent(sizeBytes));
     }
   }
   return all.flatMap((file) =>
@@ -200,15 +200,15 @@ class ContinuationSearch {
 
   /** Searches block by block, and skips unreadable blocks. The journal's known extents are read separately. */
   async #hasContinuationInBlocks(file: DataFile, start: number, length: number): Promise<boolean> {
-    let bad = 0, firstBad = 0;
+    let badBlocks = 0, firstBadOffset = 0;
     for (let at = start; at < start + length; at += EXTENT_ALIGN_BYTES) {
       const got = await this.#tryRead(file.disk!, at, FRAME_HEADER_BYTES);
-      if (got === null && bad++ === 0) firstBad = at;
+      if (got === null && badBlocks++ === 0) firstBadOffset = at;
       if (got !== FRAME_HEADER_BYTES || !this.#isLaterJournalHeader(0)) continue;
       if (await this.#hasContinuationAt(file, at)) return true;
     }
     const text = "failed to read free space; it may contain later journal frames";
-    const where = { file: file.name, fileOffset: firstBad, blocks: bad };
+    const where = { file: file.name, fileOffset: firstBadOffset, blocks: badBlocks };
     this.#world.logger.log("warn", text, where);
     return false;
   }

@@ -26,15 +26,15 @@ export function findMissing(
     owners: Iterable<{ extents: readonly ExtentLocation[] }>;
   },
 ): string[] {
-  const needed = new Map<number, number>();
+  const requiredSizes = new Map<number, number>();
   for (const { extents } of owners) {
     for (const { fileNumber, start, sizeBytes } of extents) {
       const end = start + sizeBytes;
-      if (end > (needed.get(fileNumber) ?? 0)) needed.set(fileNumber, end);
+      if (end > (requiredSizes.get(fileNumber) ?? 0)) requiredSizes.set(fileNumber, end);
     }
   }
   const missing: string[] = [];
-  for (const [fileNumber, endBytes] of [...needed].sort(([a], [b]) => a - b)) {
+  for (const [fileNumber, endBytes] of [...requiredSizes].sort(([a], [b]) => a - b)) {
     const file = files.get(fileNumber);
     const { name, disk, sizeBytes } = file;
     if (disk === null) missing.push(`${name} is missing`);

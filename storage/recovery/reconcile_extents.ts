@@ -18,11 +18,11 @@ export function reconcileExtents(logs: readonly LogImage[], journal: readonly Ex
   for (const log of logs) {
     let isAnyEmpty = false;
     for (const extent of log.extents) {
-      for (const taken of byFile.get(extent.fileNumber) ?? []) {
-        const isApart = taken.start >= extent.start + extent.sizeBytes ||
-          extent.start >= taken.start + taken.sizeBytes;
-        if (isApart) continue;
-        extent.sizeBytes = Math.max(0, taken.start - extent.start);
+      for (const journalExtent of byFile.get(extent.fileNumber) ?? []) {
+        const isDisjoint = journalExtent.start >= extent.start + extent.sizeBytes ||
+          extent.start >= journalExtent.start + journalExtent.sizeBytes;
+        if (isDisjoint) continue;
+        extent.sizeBytes = Math.max(0, journalExtent.start - extent.start);
         isAnyEmpty ||= extent.sizeBytes === 0;
       }
     }

@@ -191,11 +191,11 @@ export async function recover(
     damaged: [],
   };
   for (const log of checkpoint.image.logs) dropTrimmedCorruptRanges(log);
-  const older = takeOlderJournal(checkpoint.image);
+  const olderExtents = takeOlderJournal(checkpoint.image);
   const key = { crc: world.crc, salt: checkpoint.image.salt };
   const recovery = new Recovery(checkpoint.image, { ...world, cold, files, key }, report);
   // ⛔ After a fallback, the older checkpoint's earlier journal extents were already freed and may have been reused.
-  if (!isFallback) recovery.heldExtents.push(...older);
+  if (!isFallback) recovery.heldExtents.push(...olderExtents);
   if (report.clean) recovery.requireFilesOf(checkpoint.image.logs);
   const image = report.clean ? checkpoint.image : await recovery.run();
   const { journaled, unsyncedFrames, heldExtents, catalogCorruption, missing } = recovery;
@@ -305,16 +305,16 @@ class Recovery {
   /** Scans the logs' tails. Most logs end where the checkpoint says, which one small batched read per log confirms. */
   async #scanTails(logs: readonly LogImage[]): Promise<void> {
     const pending: LogImage[] = [];
-    const growing = logs.filter((log) => this.#mayHaveGrown(log));
-    for (let from = 0; from < growing.length; from += PROBES_PER_BATCH) {
-      pending.push(...await this.#probe(growing.slice(from, from + PROBES_PER_BATCH)));
+    const candidates = logs.filter((log) => this.#mayHaveGrown(log));
+    for (let from = 0; from < candidates.length; from += PROBES_PER_BATCH) {
+      pending.push(...await this.#probe(candidates.slice(from, from + PROBES_PER_BATCH)));
     }
     const work = async () => {
       for (let log = pending.pop(); log !== undefined; log = pending.pop()) {
         const scan = new TailScan(log, this.#world);
         const finding = await scan.run(() => {});
-        const isCopy = this.#journalHasAllFrom(log.knownEnd.position, log);
-        if (!isCopy) this.#recordTorn(log, finding);
+        const isFullyJournaled = this.#journalHasAllFrom(log.knownEnd.position, log);
+        if (!isFullyJournaled) this.#recordTorn(log, finding);
         this.#recordScan(scan);
       }
     };
@@ -333,9 +333,9 @@ class Recovery {
   /** Returns the logs that may have frames after their known end. */
   async #probe(logs: readonly LogImage[]): Promise<LogImage[]> {
     const reads: (DiskRead | null)[] = logs.map((log) => this.#probeOf(log));
-    const wanted = reads.filter((read) => read !== null);
-    if (wanted.length > 0) await this.#world.disk.read(wanted);
-    for (const { length } of wanted) this.#report.bytesScanned += length;
+    const probeReads = reads.filter((read) => read !== null);
+    if (probeReads.length > 0) await this.#world.disk.read(probeReads);
+    for (const { length } of probeReads) this.#report.bytesScanned += length;
     return logs.filter((_, index) => {
       const read = reads[index];
       if (read === null || read === undefined) return true;
@@ -391,7 +391,7 @@ class Recovery {
     if (data === undefined) return;
     let end = log.knownEnd.position;
     let isCorrupt = false, isTruncated = false;
-    const joined: DataRecords[] = [];
+    const retained: DataRecords[] = [];
     for (const [index, record] of data.entries()) {
       const { position, count } = record;
       if (position + count <= end) continue;
@@ -404,14 +404,14 @@ class Recovery {
           break;
         }
         recordLostExtentTail(log, record);
-        joined.length = 0;
+        retained.length = 0;
         isCorrupt = true;
       }
       // Skip any leading records that are already in the log's extents.
-      if (count > 0) joined.push(record.from(end));
+      if (count > 0) retained.push(record.from(end));
       end = position + count;
     }
-    if (joined.length > 0) this.journaled.set(log.id, joined);
+    if (retained.length > 0) this.journaled.set(log.id, retained);
     else this.journaled.delete(log.id);
     if (isCorrupt && !isTruncated) this.#clearTorn(log);
     for (const torn of this.#report.torn) if (torn.log === log.name) torn.position = end;
@@ -435,9 +435,9 @@ class Recovery {
   #markUncertainLogs(logs: readonly LogImage[]): void {
     const isAllWritten = isSameBoot(this.#image, this.#world.bootId);
     for (const log of logs) {
-      const mayMiss = (log.durability ?? this.#image.durability) !== "each" && !isAllWritten;
+      const hasLossRisk = (log.durability ?? this.#image.durability) !== "each" && !isAllWritten;
       // A torn journal may have lost the record of any log's newest extent.
-      if (mayMiss || log.damage.length > 0 || this.#catalogIsTorn) log.isUncertain = true;
+      if (hasLossRisk || log.damage.length > 0 || this.#catalogIsTorn) log.isUncertain = true;
     }
   }
 }

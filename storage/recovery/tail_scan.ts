@@ -54,7 +54,7 @@ interface LaterFrame {
 
 /** The state in which the scan of an extent stopped. */
 interface ExtentStop {
-  isGood: boolean;
+  isCleanEnd: boolean;
   /** Whether the scan stopped at bytes that are neither a valid frame nor zeroes. */
   hasInvalidBytes: boolean;
   cursor: ExtentCursor;
@@ -103,7 +103,7 @@ export class TailScan {
     let lostFrom: TailFinding["lostFrom"] = null;
     while (index >= 0 && index < extents.length) {
       const stop = await this.#scanExtent(index, { location, onFrame });
-      if (stop.isGood) {
+      if (stop.isCleanEnd) {
         index++;
         location = 0;
         lostFrom = stop.lostFrom;
@@ -147,7 +147,7 @@ export class TailScan {
   }
 
   /**
-   * Scans the frames of one extent. The result has `isGood` set if they end normally: either this is the last extent,
+   * Scans the frames of one extent. `isCleanEnd` is set if they end normally: either this is the last extent,
    * or the next extent starts where they end.
    */
   async #scanExtent(
@@ -159,17 +159,17 @@ export class TailScan {
     for (;;) {
       const next = this.#log.extents[index + 1];
       if (next !== undefined && next.first.position === cursor.at.position) {
-        return { isGood: true, hasInvalidBytes: false, cursor, lostFrom: null };
+        return { isCleanEnd: true, hasInvalidBytes: false, cursor, lostFrom: null };
       }
       const verdict = cursor.tryValidate() ?? await this.#validate(cursor);
       if (verdict !== "frame") {
         const isEnd = verdict === "empty" && next === undefined;
         const fileOffset = image.start + cursor.location;
-        const mayBeLost = isEnd && isSectorStart(fileOffset);
+        const isAmbiguous = isEnd && isSectorStart(fileOffset);
         // Zeroes mark the end, unless they are a lost sector.
-        const isGood = isEnd && !(mayBeLost && await cursor.hasMoreWithin(LOOK_AHEAD_BYTES));
-        const lostFrom = mayBeLost ? { file: dataFileName(image.fileNumber), fileOffset } : null;
-        return { isGood, hasInvalidBytes: verdict === "bad", cursor, lostFrom };
+        const isCleanEnd = isEnd && !(isAmbiguous && await cursor.hasMoreWithin(LOOK_AHEAD_BYTES));
+        const lostFrom = isAmbiguous ? { file: dataFileName(image.fileNumber), fileOffset } : null;
+        return { isCleanEnd, hasInvalidBytes: verdict === "bad", cursor, lostFrom };
       }
       const { header, at } = cursor;
       if (!header.isContinued) this.#openBatch = null;

@@ -119,9 +119,9 @@ export async function verifyStore(
     const verifier = new Verifier({ disk: reads, files, key }, visitor);
     const logs: VerifiedLog[] = [];
     const { cold } = checkpoint;
-    for (const chosen of selectLogs(image.logs, visitor)) {
+    for (const selectedLog of selectLogs(image.logs, visitor)) {
       // Load into a copy, so that only one cold log's extents are in memory at a time.
-      const log = { ...chosen };
+      const log = { ...selectedLog };
       if (log.cold !== undefined) await cold.makeWarm([log]);
       logs.push(await verifier.verify(log, journaled.get(log.id) ?? []));
     }
@@ -152,9 +152,9 @@ export async function verifyStore(
 }
 
 function selectLogs(logs: readonly LogImage[], visitor: EntryVisitor | null): LogImage[] {
-  const users = logs.filter(({ id }) => id !== CATALOG_LOG_ID);
-  if (visitor === null) return users;
-  const byName = new Map(users.map((log) => [log.name, log]));
+  const userLogs = logs.filter(({ id }) => id !== CATALOG_LOG_ID);
+  if (visitor === null) return userLogs;
+  const byName = new Map(userLogs.map((log) => [log.name, log]));
   return visitor.choose([...byName.keys()]).map((name) => byName.get(name)!);
 }
 

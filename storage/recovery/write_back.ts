@@ -51,20 +51,20 @@ export async function writeBack(
   ranges: readonly UnsyncedFrameRange[],
   world: WriteBackWorld,
 ): Promise<number | null> {
-  const back = new WriteBack(world);
+  const rewriter = new WriteBack(world);
   // ⛔ Process each log's ranges in order. If a frame is evicted, the preceding range appears to end in zeroes, and
   // writes them over that frame. In log order, the frame's own read follows and detects the loss.
-  const left = Map.groupBy(ranges, ({ logId }) => logId).values();
-  const addSome = async () => {
-    for (const ofLog of left) {
-      for (const range of ofLog) if (!await back.add(range)) return false;
+  const remainingLogs = Map.groupBy(ranges, ({ logId }) => logId).values();
+  const runWorker = async () => {
+    for (const logRanges of remainingLogs) {
+      for (const range of logRanges) if (!await rewriter.add(range)) return false;
     }
     return true;
   };
-  const added = await Promise.all(Array.from({ length: READ_CONCURRENCY }, addSome));
-  if (added.includes(false)) return null;
-  await back.finish();
-  return back.bytes;
+  const results = await Promise.all(Array.from({ length: READ_CONCURRENCY }, runWorker));
+  if (results.includes(false)) return null;
+  await rewriter.finish();
+  return rewriter.bytes;
 }
 
 class WriteBack {
@@ -74,7 +74,7 @@ class WriteBack {
   readonly #files = new Set<DiskFile>();
   #pendingBytes = 0;
   /** Serializes commits, because the disk accepts only one at a time. */
-  #committed: Promise<void> = Promise.resolve();
+  #lastCommit: Promise<void> = Promise.resolve();
 
   constructor(world: WriteBackWorld) {
     this.#world = world;
@@ -114,8 +114,8 @@ class WriteBack {
     const writes = this.#writes;
     this.#writes = [];
     this.#pendingBytes = 0;
-    this.#committed = this.#committed.then(() => this.#world.disk.commit(writes, syncs));
-    await this.#committed;
+    this.#lastCommit = this.#lastCommit.then(() => this.#world.disk.commit(writes, syncs));
+    await this.#lastCommit;
   }
 
   async #queueWrite(

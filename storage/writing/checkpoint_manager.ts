@@ -112,7 +112,7 @@ export class CheckpointManager {
   #isRequested = false;
   #writeFailure: unknown = null;
   /** Empty data files whose deletion failed. */
-  readonly #unremoved: DataFile[] = [];
+  readonly #failedRemovals: DataFile[] = [];
   /** Number of checkpoints and journal epochs that this process has started. */
   serial = 0;
   /** The store's group commit. Set by the store after construction. */
@@ -137,8 +137,8 @@ export class CheckpointManager {
   /** The obsolete prefix of a journal extent. ⛔ Neither checkpoint may need it. Earlier extents are already free. */
   get obsoleteJournal(): { extent: Extent; bytes: number } | null {
     const { extent, bytes } = this.#olderStart;
-    const isKept = extent !== null && this.#options.journal.log.extents.includes(extent);
-    return isKept ? { extent, bytes } : null;
+    const isRetained = extent !== null && this.#options.journal.log.extents.includes(extent);
+    return isRetained ? { extent, bytes } : null;
   }
 
   /** Forces a checkpoint that starts after this call. @throws {DiskFullError | DiskError} */
@@ -217,10 +217,10 @@ export class CheckpointManager {
   #isDue(): boolean {
     const { checkpointWriter } = this.#options;
     const { limits } = this.#store;
-    const every = Math.max(limits.checkpointEveryBytes, checkpointWriter.lengthBytes * 16);
+    const intervalBytes = Math.max(limits.checkpointEveryBytes, checkpointWriter.lengthBytes * 16);
     return !checkpointWriter.isWriting && (
       this.#isRequested ||
-      this.commit.frameBytes - this.#frameBytes > every ||
+      this.commit.frameBytes - this.#frameBytes > intervalBytes ||
       this.commit.journalBytes - this.#journalBytes > this.#journalBytesMax()
     );
   }
@@ -261,7 +261,7 @@ export class CheckpointManager {
         if (this.commit.failure === null) await files.remove(file);
       };
       this.#background = this.#background.then(remove).catch((error) => {
-        this.#unremoved.push(file);
+        this.#failedRemovals.push(file);
         logger.log("warn", "failed to delete an empty data file", {
           file: file.name,
           error: String(error),
@@ -273,8 +273,8 @@ export class CheckpointManager {
   /** Waits until the empty data files are deleted, and retries those that failed. @throws {DiskError} */
   async finishRemovals(): Promise<void> {
     await this.#background;
-    for (; this.#unremoved.length > 0; this.#unremoved.shift()) {
-      await this.#store.files.remove(this.#unremoved[0]!);
+    for (; this.#failedRemovals.length > 0; this.#failedRemovals.shift()) {
+      await this.#store.files.remove(this.#failedRemovals[0]!);
     }
   }
 
@@ -414,7 +414,7 @@ export class CheckpointManager {
     const { disk, limits, files, epoch } = this.#store;
     const { journal } = this.#options;
     const bytes = Math.max(limits.journalExtentBytesMin, 2 * LINK_BYTES);
-    const range = await files.takeOrGrow(alignExtent(bytes));
+    const range = await files.allocateOrGrow(alignExtent(bytes));
     const isFresh = range.start >= range.file.writtenBytes;
     range.file.writtenBytes = Math.max(range.file.writtenBytes, range.start + range.length);
     journal.startEpoch(emptyExtent(range, epoch, { first: journal.log.laidOut, isFresh }));
@@ -536,7 +536,7 @@ export class CheckpointManager {
   }
 
   /** Returns the index of the first journal extent that the newest checkpoint on disk needs, or -1 for the last one. */
-  #olderFrom(): number {
+  #firstNeededExtent(): number {
     const { extents } = this.#options.journal.log;
     return this.#checkpointTail === null ? -1 : extents.indexOf(this.#checkpointTail);
   }
@@ -549,17 +549,17 @@ export class CheckpointManager {
   /** Returns the journal's image. Replay starts in the last extent; the others are listed to prevent their reuse. */
   #journalImage(): LogImage {
     const image = copyLogImage(this.#options.journal.log.image());
-    image.extents = image.extents.slice(this.#olderFrom());
+    image.extents = image.extents.slice(this.#firstNeededExtent());
     return image;
   }
 
   #image(journal: LogImage | null): CheckpointContent {
     const { epoch } = this.#store;
     const image = this.#options.describe();
-    const own = journal === null ? [] : [journal];
+    const journalImages = journal === null ? [] : [journal];
     const logs = {
       *[Symbol.iterator]() {
-        yield* own;
+        yield* journalImages;
         yield* image.logs;
       },
     };

@@ -46,7 +46,7 @@ export class CheckpointWriter {
   #sequence: number;
   #lastBytes = 0;
   #writing: Promise<void> | null = null;
-  /** The previous encoding buffer, for reuse. With thousands of logs it has megabytes, which only a major GC frees. */
+  /** The last encoding buffer. It is reused because it can be several megabytes, which only a major GC frees. */
   #buffer: WeakRef<ByteWriter> | null = null;
 
   constructor(
@@ -77,17 +77,17 @@ export class CheckpointWriter {
    * @throws {DiskError}
    */
   write(describe: () => CheckpointContent, pauses: CheckpointPauses | null = null): Promise<void> {
-    return this.#afterOthers(() => {
+    return this.#enqueue(() => {
       const replace = () => this.#replaceOlder(describe(), pauses);
       // ⛔ Write the cold list first. A checkpoint may omit a log only if its cold record is durable.
-      const freezing = pauses === null ? undefined : this.#cold.beforeCheckpoint(pauses.pause);
-      return freezing === undefined ? replace() : freezing.then(replace);
+      const coldListWrite = pauses === null ? undefined : this.#cold.beforeCheckpoint(pauses.pause);
+      return coldListWrite === undefined ? replace() : coldListWrite.then(replace);
     });
   }
 
-  #afterOthers(write: () => Promise<void>): Promise<void> {
-    const before = this.#writing ?? Promise.resolve();
-    const writing = before.catch(() => {}).then(write);
+  #enqueue(write: () => Promise<void>): Promise<void> {
+    const previousWrite = this.#writing ?? Promise.resolve();
+    const writing = previousWrite.catch(() => {}).then(write);
     this.#writing = writing;
     const clear = () => {
       if (this.#writing === writing) this.#writing = null;

@@ -17,20 +17,23 @@ const DELAY_MS_MAX = 5;
 /** Fraction of the expected bytes that ends the delay. It is below 1 because batch sizes vary. */
 const TARGET_FRACTION = 7 / 8;
 /** Maximum number of commits that skip the delay. The number doubles after each delay that times out. */
-const SKIPPED_MAX = 512;
-/** Decay of the skip count per successful delay. Timers fire milliseconds late, so nine in ten delays must succeed. */
-const SKIPPED_DECAY = 15 / 16;
+const SKIP_COUNT_MAX = 512;
+/**
+ * Decay of the skip count per successful delay. A delay that times out is costly, because timers fire milliseconds
+ * late. Delaying therefore pays off only if nine in ten delays succeed.
+ */
+const SKIP_COUNT_DECAY = 15 / 16;
 
 /** Decides whether the next commit waits for more appends. Owned by the group commit. */
 export class CommitDelay {
   readonly #clock: Pick<Clock, "after" | "nowMs">;
   readonly #bytesMin: number;
   /** The target size of the next commit, and the deadline for reaching it. */
-  #enoughBytes = 0;
-  #untilMs = 0;
+  #targetBytes = 0;
+  #deadlineMs = 0;
   #waiting: { resolve: () => void; timer: Timer } | null = null;
   #backOff = 0;
-  #toSkip = 0;
+  #commitsToSkip = 0;
 
   constructor(
     clock: Pick<Clock, "after" | "nowMs">,
@@ -42,32 +45,32 @@ export class CommitDelay {
 
   /** Called after each commit that synced. `bytes` counts its appends and those waiting for the next commit. */
   recordCommit({ bytes, endMs, startMs }: { bytes: number; startMs: number; endMs: number }): void {
-    this.#enoughBytes = bytes < this.#bytesMin ? 0 : TARGET_FRACTION * bytes;
-    this.#untilMs = endMs + Math.min(DELAY_MS_MAX, endMs - startMs);
+    this.#targetBytes = bytes < this.#bytesMin ? 0 : TARGET_FRACTION * bytes;
+    this.#deadlineMs = endMs + Math.min(DELAY_MS_MAX, endMs - startMs);
   }
 
   /** Resolves when the next commit should start, given its current size. Returns `undefined` to start immediately. */
   wait(pendingBytes: number): Promise<void> | undefined {
-    if (pendingBytes >= this.#enoughBytes) return undefined;
-    const leftMs = this.#untilMs - this.#clock.nowMs();
-    if (leftMs <= 0 || this.#toSkip-- > 0) return undefined;
+    if (pendingBytes >= this.#targetBytes) return undefined;
+    const leftMs = this.#deadlineMs - this.#clock.nowMs();
+    if (leftMs <= 0 || this.#commitsToSkip-- > 0) return undefined;
     const timer = this.#clock.after(leftMs, () => this.#end({ hasSucceeded: false }));
     return new Promise((resolve) => this.#waiting = { resolve, timer });
   }
 
   /** Called after each append with the current size of the next commit. */
   recordAppend(pendingBytes: number): void {
-    if (this.#waiting === null || pendingBytes < this.#enoughBytes) return;
-    this.#end({ hasSucceeded: this.#clock.nowMs() <= this.#untilMs });
+    if (this.#waiting === null || pendingBytes < this.#targetBytes) return;
+    this.#end({ hasSucceeded: this.#clock.nowMs() <= this.#deadlineMs });
   }
 
   #end({ hasSucceeded }: { hasSucceeded: boolean }): void {
     const { resolve, timer } = this.#waiting!;
     this.#backOff = hasSucceeded
-      ? SKIPPED_DECAY * this.#backOff
-      : Math.min(SKIPPED_MAX, 2 * this.#backOff + 1);
-    this.#toSkip = hasSucceeded ? 0 : this.#backOff;
-    this.#enoughBytes = 0;
+      ? SKIP_COUNT_DECAY * this.#backOff
+      : Math.min(SKIP_COUNT_MAX, 2 * this.#backOff + 1);
+    this.#commitsToSkip = hasSucceeded ? 0 : this.#backOff;
+    this.#targetBytes = 0;
     this.#waiting = null;
     timer.cancel();
     resolve();

@@ -120,9 +120,9 @@ export class Cycle {
   /** Prepends the catalog records of a rejected cycle. Avoids spread arguments, which could overflow the stack. */
   prependRecords(records: readonly CatalogRecord[]): void {
     this.hasRejectedRecords = true;
-    const later = this.records.splice(0);
+    const newerRecords = this.records.splice(0);
     for (const record of records) this.records.push(record);
-    for (const record of later) this.records.push(record);
+    for (const record of newerRecords) this.records.push(record);
   }
 
   /** Removes the records of new extents, which are either invalid or already in a checkpoint. */
@@ -276,8 +276,8 @@ export class CycleLayout {
       this.#recordPlacement(cycle, { index, isPlaced: placed });
     }
     if (cycle.movingToExtents.size > 0) return this.#layOutMoving(cycle);
-    const isOnly = cycle.dirty.length === 1 && this.data.length === 0;
-    if (isOnly) this.#singleLog.widen(cycle.dirty[0]!, this.list.writes);
+    const isOnlyWrite = cycle.dirty.length === 1 && this.data.length === 0;
+    if (isOnlyWrite) this.#singleLog.widen(cycle.dirty[0]!, this.list.writes);
     return this.layOutJournal(cycle);
   }
 
@@ -367,6 +367,6 @@ function fitsJournalRecord(parts: readonly BufferedRecords[]): boolean {
  */
 function writtenRecord({ id, laidOut, extentsSyncedPosition }: LogState): CatalogRecord {
   const { offset, position } = laidOut;
-  const nothing = { count: 0, entryCount: 0 };
-  return { kind: "data", logId: id, position, offset, ...nothing, extentsSyncedPosition };
+  const zeroCounts = { count: 0, entryCount: 0 };
+  return { kind: "data", logId: id, position, offset, ...zeroCounts, extentsSyncedPosition };
 }

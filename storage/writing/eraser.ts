@@ -74,7 +74,7 @@ export class Eraser {
   /** Logs whose last truncation may not be durable yet. */
   #truncatedLogs = new WeakSet<LogState>();
   /** Whether the last pass failed or could not punch holes. */
-  #isStuck = false;
+  #cannotReturnSpace = false;
   #canPunch = true;
   /** The most recent pass. Never rejects. */
   #pass: Promise<void> = Promise.resolve();
@@ -94,7 +94,7 @@ export class Eraser {
 
   /** Free bytes that the next pass will return to the file system. 0 if the last pass could not return any. */
   get returningBytes(): number {
-    if (!this.#isNeeded || this.#isStuck) return 0;
+    if (!this.#isNeeded || this.#cannotReturnSpace) return 0;
     const { files, limits } = this.#store;
     let bytes = 0;
     for (const file of files.withSpace()) {
@@ -149,9 +149,9 @@ export class Eraser {
       // Erase the other ranges even if the checkpoints fail, because on a full disk that frees space for them.
       await this.#advanceCheckpoints().finally(() => this.#eraseStale());
       await checkpoints.finishRemovals();
-      this.#isStuck = !this.#canPunch;
+      this.#cannotReturnSpace = !this.#canPunch;
     } catch (error) {
-      this.#isNeeded = this.#isStuck = true;
+      this.#isNeeded = this.#cannotReturnSpace = true;
       throw error;
     } finally {
       this.#buffers = null;
@@ -196,7 +196,7 @@ export class Eraser {
     await this.#sync();
     if (hasLostSpace) {
       throw new Error(
-        "Failed to erase a deleted log: its index record is corrupt. Its data is erased after the sealed-log index is rewritten.",
+        "Cannot erase a deleted log yet: its index record is corrupt. The data will be erased when the sealed-log index is next rewritten.",
       );
     }
     if (isDone()) return;
@@ -209,7 +209,7 @@ export class Eraser {
     );
     throw new Error(
       corrupt === undefined
-        ? `Failed to erase deleted data in ${name}: the space is being modified concurrently. The next pass retries.`
+        ? `Failed to erase deleted data in ${name}: the space is being modified concurrently. The next pass will retry.`
         : `Failed to erase deleted data in the unused space of log ${corrupt.name}: the log is corrupt.`,
     );
   }
@@ -220,15 +220,15 @@ export class Eraser {
    */
   async #punchSurplus(): Promise<void> {
     const { files, limits } = this.#store;
-    let keptBytes = 0;
+    let totalRetainedBytes = 0;
     for (const file of [...files.withSpace()]) {
       // After a restart, all free space in a sparse file counts as holes, although some of it is still allocated.
-      for (const range of [...file.holes.shared(file.erasing)]) {
+      for (const range of [...file.holes.intersection(file.erasing)]) {
         await this.#punch({ file, ...range }, file.holes);
       }
       for (const { start, length } of files.punchable(file, file.erasing)) {
-        const kept = Math.min(length, Math.max(0, limits.freeBytesRetained - keptBytes));
-        keptBytes += kept;
+        const kept = Math.min(length, Math.max(0, limits.freeBytesRetained - totalRetainedBytes));
+        totalRetainedBytes += kept;
         await this.#punch({ file, start: start + kept, length: length - kept }, file.free);
       }
     }
@@ -241,7 +241,7 @@ export class Eraser {
       if (!this.#canPunch && source === file.free) return;
       const within = { from: at, to: start + length, bytesMax: PUNCH_BYTES_MAX };
       // ⛔ Remove the range from the allocator, so that no log receives it while the punch is in flight.
-      const range = await commit.runBetweenCycles(() => files.takeUnits(file, source, within));
+      const range = await commit.runBetweenCycles(() => files.removeUnits(file, source, within));
       if (range === null) return;
       const startMs = clock.nowMs();
       const location = { file: file.disk!, fileOffset: range.start, length: range.length };
@@ -267,23 +267,23 @@ export class Eraser {
   }
 
   async #zeroFree(file: DataFile): Promise<void> {
-    for (const range of [...file.free.shared(file.erasing)]) {
+    for (const range of [...file.free.intersection(file.erasing)]) {
       await this.#zero({ file, ...range }, () => file.free);
     }
   }
 
   async #zeroInExtents(logs: readonly LogState[]): Promise<void> {
-    let checked = 0;
+    let checkedCount = 0;
     for (const log of logs) {
       for (const extent of [...log.extents]) {
-        if (++checked % EXTENTS_PER_YIELD === 0) await this.#pause(PAUSE_MS);
+        if (++checkedCount % EXTENTS_PER_YIELD === 0) await this.#pause(PAUSE_MS);
         const { file, start, length } = extent.range;
         if (!file.erasing.overlaps(start, start + length)) continue;
         const unused = () => this.#unusedIn(log, extent);
-        for (const range of [...unused().shared(file.erasing)]) {
+        for (const range of [...unused().intersection(file.erasing)]) {
           await this.#zero({ file, ...range }, unused);
         }
-        if (this.#isSettled(log, extent)) file.erasing.claim(start, start + extent.usedBytes);
+        if (this.#isSettled(log, extent)) file.erasing.remove(start, start + extent.usedBytes);
       }
     }
   }
@@ -317,7 +317,7 @@ export class Eraser {
           if (!this.#store.files.has(file)) return;
           for (const range of [...unused().within(at, end)]) await this.#write({ file, ...range });
         });
-      } else file.erasing.claim(at, end);
+      } else file.erasing.remove(at, end);
       const hasManyFiles = this.#unsyncedFiles.size >= UNSYNCED_FILES_MAX;
       if (hasManyFiles || this.#unsyncedBytes >= UNSYNCED_BYTES_MAX) await this.#sync();
       this.#costBytes += Math.max(RANGE_COST_BYTES_MIN, step.length);

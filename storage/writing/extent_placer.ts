@@ -61,10 +61,10 @@ export class ExtentPlacer {
     stagedFrames: readonly StagedFrame[],
     { staging, records }: { staging: Staging; records: CatalogRecord[] },
   ): boolean | Promise<boolean> {
-    const all = this.#stagedFramesFor(log, stagedFrames, staging);
-    const layOut = () => this.#layOut(log, all, records);
+    const allFrames = this.#stagedFramesFor(log, stagedFrames, staging);
+    const layOut = () => this.#layOut(log, allFrames, records);
     const end = (isPlaced: boolean) => {
-      if (log.hasJournaled) staging.recycle(all);
+      if (log.hasJournaled) staging.recycle(allFrames);
       return isPlaced;
     };
     if (this.tryLayOut(layOut)) return end(true);
@@ -137,14 +137,14 @@ export class ExtentPlacer {
   #layOut(log: LogState, stagedFrames: readonly StagedFrame[], records: CatalogRecord[]): void {
     const { tail } = log;
     const sizeBytes = tail?.sizeBytes ?? 0;
-    const needs: CatalogRecord[] = [];
+    const extentRecords: CatalogRecord[] = [];
     const placed: { extent: Extent; staged: StagedFrame; location: number }[] = [];
     let rest = 0;
     for (const staged of stagedFrames) rest += frameBytes(staged.bodyBytes);
     try {
       for (const staged of stagedFrames) {
         const bytes = frameBytes(staged.bodyBytes);
-        const extent = this.#extentFor(log, { bytes, rest, records: needs });
+        const extent = this.#extentFor(log, { bytes, rest, records: extentRecords });
         placed.push({ extent, staged, location: this.#allocator.seal(log, extent, staged) });
         rest -= bytes;
       }
@@ -152,7 +152,7 @@ export class ExtentPlacer {
       if (error instanceof ExtentSpaceNeeded) this.#allocator.undo(log, { tail, sizeBytes });
       throw error;
     }
-    for (const record of needs) records.push(record);
+    for (const record of extentRecords) records.push(record);
     for (const { extent, staged, location } of placed) {
       this.list.add(extent.file, {
         fileOffset: extent.start + location,
@@ -216,7 +216,7 @@ export class ExtentPlacer {
       return owner.stagedFrames;
     }
     const owner: FrameOwner = { stagedFrames: NO_STAGED_FRAMES, blockOffset: -1 };
-    staging.startBlock(this.#leadOf(log, stagedFrames));
+    staging.startBlock(this.#blockOffsetOf(log, stagedFrames));
     const frames = this.#store.journaled.framesOf(log);
     while (frames.next()) staging.addBuffered(owner, frames);
     for (const staged of stagedFrames) {
@@ -231,7 +231,7 @@ export class ExtentPlacer {
   }
 
   /** Returns the offset within a disk block at which the log continues, or 0 if it needs a new extent. */
-  #leadOf(log: LogState, stagedFrames: readonly StagedFrame[]): number {
+  #blockOffsetOf(log: LogState, stagedFrames: readonly StagedFrame[]): number {
     const { tail } = log;
     if (tail === undefined || tail.journalEpoch !== this.#store.epoch.number) return 0;
     let bytes = log.journaledOnlyBytes;

@@ -70,15 +70,15 @@ export class FrameAllocator {
    *
    * @throws {ExtentSpaceNeeded} if the files have no space. Nothing is changed in that case.
    */
-  add(log: LogState, need: ExtentRequest): { extent: Extent; record: ExtentRecord } {
+  add(log: LogState, request: ExtentRequest): { extent: Extent; record: ExtentRecord } {
     const { epoch, mark } = this.#store;
     const { tail } = log;
-    const keptBytes = tail === undefined || need.tailBytes === 0
+    const keptBytes = tail === undefined || request.tailBytes === 0
       ? 0
-      : Math.min(tail.sizeBytes, alignExtent(need.tailBytes + TERMINATOR_BYTES));
+      : Math.min(tail.sizeBytes, alignExtent(request.tailBytes + TERMINATOR_BYTES));
     if (tail !== undefined && keptBytes === 0) mark.preserve(log);
-    const { range, isFresh } = this.#findRange(log, need, keptBytes);
-    const extent = emptyExtent(range, epoch, { first: need.first, isFresh });
+    const { range, isFresh } = this.#findRange(log, request, keptBytes);
+    const extent = emptyExtent(range, epoch, { first: request.first, isFresh });
     extent.isNew = true;
     const record: ExtentRecord = {
       kind: "extent",
@@ -87,9 +87,9 @@ export class FrameAllocator {
       start: range.start,
       sizeBytes: range.length,
       generation: extent.generation,
-      first: { ...need.first },
+      first: { ...request.first },
       previousBytes: tail === undefined ? -1 : keptBytes,
-      previousUsedBytes: need.tailBytes,
+      previousUsedBytes: request.tailBytes,
       previousLastControl: tail?.laidOutControl ?? -1,
     };
     if (tail !== undefined) {
@@ -105,7 +105,7 @@ export class FrameAllocator {
     for (const extent of log.rollBack()) this.#store.files.release(extent.range);
     if (tail === undefined) return;
     tail.sizeBytes = sizeBytes;
-    this.#store.files.claim(tail.range);
+    this.#store.files.markAllocated(tail.range);
     if (!tail.isFreed) return;
     tail.isFreed = false;
     log.extents.push(tail);
@@ -130,11 +130,11 @@ export class FrameAllocator {
     if (spare !== null) this.#store.files.release(spare);
     const { extentBytesMin, extentBytesMax } = this.#store.limits;
     const useful = Math.max(extentBytesMin, log.allocatedBytes, remainingBytes + TERMINATOR_BYTES);
-    const wanted = Math.max(alignExtent(bytesMin), Math.min(extentBytesMax, alignExtent(useful)));
-    const range = this.#takePreferred(log, wanted) ?? this.#take(wanted, alignExtent(bytesMin));
+    const target = Math.max(alignExtent(bytesMin), Math.min(extentBytesMax, alignExtent(useful)));
+    const range = this.#tryPreferred(log, target) ?? this.#allocate(target, alignExtent(bytesMin));
     if (range === null) {
-      if (spare !== null) this.#store.files.claim(spare);
-      throw new ExtentSpaceNeeded(wanted, this.#floorOf(wanted, alignExtent(bytesMin)));
+      if (spare !== null) this.#store.files.markAllocated(spare);
+      throw new ExtentSpaceNeeded(target, this.#floorOf(target, alignExtent(bytesMin)));
     }
     const isFresh = range.start >= range.file.writtenBytes;
     range.file.writtenBytes = Math.max(range.file.writtenBytes, range.start + range.length);
@@ -145,27 +145,27 @@ export class FrameAllocator {
    * Small writes to never-written space must zero-fill it first (zero_ahead.ts). The journal therefore prefers written
    * space, and maximum-size extents prefer unwritten space. Smaller extents use any space, to avoid wasting it.
    */
-  #takePreferred(log: LogState, wanted: number): ByteRange | null {
-    if (log.id === CATALOG_LOG_ID) return this.#store.files.takeOnly("written", wanted);
-    if (wanted < this.#store.limits.extentBytesMax) return null;
-    return this.#store.files.takeOnly("unwritten", wanted);
+  #tryPreferred(log: LogState, target: number): ByteRange | null {
+    if (log.id === CATALOG_LOG_ID) return this.#store.files.allocateOnly("written", target);
+    if (target < this.#store.limits.extentBytesMax) return null;
+    return this.#store.files.allocateOnly("unwritten", target);
   }
 
-  /** Allocates `wanted` bytes, or a smaller extent if only that fits, for example at the end of a file. */
-  #take(wanted: number, least: number): ByteRange | null {
-    const floor = this.acceptsSmallest ? least : this.#floorOf(wanted, least);
-    for (let length = wanted; length > floor; length = alignExtent(length / 2)) {
-      const range = this.#store.files.take(length);
+  /** Allocates `target` bytes, or a smaller extent if only that fits, for example at the end of a file. */
+  #allocate(target: number, minimum: number): ByteRange | null {
+    const floor = this.acceptsSmallest ? minimum : this.#floorOf(target, minimum);
+    for (let length = target; length > floor; length = alignExtent(length / 2)) {
+      const range = this.#store.files.allocate(length);
       if (range !== null) return range;
       if (length === alignExtent(length / 2)) break;
     }
-    return this.#store.files.take(floor);
+    return this.#store.files.allocate(floor);
   }
 
   /** Returns the minimum extent size that a log accepts unless the disk is full. */
-  #floorOf(wanted: number, least: number): number {
+  #floorOf(target: number, minimum: number): number {
     const { extentBytesMin } = this.#store.limits;
-    return Math.max(least, extentBytesMin, alignExtent(wanted / EXTENT_SHRINK_MAX));
+    return Math.max(minimum, extentBytesMin, alignExtent(target / EXTENT_SHRINK_MAX));
   }
 
   /** Allocates the log's next frame in the extent, and writes its header. Returns its location in the extent. */

@@ -55,10 +55,10 @@ export class GroupCommit {
   /** The journal's own log. */
   readonly #journal: LogState;
   /** The logs with `isUnsynced`. Not a `Set`, which would allocate megabytes to grow again after each checkpoint. */
-  #unsynced: LogState[] = [];
-  readonly #journalDirty: DataFile[] = [];
+  #unsyncedLogs: LogState[] = [];
+  readonly #dirtyJournalFiles: DataFile[] = [];
   /** The files that the in-flight cycle syncs, and the start time of its commit. */
-  readonly #syncing: DataFile[] = [];
+  readonly #filesToSync: DataFile[] = [];
   #startMs = 0;
   /** Approximate bytes of journaled records to move to the extents of busy logs during the next cycle. */
   #busyMoveBytes = 0;
@@ -66,7 +66,7 @@ export class GroupCommit {
   #hasWritten = false;
   #onFailed!: (error: Error) => void;
   #filling: Cycle;
-  readonly #spares: Cycle[] = [];
+  readonly #spareCycles: Cycle[] = [];
   #inFlight: Cycle | null = null;
 
   #isRunning = false;
@@ -251,7 +251,7 @@ export class GroupCommit {
   async #syncWritten(): Promise<void> {
     const dirty = [...this.#store.files.all()].filter((file) => file.isDirty);
     const writes = dirty.map((file) => file.writes);
-    const logs = [this.#journal].concat(this.#unsynced);
+    const logs = [this.#journal].concat(this.#unsyncedLogs);
     const changes = logs.map((log) => log.changes);
     const positions = logs.map((log) => log.extentsWritten.position);
     try {
@@ -272,16 +272,16 @@ export class GroupCommit {
       log.markSynced();
       log.isUnsynced = false;
     }
-    this.#unsynced = this.#unsynced.filter(({ isUnsynced }) => isUnsynced);
+    this.#unsyncedLogs = this.#unsyncedLogs.filter(({ isUnsynced }) => isUnsynced);
   }
 
   #markAllSynced(): void {
-    emptyList(this.#journalDirty);
-    for (const log of this.#unsynced) {
+    emptyList(this.#dirtyJournalFiles);
+    for (const log of this.#unsyncedLogs) {
       log.markSynced();
       log.isUnsynced = false;
     }
-    emptyList(this.#unsynced);
+    emptyList(this.#unsyncedLogs);
     this.#journal.markSynced();
   }
 
@@ -324,7 +324,7 @@ export class GroupCommit {
 
   #takeFilling(): Cycle {
     const cycle = this.#filling;
-    this.#filling = this.#spares.pop() ?? new Cycle(this.#store.pool);
+    this.#filling = this.#spareCycles.pop() ?? new Cycle(this.#store.pool);
     return cycle;
   }
 
@@ -420,7 +420,7 @@ export class GroupCommit {
 
   #recycle(cycle: Cycle): void {
     cycle.clear();
-    this.#spares.push(cycle);
+    this.#spareCycles.push(cycle);
     if (!this.isBacklogged) this.#wake(this.#drainWaiters);
   }
 
@@ -430,14 +430,14 @@ export class GroupCommit {
     for (const file of touched) file.recordWrite();
     if (this.#layout.journalMoved) {
       for (const { file } of this.#journal.extents) {
-        if (touched.includes(file)) addOnce(this.#journalDirty, file);
+        if (touched.includes(file)) addOnce(this.#dirtyJournalFiles, file);
       }
     }
     this.#listFilesToSync(cycle);
-    if (writes.length === 0 && this.#syncing.length === 0) return undefined;
+    if (writes.length === 0 && this.#filesToSync.length === 0) return undefined;
     this.#startMs = this.#store.clock.nowMs();
     this.#hasWritten = true;
-    return this.#store.disk.commit(writes, this.#syncing.map((file) => file.disk!));
+    return this.#store.disk.commit(writes, this.#filesToSync.map((file) => file.disk!));
   }
 
   #finishCommit(cycle: Cycle): void {
@@ -447,10 +447,10 @@ export class GroupCommit {
       this.latency.add(endMs - startMs);
       if (cycle.isAnySynced) this.#delay.recordCommit({ bytes, startMs, endMs });
       this.counts.commits++;
-      this.counts.syncs += this.#syncing.length;
+      this.counts.syncs += this.#filesToSync.length;
     }
     for (const file of this.#layout.list.touched) file.recordWrite();
-    for (const file of this.#syncing) file.isDirty = false;
+    for (const file of this.#filesToSync) file.isDirty = false;
     this.#applyCommit(cycle);
     cycle.isDurable = true;
     cycle.staging.clear();
@@ -458,7 +458,7 @@ export class GroupCommit {
 
   /** Selects the files to sync. Syncing a log also requires syncing the journal, which records the log's extents. */
   #listFilesToSync(cycle: Cycle): void {
-    const files = this.#syncing;
+    const files = this.#filesToSync;
     emptyList(files);
     if (cycle.mustSync) {
       for (const file of this.#store.files.all()) {
@@ -480,7 +480,7 @@ export class GroupCommit {
       }
     }
     anyLogSyncsEveryWrite ||= this.#layout.data.some(({ log }) => log.durability === "each");
-    if (anyLogSyncsEveryWrite) { for (const file of this.#journalDirty) addOnce(files, file); }
+    if (anyLogSyncsEveryWrite) { for (const file of this.#dirtyJournalFiles) addOnce(files, file); }
   }
 
   #applyCommit(cycle: Cycle): void {
@@ -508,7 +508,7 @@ export class GroupCommit {
       this.#journal.moveToExtents(false);
     }
     if (isAnySynced) {
-      emptyList(this.#journalDirty);
+      emptyList(this.#dirtyJournalFiles);
       this.#journal.markSynced();
     }
     if (!cycle.mustSync) return;
@@ -517,7 +517,7 @@ export class GroupCommit {
   }
 
   #markUnsynced(log: LogState): void {
-    if (!log.isUnsynced) this.#unsynced.push(log);
+    if (!log.isUnsynced) this.#unsyncedLogs.push(log);
     log.isUnsynced = true;
     if (log.writtenPosition - log.durablePosition > UNSYNCED_RECORDS_MAX) {
       this.#filling.mustSync = true;
@@ -557,12 +557,12 @@ export class GroupCommit {
         for (const range of cycle.releases.splice(0)) this.#filling.releases.push(range);
       });
     }
-    const full = new DiskFullError(
+    const diskFullError = new DiskFullError(
       `${(error as Error).message} Acknowledged data is safe; free disk space and retry.`,
       { cause: error },
     );
-    cycle.rejectAll(full);
-    for (const log of [...cycle.dirty]) this.#rejectFilling(log, full);
+    cycle.rejectAll(diskFullError);
+    for (const log of [...cycle.dirty]) this.#rejectFilling(log, diskFullError);
   }
 
   /**

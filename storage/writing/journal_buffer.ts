@@ -49,9 +49,9 @@ export class JournalBuffer {
 
   /** Reserves `bytes` at the end, and returns their buffer and offset. */
   extend(bytes: number, writes: BlockWrite[]): { chunk: Chunk; start: number } {
-    const need = bytes + DIRECT_BLOCK_BYTES + TERMINATOR_BYTES;
-    if (this.#chunk === null || this.#end + need > this.#chunk.bytes.length) {
-      this.#nextChunk(need, writes);
+    const neededBytes = bytes + DIRECT_BLOCK_BYTES + TERMINATOR_BYTES;
+    if (this.#chunk === null || this.#end + neededBytes > this.#chunk.bytes.length) {
+      this.#nextChunk(neededBytes, writes);
     }
     const chunk = this.#chunk!;
     const start = this.#end;
@@ -87,16 +87,16 @@ export class JournalBuffer {
     this.#chunk.used = this.#end;
   }
 
-  #nextChunk(need: number, writes: BlockWrite[]): void {
-    const before = this.#chunk;
+  #nextChunk(neededBytes: number, writes: BlockWrite[]): void {
+    const previousChunk = this.#chunk;
     const lead = this.#end % DIRECT_BLOCK_BYTES;
-    const chunk = this.#pool.take(lead + need);
+    const chunk = this.#pool.take(lead + neededBytes);
     chunk.references++;
-    if (before !== null) {
+    if (previousChunk !== null) {
       const blockAt = this.#end - lead;
-      chunk.bytes.set(before.bytes.subarray(blockAt, this.#end), 0);
+      chunk.bytes.set(previousChunk.bytes.subarray(blockAt, this.#end), 0);
       if (blockAt > this.#dirtyFrom) this.#push(writes, blockAt);
-      this.#retired.push(before);
+      this.#retired.push(previousChunk);
     }
     this.#chunk = chunk;
     this.#end = lead;

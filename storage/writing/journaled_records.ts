@@ -26,7 +26,7 @@ const NO_CHUNK: Readonly<Chunk> = new Chunk(new Uint8Array(0));
 class RowBlock {
   readonly numbers = new Uint32Array(BLOCK_ROWS * FIELDS);
   readonly chunks: Chunk[] = new Array<Chunk>(BLOCK_ROWS).fill(NO_CHUNK);
-  freed = 0;
+  freedRows = 0;
 }
 
 /** Iterates over a log's frames, oldest first. ⚠ Valid only until the next call to {@link JournaledRecords}. */
@@ -42,7 +42,7 @@ export class JournaledFrames implements BufferedRecords {
   readonly #blocks: readonly RowBlock[];
   /** Stack of the remaining frames, with the next one on top. */
   readonly #frames: number[] = [];
-  #left = 0;
+  #remaining = 0;
 
   constructor(blocks: readonly RowBlock[]) {
     this.#blocks = blocks;
@@ -51,17 +51,17 @@ export class JournaledFrames implements BufferedRecords {
   /** Positions the iterator before the frame that contains `at`, by walking backward from the log's end. */
   seek(log: LogState, measure: "position" | "offset", at: number): void {
     let { writtenPosition: position, writtenOffset: offset, lastJournaled: frame } = log;
-    let left = 0;
+    let remaining = 0;
     const isPosition = measure === "position";
     while (frame !== NO_FRAME && (isPosition ? position : offset) > at) {
-      this.#frames[left++] = frame;
+      this.#frames[remaining++] = frame;
       const { numbers } = this.#blocks[frame >>> ROW_BITS]!;
       const row = (frame & ROW_MASK) * FIELDS;
       position -= numbers[row + COUNT]!;
       offset -= numbers[row + ENTRIES]!;
       frame = numbers[row + PREVIOUS]!;
     }
-    this.#left = left;
+    this.#remaining = remaining;
     this.position = position;
     this.offset = offset;
     this.count = this.entryCount = 0;
@@ -69,11 +69,11 @@ export class JournaledFrames implements BufferedRecords {
 
   /** Advances to the next frame. Returns false at the end. */
   next(): boolean {
-    if (this.#left === 0) {
+    if (this.#remaining === 0) {
       this.chunk = NO_CHUNK; // Lets the garbage collector free a large buffer.
       return false;
     }
-    const frame = this.#frames[--this.#left]!;
+    const frame = this.#frames[--this.#remaining]!;
     const { chunks, numbers } = this.#blocks[frame >>> ROW_BITS]!;
     const row = (frame & ROW_MASK) * FIELDS;
     this.position += this.count;
@@ -98,7 +98,7 @@ export class JournaledRecords {
   readonly #blocks: RowBlock[] = [];
   readonly #freeBlocks: number[] = [];
   /** The next frame number. At a block boundary, a new block must be allocated. */
-  #next = 0;
+  #nextFrame = 0;
   readonly #frames = new JournaledFrames(this.#blocks);
   readonly #logs = new Set<LogState>();
   readonly #busyLogs = new Set<LogState>();
@@ -112,11 +112,11 @@ export class JournaledRecords {
 
   /** Retains the records' buffer, and returns a frame number. Pass it to {@link add} or {@link release}. */
   newFrame(records: BufferedRecords): number {
-    if ((this.#next & ROW_MASK) === 0) {
+    if ((this.#nextFrame & ROW_MASK) === 0) {
       const block = this.#freeBlocks.pop() ?? this.#blocks.push(new RowBlock()) - 1;
-      this.#next = block * BLOCK_ROWS;
+      this.#nextFrame = block * BLOCK_ROWS;
     }
-    const frame = this.#next++;
+    const frame = this.#nextFrame++;
     const { chunks, numbers } = this.#blocks[frame >>> ROW_BITS]!;
     const row = (frame & ROW_MASK) * FIELDS;
     records.chunk.references++;
@@ -190,12 +190,12 @@ export class JournaledRecords {
   dropBefore(log: LogState, position: number): void {
     let frame = log.lastJournaled;
     if (frame === NO_FRAME) return;
-    const kept: number[] = [];
+    const retainedFrames: number[] = [];
     for (let at = log.writtenPosition; frame !== NO_FRAME;) {
       const { numbers } = this.#blocks[frame >>> ROW_BITS]!;
       const row = (frame & ROW_MASK) * FIELDS;
       at -= numbers[row + COUNT]!;
-      if (at >= position) kept.push(frame);
+      if (at >= position) retainedFrames.push(frame);
       else this.#free(frame);
       frame = numbers[row + PREVIOUS]!;
     }
@@ -204,7 +204,7 @@ export class JournaledRecords {
     log.lastJournaled = NO_FRAME;
     this.#logs.delete(log);
     if (this.#busyLogs.size > 0) this.#busyLogs.delete(log);
-    while (kept.length > 0) this.#link(log, kept.pop()!);
+    while (retainedFrames.length > 0) this.#link(log, retainedFrames.pop()!);
   }
 
   /** Appends a frame and returns its size. ⛔ A log's first frame must be from the last cycle ({@link hasOld}). */
@@ -228,8 +228,8 @@ export class JournaledRecords {
     const block = this.#blocks[frame >>> ROW_BITS]!;
     this.#pool.release(block.chunks[frame & ROW_MASK]!);
     block.chunks[frame & ROW_MASK] = NO_CHUNK;
-    if (++block.freed < BLOCK_ROWS) return;
-    block.freed = 0;
+    if (++block.freedRows < BLOCK_ROWS) return;
+    block.freedRows = 0;
     this.#freeBlocks.push(frame >>> ROW_BITS);
   }
 }

@@ -80,9 +80,9 @@ export class RecordMover {
     // deletion records behind them, which are the only way to free space.
     const logsMax = logs.size;
     const length = this.#journal.bytesToReserveFor(logsMax);
-    let held: ByteRange | null = null;
+    let reservedRange: ByteRange | null = null;
     try {
-      if (length > 0) held = await this.#store.files.takeOrGrow(length);
+      if (length > 0) reservedRange = await this.#store.files.allocateOrGrow(length);
     } catch (error) {
       if (!isNoSpace(error)) throw error;
       this.wasOutOfSpace = true;
@@ -91,7 +91,7 @@ export class RecordMover {
     try {
       await this.#place(logs, { bytesMax, logsMax, next });
     } finally {
-      if (held !== null) this.#store.files.release(held);
+      if (reservedRange !== null) this.#store.files.release(reservedRange);
     }
     const { writes, touched } = this.#placer.list;
     for (const file of touched) file.recordWrite();

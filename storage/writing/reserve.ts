@@ -30,7 +30,7 @@ const RETRY_MS = 500;
 const AHEAD_BYTES = { min: 4 * 1024 * 1024, max: 256 * 1024 * 1024 };
 
 /** Space to reserve for a checkpoint and a snapshot, as a multiple of their current size. */
-const START_BYTES_FACTOR = 1.25;
+const STARTUP_BYTES_FACTOR = 1.25;
 
 /** The amount of reserved space, and the logs that may use it. */
 export interface ReserveOptions {
@@ -52,7 +52,7 @@ export class Reserve {
   readonly #world: Pick<StoreDeps, "clock" | "disk" | "files" | "logger">;
   readonly #options: ReserveOptions | null;
   /** Size of the file in bytes, or 0 if it does not exist. */
-  #heldBytes = 0;
+  #reservedBytes = 0;
   #journaledOnlyBytes = 0;
   #checkpointBytes = 0;
   /** The critical logs. The size of Raft's log (the last snapshot plus later changes) bounds the next snapshot. */
@@ -60,7 +60,7 @@ export class Reserve {
   /** Whether the file is below its target size for lack of disk space. */
   #isUndersized = false;
   /** The error message if the file could not be created for a reason other than lack of space. */
-  #reason: string | null = null;
+  #lastError: string | null = null;
   #isFullLogged = false;
   #work: Promise<void> | null = null;
   #nextTryMs = -Infinity;
@@ -78,8 +78,8 @@ export class Reserve {
   async begin(checkpointBytes: number): Promise<void> {
     if (this.#options === null) return;
     this.#checkpointBytes ||= checkpointBytes;
-    this.#heldBytes = this.#world.files.otherFiles.get(RESERVE_FILE) ?? 0;
-    if (this.#heldBytes < this.#targetBytes()) await this.#hold();
+    this.#reservedBytes = this.#world.files.otherFiles.get(RESERVE_FILE) ?? 0;
+    if (this.#reservedBytes < this.#targetBytes()) await this.#reserveSpace();
   }
 
   /**
@@ -88,10 +88,10 @@ export class Reserve {
    */
   growForCheckpoint(lengthBytes: number): Promise<void> | undefined {
     this.#checkpointBytes = lengthBytes;
-    if (this.#heldBytes === 0 || this.#targetBytes() <= this.#heldBytes) return undefined;
+    if (this.#reservedBytes === 0 || this.#targetBytes() <= this.#reservedBytes) return undefined;
     // The backoff applies only after a failure.
-    if (!this.#isUndersized && this.#reason === null) this.#nextTryMs = -Infinity;
-    this.#maybeHold();
+    if (!this.#isUndersized && this.#lastError === null) this.#nextTryMs = -Infinity;
+    this.#maybeReserve();
     return this.#work ?? undefined;
   }
 
@@ -101,21 +101,21 @@ export class Reserve {
    * @throws {DiskFullError} if the file is missing or undersized, and cannot be restored now.
    */
   async requireReservedSpace(): Promise<void> {
-    if (this.#isHeld) return;
-    this.#maybeHold();
+    if (this.#isReserved) return;
+    this.#maybeReserve();
     await this.#work;
-    if (this.#isHeld) return;
+    if (this.#isReserved) return;
     throw new DiskFullError("The disk is full except for reserved space. Free disk space.");
   }
 
-  get #isHeld(): boolean {
-    return this.#options === null || (this.#heldBytes > 0 && !this.#isUndersized);
+  get #isReserved(): boolean {
+    return this.#options === null || (this.#reservedBytes > 0 && !this.#isUndersized);
   }
 
   /** Updates the size of the records that are only in the journal, and grows the file if necessary. */
   setJournaledBytes(journaledOnlyBytes: number): void {
     this.#journaledOnlyBytes = journaledOnlyBytes;
-    if (this.#heldBytes > 0 && this.#targetBytes() > this.#heldBytes) this.#maybeHold();
+    if (this.#reservedBytes > 0 && this.#targetBytes() > this.#reservedBytes) this.#maybeReserve();
   }
 
   #targetBytes(): number {
@@ -128,32 +128,32 @@ export class Reserve {
     const { min, max } = this.#options.aheadBytes ?? AHEAD_BYTES;
     let aheadBytes = min;
     while (aheadBytes < 2 * this.#journaledOnlyBytes && aheadBytes < max) aheadBytes *= 2;
-    return this.#options.bytes + aheadBytes + this.#startBytes();
+    return this.#options.bytes + aheadBytes + this.#startupBytes();
   }
 
   /** Returns the space for a checkpoint and a snapshot beyond the base size, rounded up to a whole step. */
-  #startBytes(): number {
+  #startupBytes(): number {
     const { aheadBytes: { min: stepBytes } = AHEAD_BYTES, bytes } = this.#options!;
-    let written = this.#checkpointBytes;
-    for (const log of this.criticalLogs) written += log.payloadBytes;
-    const uncovered = START_BYTES_FACTOR * written - bytes / 2;
-    return uncovered <= 0 ? 0 : Math.ceil(uncovered / stepBytes) * stepBytes;
+    let stateBytes = this.#checkpointBytes;
+    for (const log of this.criticalLogs) stateBytes += log.payloadBytes;
+    const excessBytes = STARTUP_BYTES_FACTOR * stateBytes - bytes / 2;
+    return excessBytes <= 0 ? 0 : Math.ceil(excessBytes / stepBytes) * stepBytes;
   }
 
   /** Returns an error if the batch may not use the remaining space, or `null` if it may be appended. */
   rejection(logName: string, batch: RecordBatch): Error | null {
-    if (this.#options === null || this.#isHeld) return null;
+    if (this.#options === null || this.#isReserved) return null;
     // Allow control records, which are small and which consumers depend on: a read advances the shared cursor, and
     // `read_committed` consumers wait for transaction markers.
     if (!hasMessages(batch) || this.accessFor(logName, false) !== null) return null;
     const { bytes, urgent } = this.#options;
     // Ignore small gaps. A large store always has many, but large appends cannot use them and would use the reserve.
-    const neededBytes = bytes + (urgent?.bytes ?? 0) + this.#startBytes();
+    const neededBytes = bytes + (urgent?.bytes ?? 0) + this.#startupBytes();
     if (this.#world.files.hasCapacityFor(neededBytes)) return null;
-    this.#maybeHold();
-    if (this.#reason !== null) {
+    this.#maybeReserve();
+    if (this.#lastError !== null) {
       return new DiskFullError(
-        `Failed to reserve disk space (${this.#reason}). Nothing was appended; fix the cause and retry.`,
+        `Failed to reserve disk space (${this.#lastError}). Nothing was appended; fix the cause and retry.`,
       );
     }
     this.#logFull();
@@ -163,12 +163,12 @@ export class Reserve {
   }
 
   /** Awaits `work`. On a disk-full error, releases the given part of the reserve so that a retry can succeed. */
-  async watch<T>(share: ReserveAccess, work: Promise<T>): Promise<T> {
+  async watch<T>(access: ReserveAccess, work: Promise<T>): Promise<T> {
     try {
       return await work;
     } catch (error) {
       if (error instanceof DiskFullError) {
-        if (share === "critical") await this.#releaseAll();
+        if (access === "critical") await this.#releaseAll();
         else await this.#releaseUrgentPart();
       }
       throw error;
@@ -198,11 +198,11 @@ export class Reserve {
     this.#world.logger.log("warn", "disk is full; rejecting appends until space is freed");
   }
 
-  #maybeHold(): void {
+  #maybeReserve(): void {
     if (this.#work !== null || this.#world.clock.nowMs() < this.#nextTryMs) return;
     if (this.#options?.urgent?.logs.size) return; // Urgent logs currently need the free space.
     this.#nextTryMs = this.#world.clock.nowMs() + RETRY_MS;
-    this.#work = this.#hold().finally(() => this.#work = null);
+    this.#work = this.#reserveSpace().finally(() => this.#work = null);
   }
 
   async #resize(bytes: number): Promise<void> {
@@ -211,36 +211,36 @@ export class Reserve {
       await this.#world.disk.allocate(file, bytes);
     } finally {
       // A failed call may have truncated the file.
-      this.#heldBytes = Math.min(this.#heldBytes, file.sizeBytes);
+      this.#reservedBytes = Math.min(this.#reservedBytes, file.sizeBytes);
       await this.#world.disk.closeFile(file);
     }
-    this.#heldBytes = bytes;
+    this.#reservedBytes = bytes;
   }
 
-  async #hold(): Promise<void> {
+  async #reserveSpace(): Promise<void> {
     try {
       await this.#resize(this.#targetBytes()).catch(async (error) => {
         // If the urgent part does not fit, reserve at least the critical part.
-        const isUrgentLeft = this.#options?.urgent !== undefined && isNoSpace(error);
-        if (isUrgentLeft && this.#heldBytes < this.#criticalBytes()) {
+        const urgentDoesNotFit = this.#options?.urgent !== undefined && isNoSpace(error);
+        if (urgentDoesNotFit && this.#reservedBytes < this.#criticalBytes()) {
           await this.#resize(this.#criticalBytes());
         }
         throw error;
       });
       this.#isUndersized = false;
-      this.#reason = null;
+      this.#lastError = null;
       if (this.#isFullLogged) this.#world.logger.log("info", "disk space is available again");
       this.#isFullLogged = false;
     } catch (error) {
-      if (this.#heldBytes === 0) await this.#world.disk.remove(RESERVE_FILE).catch(() => {});
+      if (this.#reservedBytes === 0) await this.#world.disk.remove(RESERVE_FILE).catch(() => {});
       if (isNoSpace(error)) {
         this.#isUndersized = true;
-        this.#reason = null;
+        this.#lastError = null;
         return;
       }
       // An existing file retains its size.
-      this.#reason = (error as Error).message;
-      this.#world.logger.log("warn", "failed to reserve disk space", { reason: this.#reason });
+      this.#lastError = (error as Error).message;
+      this.#world.logger.log("warn", "failed to reserve disk space", { reason: this.#lastError });
     }
   }
 
@@ -248,7 +248,7 @@ export class Reserve {
   async #releaseUrgentPart(): Promise<void> {
     await this.#work;
     const criticalBytes = this.#criticalBytes();
-    if (this.#heldBytes <= criticalBytes) return;
+    if (this.#reservedBytes <= criticalBytes) return;
     this.#isUndersized = true;
     this.#nextTryMs = this.#world.clock.nowMs() + RETRY_MS;
     await this.#resize(criticalBytes).catch((error) =>
@@ -260,10 +260,10 @@ export class Reserve {
 
   async #releaseAll(): Promise<void> {
     await this.#work;
-    if (this.#heldBytes === 0) return;
-    const bytes = this.#heldBytes;
-    this.#heldBytes = 0;
-    this.#reason = null;
+    if (this.#reservedBytes === 0) return;
+    const bytes = this.#reservedBytes;
+    this.#reservedBytes = 0;
+    this.#lastError = null;
     this.#nextTryMs = this.#world.clock.nowMs() + RETRY_MS;
     try {
       await this.#world.disk.remove(RESERVE_FILE);

@@ -21,7 +21,7 @@ const EXIT_FRACTION = 1 / 2;
  * Cap on the counted bytes, as a multiple of the threshold. With this cap, the fast path ends after at most five cycles
  * that include other logs.
  */
-const COUNTED_MAX = 16;
+const CAP_FACTOR = 16;
 /** Zero-fill size relative to the journal's. It is smaller, because a log always writes to new space. */
 const ZERO_FILL_FRACTION = 1 / 8;
 
@@ -45,16 +45,16 @@ export class SingleLogWrites {
   /** Returns whether a cycle uses the fast path. Call it once per cycle, with `null` if the cycle has several logs. */
   accepts(log: LogState | null, bytes: number): boolean {
     const { singleLogBytesMin } = this.#limits;
-    const stayBytes = EXIT_FRACTION * singleLogBytesMin;
+    const exitBytes = EXIT_FRACTION * singleLogBytesMin;
     if (log !== this.#log) {
       this.#singleLogBytes /= 2;
-      if (this.#singleLogBytes >= stayBytes) return false;
+      if (this.#singleLogBytes >= exitBytes) return false;
       this.#log = log;
       this.#singleLogBytes = 0;
     }
     if (log === null) return false;
-    this.#singleLogBytes = Math.min(this.#singleLogBytes + bytes, COUNTED_MAX * singleLogBytesMin);
-    return this.#singleLogBytes >= (log.writesToExtents ? stayBytes : singleLogBytesMin);
+    this.#singleLogBytes = Math.min(this.#singleLogBytes + bytes, CAP_FACTOR * singleLogBytesMin);
+    return this.#singleLogBytes >= (log.writesToExtents ? exitBytes : singleLogBytesMin);
   }
 
   /**
@@ -65,20 +65,20 @@ export class SingleLogWrites {
     const extent = log.tail!, write = writes.at(-1)!;
     const { buffer, bufferOffset, fileOffset, length } = write;
     const startBytes = fileOffset - extent.start;
-    const lead = startBytes % DIRECT_BLOCK_BYTES;
-    const hasLead = lead === 0 ||
+    const prefix = startBytes % DIRECT_BLOCK_BYTES;
+    const hasPrefix = prefix === 0 ||
       (extent === this.#extent && startBytes === this.#endBytes && log.changes === this.#changes);
-    const isRead = log.cachedWrites > 0;
-    if (isRead) {
+    const wasRecentlyRead = log.cachedWrites > 0;
+    if (wasRecentlyRead) {
       log.cachedWrites--;
       write.throughCache = true;
-    } else if (writes.length === 1 && hasLead && bufferOffset % DIRECT_BLOCK_BYTES === lead) {
+    } else if (writes.length === 1 && hasPrefix && bufferOffset % DIRECT_BLOCK_BYTES === prefix) {
       const end = alignBlock(bufferOffset + length);
       write.throughCache = false;
-      write.bufferOffset -= lead;
-      write.fileOffset -= lead;
+      write.bufferOffset -= prefix;
+      write.fileOffset -= prefix;
       write.length = end - write.bufferOffset;
-      buffer.set(this.#block.subarray(0, lead), write.bufferOffset);
+      buffer.set(this.#block.subarray(0, prefix), write.bufferOffset);
       buffer.fill(0, bufferOffset + length, end);
     }
     // ⛔ With several writes, the buffer after the last write may contain the frames of another write.
@@ -87,7 +87,7 @@ export class SingleLogWrites {
     }
     const framesEnd = bufferOffset + extent.laidOutBytes - startBytes;
     const blockAt = framesEnd - extent.laidOutBytes % DIRECT_BLOCK_BYTES;
-    if (isRead || blockAt < write.bufferOffset) return this.invalidate();
+    if (wasRecentlyRead || blockAt < write.bufferOffset) return this.invalidate();
     this.#block.set(buffer.subarray(blockAt, framesEnd));
     this.#extent = extent;
     this.#endBytes = extent.laidOutBytes;

@@ -89,9 +89,9 @@ export class ChunkPool {
     assert(chunk.references >= 0, "a buffer's reference count is never negative");
     if (chunk.references > 0) return;
     // Oversized buffers, allocated for a single large batch, are not pooled.
-    const keeps = chunk.isPooled && chunk.bytes.length === this.limits.chunkBytes &&
+    const isReusable = chunk.isPooled && chunk.bytes.length === this.limits.chunkBytes &&
       this.#idle.length < this.limits.chunksPooled;
-    if (!keeps) return;
+    if (!isReusable) return;
     chunk.used = 0;
     this.#idle.push(chunk);
   }
@@ -181,7 +181,7 @@ export class Staging {
   readonly #limits: StorageLimits;
   #chunk: Chunk | null = null;
   /** The newest staged frame, which is the only one that can grow. */
-  #open: StagedFrame | null = null;
+  #openFrame: StagedFrame | null = null;
   #openOwner: FrameOwner | null = null;
   /** Required offset of the next frame within its block, or -1 if any offset is allowed. */
   #lead = -1;
@@ -241,9 +241,9 @@ export class Staging {
     const merged: StagedFrame[] = [];
     for (const staged of stagedFrames) {
       const last = merged.at(-1);
-      const joins = last !== undefined && !last.isContinued && !staged.isContinued &&
+      const canMerge = last !== undefined && !last.isContinued && !staged.isContinued &&
         this.#isOneFrame(last.bodyBytes + staged.bodyBytes, last.count + staged.count);
-      if (joins) merged[merged.length - 1] = this.#join(last, staged);
+      if (canMerge) merged[merged.length - 1] = this.#join(last, staged);
       else merged.push(staged);
     }
     owner.stagedFrames = merged;
@@ -252,14 +252,14 @@ export class Staging {
   /** Closes the newest frame to further appends. */
   closeOpen(): void {
     this.#close();
-    this.#open = this.#openOwner = null;
+    this.#openFrame = this.#openOwner = null;
     // The next frame may belong to another log, so leave space for the terminating zeroes.
     if (this.#chunk !== null) this.#chunk.used += TERMINATOR_BYTES;
   }
 
   /** Makes the next frame start at offset `lead` of a new block. */
   startBlock(lead: number): void {
-    if (this.#open !== null) this.closeOpen();
+    if (this.#openFrame !== null) this.closeOpen();
     this.#lead = lead;
     const chunk = this.#chunk;
     if (chunk === null) return;
@@ -270,7 +270,7 @@ export class Staging {
 
   /** Closes the newest frame, and reserves the remainder of its last block for it. */
   endBlock(): void {
-    const staged = this.#open;
+    const staged = this.#openFrame;
     if (staged === null) return;
     staged.ownsBlock = true;
     this.closeOpen();
@@ -293,11 +293,11 @@ export class Staging {
   clear(): void {
     for (const chunk of this.chunks) this.#pool.release(chunk);
     emptyList(this.chunks);
-    this.#chunk = this.#open = this.#openOwner = null;
+    this.#chunk = this.#openFrame = this.#openOwner = null;
     this.#lead = -1;
   }
 
-  /** Splits a large batch into several frames, so that reading one record does not require checksumming all. */
+  /** Splits a large batch into several frames, so that reading one record doesn't checksum the entire batch. */
   #addLarge(owner: FrameOwner, { bytes }: RecordBatch): void {
     const reader = new RecordReader(bytes);
     let start = 0, end = 0, count = 0, entryCount = 0;
@@ -323,7 +323,7 @@ export class Staging {
 
   /** Returns the owner's open frame if the additional data fits, and otherwise a new frame. */
   #frameFor(owner: FrameOwner, bytes: number, positions: number): StagedFrame {
-    const open = this.#open;
+    const open = this.#openFrame;
     return this.#openOwner === owner && this.#fits(open!, bytes, positions)
       ? open!
       : this.#begin(owner, bytes);
@@ -343,8 +343,8 @@ export class Staging {
     }
     const lead = this.#lead;
     this.#lead = -1;
-    const need = capacityFor(FRAME_HEADER_BYTES + bodyBytes);
-    const chunk = this.#chunkWith(isSameOwner ? need : need + TERMINATOR_BYTES, {
+    const neededBytes = capacityFor(FRAME_HEADER_BYTES + bodyBytes);
+    const chunk = this.#chunkWith(isSameOwner ? neededBytes : neededBytes + TERMINATOR_BYTES, {
       // Preserve the log's block alignment when it continues in a new buffer.
       lead: lead < 0 && isSameOwner ? this.#chunk!.used % DIRECT_BLOCK_BYTES : Math.max(0, lead),
     });
@@ -356,7 +356,7 @@ export class Staging {
     const stagedFrames = owner.stagedFrames as StagedFrame[];
     if (stagedFrames !== NO_STAGED_FRAMES) stagedFrames.push(staged);
     else owner.stagedFrames = this.#listOf(staged);
-    this.#open = staged;
+    this.#openFrame = staged;
     this.#openOwner = owner;
     return staged;
   }
@@ -368,7 +368,7 @@ export class Staging {
   }
 
   #close(): void {
-    const staged = this.#open;
+    const staged = this.#openFrame;
     if (staged !== null) staged.chunk.used = staged.start + frameBytes(staged.bodyBytes);
   }
 
@@ -394,7 +394,7 @@ export class Staging {
   }
 
   #join(first: StagedFrame, second: StagedFrame): StagedFrame {
-    const isOpen = this.#open === first && this.#fits(first, second.bodyBytes, second.count);
+    const isOpen = this.#openFrame === first && this.#fits(first, second.bodyBytes, second.count);
     const target = isOpen ? first : this.#copyOf(first, second.bodyBytes);
     target.chunk.copy(target.end, second.chunk, second.bodyStart, second.end);
     target.end += second.bodyBytes;

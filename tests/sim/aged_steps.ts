@@ -13,7 +13,7 @@ import { totalSegmentsOf } from "../../server/metadata/mod.ts";
 import { problemLine, problemsOf } from "../../server/reports/mod.ts";
 import {
   Backup,
-  leavingInBucket,
+  planInPlace,
   planRestore,
   restore,
 } from "../../server/features/backup/restore/mod.ts";
@@ -146,7 +146,7 @@ export class AgedSteps {
     });
     for (const machine of machines) machine.kill();
     const restored = Backup.open({ store, clock, crc32c }, { clusterId })
-      .then((backup) => planRestore(backup, {})).then(leavingInBucket).then((plan) => {
+      .then((backup) => planRestore(backup, {})).then(planInPlace).then((plan) => {
         assert.ok(plan.bytes < 16 * MIB, `it downloads ${plan.bytes} bytes`);
         const world = { disk: target.drive.mount(), clock, random: new SeededRandom("restore") };
         return restore(plan, world, { nodeId: target.nodeId });

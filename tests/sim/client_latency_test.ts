@@ -11,10 +11,10 @@ import { CLIENTS_MOVE_MS } from "../../server/common/mod.ts";
 import { INTERNAL_OFFSETS_TOPIC } from "../../server/features/groups/offsets/mod.ts";
 import { openSegmentOf } from "../../server/metadata/mod.ts";
 import {
-  LISTED_MS,
+  DELIST_DELAY_MS,
+  FAILOVER_WAIT_MS_MAX,
   POST_FAILOVER_PERIOD_MS,
   POST_FAILOVER_WAIT_MS,
-  SUCCESSOR_MS_MAX,
 } from "../../server/partitions/mod.ts";
 import { ERROR_CODES } from "../../server/protocols/kafka/codec/mod.ts";
 import { producedBatch } from "../helpers/records/mod.ts";
@@ -162,9 +162,9 @@ Deno.test("A Metadata request right after a leader is killed returns the new lea
     topics[0]!.partitions.map(({ leaderId }) => leaderId)
   );
   for (const id of [coordinator.nodeId, ...leaders]) assert.equal(machines[id - 1]?.state, "up");
-  assert.ok(ms < SUCCESSOR_MS_MAX / 2, `${ms} ms`);
+  assert.ok(ms < FAILOVER_WAIT_MS_MAX / 2, `${ms} ms`);
   assert.equal(named.brokers.length, 3, "the old leader is still listed");
-  await clock.runFor(LISTED_MS);
+  await clock.runFor(DELIST_DELAY_MS);
   const later = await clock.settle(clients[0]!.ask("Metadata", 12, { topics: [] }));
   assert.equal(later.brokers.length, 2);
   cluster.finish();

@@ -139,7 +139,8 @@ Deno.test("Compaction of an idle topic removes a deleted value that precedes a s
         keyedBatch([{ key: "a", value }], { producerId: 7n, sequence }),
       )
     );
-  const led = () => machines.flatMap(({ node }) => node!.inspect().segments.led("t") ?? [])[0];
+  const led = () =>
+    machines.flatMap(({ node }) => node!.inspect().segments.leaderSegment("t") ?? [])[0];
   await administer((broker) => broker.changeSettings("t", { "min.compaction.lag.ms": "1000" }));
   await append("1", 0);
   await append(null, 1);
@@ -316,10 +317,10 @@ Deno.test("A key lookup is rejected if the key index exceeds memory, or if the t
 Deno.test("A key index includes a key whose value is overwritten and compacted while the index loads", async () => {
   const { clock, finish, machines, read, write } = await setUp();
   await write("a=1 b=1 c=1 k=1");
-  const { readOn } = KeyIndex.prototype;
+  const { readStable } = KeyIndex.prototype;
   const slow = Promise.withResolvers<void>();
-  KeyIndex.prototype.readOn = function () {
-    KeyIndex.prototype.readOn = readOn;
+  KeyIndex.prototype.readStable = function () {
+    KeyIndex.prototype.readStable = readStable;
     return slow.promise;
   };
   const response = machines[0]!.node!.broker.tables.newest("t", ENCODER.encode("k"));

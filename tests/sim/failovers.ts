@@ -345,7 +345,7 @@ export const SITUATIONS = {
       await scene.wait(LEASE_MS + 200);
       const { raft, segments } = leader.node!.inspect();
       assert.equal(raft.leader, scene.raftLeader!.nodeId);
-      assert.equal(segments.led(topic)?.writer.hasLease, false);
+      assert.equal(segments.leaderSegment(topic)?.writer.hasLease, false);
       return scene;
     },
   ],

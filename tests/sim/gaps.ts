@@ -163,8 +163,8 @@ class GapRun {
   async #appendBlank(): Promise<boolean> {
     const { clock, machines } = this.#cluster;
     const { baseOffset, leader, number } = this.#segment();
-    const led = machines[leader - 1]!.node?.inspect().segments.led("t");
-    if (led?.number !== number || !led.writer.mayBeEnd || led.writer.mustWait() !== null) {
+    const led = machines[leader - 1]!.node?.inspect().segments.leaderSegment("t");
+    if (led?.number !== number || !led.writer.isActiveLeader || led.writer.mustWait() !== null) {
       return false;
     }
     const isMarker = this.#random.chance(0.3);

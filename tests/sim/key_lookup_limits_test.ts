@@ -75,7 +75,7 @@ Deno.test("One user's key indexes do not evict a smaller index of another user",
   }
   await ask("alice", "own");
   const read: string[] = [];
-  using _spy = spyOn(KeyIndex.prototype, "readOn", ({ partition }) => read.push(partition));
+  using _spy = spyOn(KeyIndex.prototype, "readStable", ({ partition }) => read.push(partition));
   for (const topic of ["m1", "m2", "m3", "m1"]) await ask("mallory", topic);
   await ask("alice", "own");
   assert.deepEqual(read, ["m1", "m2", "m3", "m1"]);

@@ -136,8 +136,8 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
   errorInSuccessIgnored: {
     ...bug("rule 11: a response with a success status can contain an error", "", {
       file: "world/real/s3/client.ts",
-      from: "  const isGood = status >= 200 && status < 300;",
-      to: "  const isGood = status >= 200 && status < 300;\n  if (isGood) return null;",
+      from: "  const isSuccess = status >= 200 && status < 300;",
+      to: "  const isSuccess = status >= 200 && status < 300;\n  if (isSuccess) return null;",
     }),
     // The simulated bucket replaces this code.
     test: { file: "world/real/s3/store_test.ts", filter: "(rule 11)" },
@@ -242,8 +242,8 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
   unconfirmedKeyCounts: {
     ...bug("rule 7: the object store confirms each deletion", "", {
       file: "world/real/s3/deleter.ts",
-      from: "left = keys.filter((key) => !deleted.has(key));",
-      to: "left = deleted.size > 0 ? [] : keys;",
+      from: "remainingKeys = keys.filter((key) => !deleted.has(key));",
+      to: "remainingKeys = deleted.size > 0 ? [] : keys;",
     }),
     test: { file: "world/real/s3/features_test.ts", filter: "doesn't confirm" },
   },

@@ -208,8 +208,8 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "a failed fsync is final",
     edits: [{
       file: "storage/writing/group_commit.ts",
-      from: "return this.#store.disk.commit(writes, this.#syncing.map((file) => file.disk!));",
-      to: `const files = this.#syncing.map((file) => file.disk!);
+      from: "return this.#store.disk.commit(writes, this.#filesToSync.map((file) => file.disk!));",
+      to: `const files = this.#filesToSync.map((file) => file.disk!);
       return this.#store.disk.commit(writes, files).catch((error) => {
         if (error.op !== "sync") throw error;
         return this.#store.disk.commit([], files);
@@ -306,8 +306,8 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "a segment acknowledges no message after its sealed length is chosen",
     edits: [{
       file: "server/replication/leader/segment_writer.ts",
-      from: "  mustAccept(): void {\n    if (this.#isClosed) {",
-      to: "  mustAccept(): void {\n    if (this.#isClosed && this.#abandoned) {",
+      from: "  ensureWritable(): void {\n    if (this.#isClosed) {",
+      to: "  ensureWritable(): void {\n    if (this.#isClosed && this.#abandoned) {",
     }],
     scenario: null,
     outside: "always",
@@ -514,7 +514,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       file: PENDING_APPEND,
       from: "const led = previous.#loggedIn;",
       to:
-        "const led = previous.#loggedIn ?? this.#context.routes.segments.led(this.partition) ?? null;",
+        "const led = previous.#loggedIn ?? this.#context.routes.segments.leaderSegment(this.partition) ?? null;",
     }],
     scenario: "repetitions",
   },

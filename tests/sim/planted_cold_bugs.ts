@@ -64,8 +64,8 @@ export const PLANTED_COLD_BUGS: Readonly<Record<string, PlantedBug>> = {
     "is freed and erased",
     {
       file: "storage/cold/lost_space.ts",
-      from: "space.shared(file.cold)",
-      to: "space.shared(space)",
+      from: "space.intersection(file.cold)",
+      to: "space.intersection(space)",
     },
   ),
   deletedColdLogStays: coldBug(
@@ -111,8 +111,8 @@ export const PLANTED_COLD_BUGS: Readonly<Record<string, PlantedBug>> = {
   ),
   staleLogBecomesCold: coldBug("CL5: a log becomes cold only without stale ranges", "is erased", {
     file: COLD_LOGS,
-    from: "return !file.mayBeStale(",
-    to: "return length > 0 || !file.mayBeStale(",
+    from: "return !file.overlapsStale(",
+    to: "return length > 0 || !file.overlapsStale(",
   }),
   unsyncedFileClosed: diskBug(
     "CL6: a file keeps its descriptors until it is synced",
@@ -128,8 +128,8 @@ export const PLANTED_COLD_BUGS: Readonly<Record<string, PlantedBug>> = {
     "with the checkpoint",
     {
       file: RESERVE,
-      from: "let written = this.#checkpointBytes;",
-      to: "let written = 0;",
+      from: "let stateBytes = this.#checkpointBytes;",
+      to: "let stateBytes = 0;",
     },
   ),
   coldListTakesReserve: reserveBug(
@@ -146,8 +146,8 @@ export const PLANTED_COLD_BUGS: Readonly<Record<string, PlantedBug>> = {
     "with the critical",
     {
       file: RESERVE,
-      from: "written += log.payloadBytes;",
-      to: "written += 0 * log.payloadBytes;",
+      from: "stateBytes += log.payloadBytes;",
+      to: "stateBytes += 0 * log.payloadBytes;",
     },
   ),
 };

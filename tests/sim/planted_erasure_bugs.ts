@@ -41,7 +41,7 @@ export const PLANTED_ERASURE_BUGS: Readonly<Record<string, PlantedBug>> = {
       from: "        isPunched = await disk.punchHole(location);",
       to: `source.release(range.start, range.start + range.length);
       isPunched = await disk.punchHole(location);
-      source.claim(range.start, range.start + range.length);`,
+      source.remove(range.start, range.start + range.length);`,
     },
   ),
   neededJournalErased: storeBug(

@@ -58,7 +58,7 @@ export const PLANTED_MEMORY_BUGS: Readonly<Record<string, PlantedBug>> = {
     "this node has less memory",
   ], {
     file: "server/features/groups/group_shares.ts",
-    from: "if (table.shares.total > table.shares.max) return false;",
+    from: "if (table.quotas.total > table.quotas.max) return false;",
     to: "",
   }),
   committingGroupEvicted: tested("Y4: eviction skips a group that commits during the scan", [
@@ -66,7 +66,7 @@ export const PLANTED_MEMORY_BUGS: Readonly<Record<string, PlantedBug>> = {
     "commits during the scan",
   ], {
     file: "server/features/groups/group_shares.ts",
-    from: "table.names.get(name)?.usedAt === oldest.get(name)",
+    from: "table.groups.get(name)?.usedAt === oldest.get(name)",
     to: "oldest.has(name)",
   }),
   hangUpFreesBody: tested(

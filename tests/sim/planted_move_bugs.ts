@@ -59,7 +59,7 @@ export const PLANTED_MOVE_BUGS: Readonly<Record<string, PlantedBug>> = {
   surplusNeedsMajority: bug("V3: a healthy replica is dropped only if all others are complete", {
     file: "server/cluster/repair/repair_test.ts",
     filter: "drops a healthy replica",
-  }, { file: RUNNER, from: "isSurplus ? keepers.length : ", to: "" }),
+  }, { file: RUNNER, from: "isSurplus ? survivors.length : ", to: "" }),
   moveLowersZones: bug("V4: no move lowers the number of zones", {
     file: "server/cluster/repair/move_plan_test.ts",
     filter: "the only node of a zone",

@@ -87,7 +87,7 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
   takenWithoutLease: tested("Q3: a segment that rejects appends delivers nothing", {
     name: "isolated leader delivers nothing",
     file: PARTITION,
-    from: "    led.writer.mustAccept();\n",
+    from: "    led.writer.ensureWritable();\n",
     to: "",
   }),
   memoryOutlivesLeader: tested("Q3: in-memory state is valid only under one leader", {

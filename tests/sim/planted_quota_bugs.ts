@@ -79,7 +79,7 @@ export const PLANTED_QUOTA_BUGS: Readonly<Record<string, PlantedBug>> = {
     "share group member",
   ], {
     file: "server/protocols/kafka/apis/share_fetch.ts",
-    from: "no records instead.\n  isNeverDelayed: true,",
+    from: "no records instead.\n  isQuotaExempt: true,",
     to: "no messages.",
   }),
   heartbeatEvadesQuota: bug("L3: other requests don't bypass the throttle", [

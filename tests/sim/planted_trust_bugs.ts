@@ -65,7 +65,7 @@ export const PLANTED_TRUST_BUGS: Readonly<Record<string, PlantedBug>> = {
     "only temporary files",
   ], {
     file: "world/real/directory_store.ts",
-    from: "if (!UNFINISHED_NAME.test(name)) continue;",
+    from: "if (!TEMPORARY_NAME.test(name)) continue;",
     to: "",
   }),
   hardLinkDisclosed: bug("U2: a copy never discloses the target of a hard link", [

@@ -243,7 +243,7 @@ Deno.test("A queue whose state refers to a compacted delay list redelivers messa
   await put(1);
   assert.deepEqual(await take(LONG_HOLDER), [3]);
   await wait(100);
-  const records = () => leader().node!.inspect().segments.led("t")!.queues;
+  const records = () => leader().node!.inspect().segments.leaderSegment("t")!.queues;
   const old = await clock.settle(records().read());
   await bloat(cluster, 3);
   await put(4);

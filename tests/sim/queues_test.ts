@@ -237,7 +237,8 @@ Deno.test("The log does not grow while dead letters are blocked, and delayed mes
     assert.ok(await say("a", "reject", first, first += length));
   }
   await wait(2000);
-  const position = () => leader().node!.inspect().segments.led("t")!.queues.nextPosition();
+  const position = () =>
+    leader().node!.inspect().segments.leaderSegment("t")!.queues.nextPosition();
   const before = position();
   await wait(15_000);
   assert.equal(position(), before);
@@ -502,7 +503,9 @@ Deno.test("Members receive each batch once and in order, even if one of them rel
       const values = new Map<number, string>();
       for (const batch of batchesIn(records!)) {
         for (const reader = new BatchReader(batch); reader.next();) {
-          const { offset, value } = reader.message(reader.header.baseOffset + reader.place);
+          const { offset, value } = reader.message(
+            reader.header.baseOffset + reader.relativeOffset,
+          );
           assert.ok(!values.has(offset), `${offset} is there once`);
           values.set(offset, DECODER.decode(value!));
         }

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { directedCluster, STEP_MS_MAX } from "./directed_cluster.ts";
-import { CALL_COUNTS_MS } from "../../server/cluster/membership/bootstrap_guard.ts";
+import { CALLER_TTL_MS } from "../../server/cluster/membership/bootstrap_guard.ts";
 import { framesIn, joinFrames } from "./rpc_tap.ts";
 
 /** Longer than an election. */
@@ -72,7 +72,7 @@ Deno.test("The bootstrap node does not create a second cluster after its disk is
   await clock.runFor(30_000);
   first!.wipe(null);
   first!.start();
-  await clock.runFor(1.5 * CALL_COUNTS_MS);
+  await clock.runFor(1.5 * CALLER_TTL_MS);
   assert.equal(first!.state, "starting");
   await cluster.removeNode(1, "n2");
   await clock.runUntil(() => !second!.node!.inspect().voters.includes(1), { maxMs: STEP_MS_MAX });

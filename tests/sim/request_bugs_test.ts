@@ -89,7 +89,7 @@ Deno.test("A bug in the callback of a Kafka append is logged, and closes its con
 
 Deno.test("A bug in a forwarded request is logged on the leader, and fails only that RPC", async () => {
   const cluster = await setUp("forwarded");
-  const { writer } = cluster.leader.node!.inspect().segments.led("t")!;
+  const { writer } = cluster.leader.node!.inspect().segments.leaderSegment("t")!;
   writer.confirmHighWatermark = bug;
   const ask = await cluster.connect(cluster.other.host);
   const kafka = await cluster.connectKafka(cluster.other.host);

@@ -11,7 +11,7 @@ import { messagesOf } from "../../server/records/mod.ts";
 import { isLossy, TOPIC_SETTINGS } from "../../server/metadata/mod.ts";
 import {
   Backup,
-  leavingInBucket,
+  planInPlace,
   planRestore,
   readCommitted,
   restore,
@@ -306,7 +306,7 @@ Deno.test("A restore rejects a forged segment, whether it downloads or copies it
   loseAll();
   bucket.objects.clear();
   for (const [name, object] of objects) bucket.objects.set(name, object);
-  const plan = await clock.settle(cluster.plan().then(leavingInBucket));
+  const plan = await clock.settle(cluster.plan().then(planInPlace));
   const disk = first.drive.mount(), random = new SeededRandom("restore");
   await clock.settle(restore(plan, { disk, clock, random }, { nodeId: 1, limits: shape.storage }));
   await clock.settle(disk.close());
@@ -367,7 +367,7 @@ Deno.test("A bucket failure or an archived object does not cause a hole", async 
   const object = bucket.objects.get(name)!;
   bucket.archive(name);
   await assert.rejects(restoreCluster(), { kind: "archived" });
-  const { inBucket } = await cluster.clock.settle(cluster.plan().then(leavingInBucket));
+  const { inBucket } = await cluster.clock.settle(cluster.plan().then(planInPlace));
   assert.equal(inBucket!.size, 3, "without a download, it stays where it is");
   bucket.objects.set(name, object);
   bucket.intercept = (request) => request.name === name ? "refused" : undefined;
@@ -617,7 +617,7 @@ Deno.test("An in-place restore reads only the object with the producer state, an
     }
     return kind === "copy" ? "refused" : undefined;
   };
-  const plan = await clock.settle(cluster.plan().then(leavingInBucket));
+  const plan = await clock.settle(cluster.plan().then(planInPlace));
   const disk = first.drive.mount(), random = new SeededRandom("restore");
   const { holes } = await clock.settle(
     restore(plan, { disk, clock, random }, { nodeId: 1, limits: shape.storage }),

@@ -191,7 +191,7 @@ Deno.test("A follower doesn't serve its uncommitted tail", async () => {
   const appended = machines[leader - 1]!.node!.broker.put("t", values);
   await clock.runFor(50);
   const { segments } = machines[follower - 1]!.node!.inspect();
-  assert.equal(segments.heldMessageCount({ partition: "t", segment: open().number }), 2);
+  assert.equal(segments.localMessageCount({ partition: "t", segment: open().number }), 2);
   assert.deepEqual((await fetch(follower, 0)).values, ["committed"]);
   await administer(() => appended);
   assert.deepEqual((await fetch(follower, 1, { maxWaitMs: 500 })).values, ["uncommitted"]);

@@ -34,7 +34,7 @@ import { IrregularFileError, LinkedDirectoryError, PinnedDirectory } from "./pin
 /** The directory for temporary files. */
 export const UNFINISHED = ".unfinished";
 /** Pattern of this store's temporary file names. Cleanup removes no other files. */
-const UNFINISHED_NAME = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
+const TEMPORARY_NAME = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 /** Maximum number of entries in a directory. A listing holds all their names in memory. */
 const DIRECTORY_ENTRIES_MAX = 1_000_000;
 /** Age at which an unmodified temporary file is considered left over from a crash, in milliseconds. */
@@ -47,7 +47,7 @@ const FILE_MODE = 0o660;
 const OWNER_MODE = 0o600;
 const DIRECTORY_MODE = 0o770;
 /** Maximum number of rename attempts. A concurrent `delete` may remove the empty target directory. */
-const NAMING_ATTEMPTS = 5;
+const RENAME_ATTEMPTS_MAX = 5;
 
 /** The root directory must already exist. Otherwise a missing mount would send the backup to the underlying disk. */
 export class DirectoryStore implements ObjectStore {
@@ -57,7 +57,7 @@ export class DirectoryStore implements ObjectStore {
    * The top-level directories that are known to have had an object. ⛔ If such a directory disappears, it is neither
    * treated as empty nor re-created. Its disk may be unmounted, and the next mount would hide anything written now.
    */
-  readonly #tops = new Set<string>();
+  readonly #topDirs = new Set<string>();
   #cleanedUpMs = -Infinity;
 
   constructor(path: string) {
@@ -91,7 +91,7 @@ export class DirectoryStore implements ObjectStore {
       await using chain = await this.#openChain(parts);
       return infoOf(name, await Deno.lstat(chain.last.pathOf(entry)));
     });
-    if (info !== null) this.#tops.add(topOf(name));
+    if (info !== null) this.#topDirs.add(topOf(name));
     return info && { ...info, crc32c: null };
   }
 
@@ -127,7 +127,7 @@ export class DirectoryStore implements ObjectStore {
       for (let depth = parts.length - 1; depth >= 0; depth--) {
         await rmdir(chain.directories[depth]!.pathOf(parts[depth]!));
       }
-      this.#tops.delete(topOf(name));
+      this.#topDirs.delete(topOf(name));
     } catch {
       // The directory is not empty.
     }
@@ -162,7 +162,7 @@ export class DirectoryStore implements ObjectStore {
     const chain = new DirectoryChain(await PinnedDirectory.openRoot(this.#root));
     try {
       for (const [depth, part] of parts.entries()) {
-        const isTracked = depth === 0 && this.#tops.has(part);
+        const isTracked = depth === 0 && this.#topDirs.has(part);
         if (creates && !isTracked) await makeDirectory(chain.last.pathOf(part));
         chain.directories.push(await chain.last.openDirectory(part));
       }
@@ -194,7 +194,7 @@ export class DirectoryStore implements ObjectStore {
     { isCreateOnly, mode }: { isCreateOnly: boolean; mode: number },
   ): Promise<void> {
     checkObjectName(name);
-    await this.#withNewFile({ name, mode }, async (file, unfinished) => {
+    await this.#withNewFile({ name, mode }, async (file, temporaryPath) => {
       let unsyncedBytes = 0;
       for await (const chunk of body instanceof Uint8Array ? [body] : body) {
         await this.#withStoreErrors("write", name, async () => {
@@ -206,8 +206,8 @@ export class DirectoryStore implements ObjectStore {
       }
       await this.#withStoreErrors("write", name, async () => {
         await file.sync();
-        await this.#publish(unfinished, { name, isCreateOnly });
-        this.#tops.add(topOf(name));
+        await this.#publish(temporaryPath, { name, isCreateOnly });
+        this.#topDirs.add(topOf(name));
       });
     });
   }
@@ -242,7 +242,7 @@ export class DirectoryStore implements ObjectStore {
     this.#cleanedUpMs = performance.now();
     const nowMs = (await newFile.stat()).mtime!.getTime();
     for await (const { name } of Deno.readDir(directory.path)) {
-      if (!UNFINISHED_NAME.test(name)) continue;
+      if (!TEMPORARY_NAME.test(name)) continue;
       const { isFile, mtime } = await Deno.lstat(directory.pathOf(name));
       if (isFile && nowMs - mtime!.getTime() > ABANDONED_MS) {
         await Deno.remove(directory.pathOf(name));
@@ -251,7 +251,7 @@ export class DirectoryStore implements ObjectStore {
   }
 
   async #publish(
-    unfinished: string,
+    temporaryPath: string,
     { isCreateOnly, name }: { name: string; isCreateOnly: boolean },
   ): Promise<void> {
     const { entry, parts } = splitName(name);
@@ -259,12 +259,12 @@ export class DirectoryStore implements ObjectStore {
       try {
         await using chain = await this.#openChain(parts, { creates: true });
         const path = chain.last.pathOf(entry);
-        await (isCreateOnly ? link(unfinished, path) : Deno.rename(unfinished, path));
+        await (isCreateOnly ? link(temporaryPath, path) : Deno.rename(temporaryPath, path));
         // Sync every ancestor, because another writer may have created one without syncing it yet.
         for (const directory of chain.directories) await directory.sync();
         return;
       } catch (error) {
-        if ((error as { code?: string }).code !== "ENOENT" || attempt === NAMING_ATTEMPTS) {
+        if ((error as { code?: string }).code !== "ENOENT" || attempt === RENAME_ATTEMPTS_MAX) {
           throw error;
         }
         await this.#untrackIfDeleted(topOf(name));
@@ -315,9 +315,9 @@ export class DirectoryStore implements ObjectStore {
   /** Stops tracking `top` if it was deleted. An unmount would have removed the other top-level directories too. */
   async #untrackIfDeleted(top: string): Promise<void> {
     const exists = (directory: string) => isDirectory(resolve(this.#root, directory));
-    const others = [...this.#tops].filter((other) => other !== top && other !== "");
-    if (!this.#tops.has(top) || others.length === 0 || await exists(top)) return;
-    if ((await Promise.all(others.map(exists))).includes(true)) this.#tops.delete(top);
+    const others = [...this.#topDirs].filter((other) => other !== top && other !== "");
+    if (!this.#topDirs.has(top) || others.length === 0 || await exists(top)) return;
+    if ((await Promise.all(others.map(exists))).includes(true)) this.#topDirs.delete(top);
   }
 
   /** Like {@link #withStoreErrors}, but returns `null` if the object or directory is missing. */
@@ -344,9 +344,9 @@ export class DirectoryStore implements ObjectStore {
       }
       if (code === "ENOENT" || code === "ENOTDIR") {
         await this.#untrackIfDeleted(topOf(name));
-        const needed = resolve(this.#root, this.#tops.has(topOf(name)) ? topOf(name) : "");
-        if (!await isDirectory(needed)) {
-          throw new ObjectStoreError("noBucket", `directory ${needed} does not exist`);
+        const requiredPath = resolve(this.#root, this.#topDirs.has(topOf(name)) ? topOf(name) : "");
+        if (!await isDirectory(requiredPath)) {
+          throw new ObjectStoreError("noBucket", `directory ${requiredPath} does not exist`);
         }
         if (verb !== "write") throw new ObjectStoreError("missing", text);
       }

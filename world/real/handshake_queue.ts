@@ -12,14 +12,14 @@ import type { Connection } from "../network.ts";
  * Maximum delay between handshakes, in milliseconds. The delay equals the duration of the last handshake, to leave time
  * for established connections. The cap matters if the process was paused during the handshake.
  */
-const REST_MS_MAX = 20;
+const PAUSE_MS_MAX = 20;
 /**
  * Time after which the next handshake may start even if the current one is incomplete, in milliseconds. The current
  * one is then waiting for its client, and uses no CPU.
  */
-const TURN_MS_MAX = 50;
+const EXCLUSIVE_MS_MAX = 50;
 
-interface Waiting {
+interface Waiter {
   connection: Connection;
   /** Resolves with `false` if the connection was closed while it waited. */
   resolve: (isNext: boolean) => void;
@@ -28,12 +28,12 @@ interface Waiting {
 /** Runs the TLS handshakes of all of a process's listeners, one at a time. */
 export class HandshakeQueue {
   /** Waiting connections by host, oldest first. */
-  readonly #waiting: Map<string, Waiting[]> = new Map();
+  readonly #waiting: Map<string, Waiter[]> = new Map();
   #isBusy = false;
 
   /** Calls `perform` when the connection is selected. Returns false if the connection was closed before that. */
   async run(connection: Connection, perform: () => Promise<void>): Promise<boolean> {
-    if (this.#isBusy && !await this.#turn(connection)) return false;
+    if (this.#isBusy && !await this.#waitForTurn(connection)) return false;
     this.#isBusy = true;
     const handshake = perform();
     this.#endTurnAfter(handshake);
@@ -43,31 +43,31 @@ export class HandshakeQueue {
 
   async #endTurnAfter(handshake: Promise<void>): Promise<void> {
     const startMs = performance.now();
-    const { promise: late, resolve } = Promise.withResolvers<void>();
-    const timer = setTimeout(resolve, TURN_MS_MAX);
-    await Promise.race([handshake, late]).catch(() => {});
+    const { promise: timeout, resolve } = Promise.withResolvers<void>();
+    const timer = setTimeout(resolve, EXCLUSIVE_MS_MAX);
+    await Promise.race([handshake, timeout]).catch(() => {});
     clearTimeout(timer);
     const tookMs = performance.now() - startMs;
-    setTimeout(() => this.#next(), Math.min(tookMs, REST_MS_MAX));
+    setTimeout(() => this.#startNext(), Math.min(tookMs, PAUSE_MS_MAX));
   }
 
   /** Removes a closed connection. Does nothing if it is not in the queue. */
   leave(connection: Connection): void {
     const host = networkOf(connection);
-    const ofHost = this.#waiting.get(host) ?? [];
-    const index = ofHost.findIndex((waiting) => waiting.connection === connection);
+    const waiters = this.#waiting.get(host) ?? [];
+    const index = waiters.findIndex((waiter) => waiter.connection === connection);
     if (index < 0) return;
-    const [left] = ofHost.splice(index, 1);
-    if (ofHost.length === 0) this.#waiting.delete(host);
-    left!.resolve(false);
+    const [removed] = waiters.splice(index, 1);
+    if (waiters.length === 0) this.#waiting.delete(host);
+    removed!.resolve(false);
   }
 
-  #turn(connection: Connection): Promise<boolean> {
+  #waitForTurn(connection: Connection): Promise<boolean> {
     const host = networkOf(connection);
     return new Promise((resolve) => {
-      const ofHost = this.#waiting.get(host) ?? [];
-      this.#waiting.set(host, ofHost);
-      ofHost.push({ connection, resolve });
+      const waiters = this.#waiting.get(host) ?? [];
+      this.#waiting.set(host, waiters);
+      waiters.push({ connection, resolve });
     });
   }
 
@@ -75,16 +75,16 @@ export class HandshakeQueue {
    * Starts the newest handshake of the host with the fewest waiting, so a flood from one host does not delay others.
    * The order is LIFO because, under overload, the oldest clients have probably timed out.
    */
-  #next(): void {
-    let fewest: [host: string, ofHost: Waiting[]] | null = null;
+  #startNext(): void {
+    let shortest: [host: string, waiters: Waiter[]] | null = null;
     for (const entry of this.#waiting) {
-      if (fewest === null || entry[1].length < fewest[1].length) fewest = entry;
+      if (shortest === null || entry[1].length < shortest[1].length) shortest = entry;
     }
-    this.#isBusy = fewest !== null;
-    if (fewest === null) return;
-    const [host, ofHost] = fewest;
-    const next = ofHost.pop()!;
-    if (ofHost.length === 0) this.#waiting.delete(host);
+    this.#isBusy = shortest !== null;
+    if (shortest === null) return;
+    const [host, waiters] = shortest;
+    const next = waiters.pop()!;
+    if (waiters.length === 0) this.#waiting.delete(host);
     next.resolve(true);
   }
 }

@@ -11,7 +11,7 @@ import type { Timer } from "../event_loop.ts";
 /** Timers with a shorter delay (ms) are armed immediately. */
 const DELAY_MS_MIN = 1000;
 /** Maximum delay before a longer timer is armed, in milliseconds. */
-const LAZY_MS = 20;
+const ARM_DELAY_MS = 20;
 
 /** A long timer that is armed lazily. */
 class LazyTimer implements Timer {
@@ -30,7 +30,7 @@ class LazyTimer implements Timer {
 /** A drop-in replacement for `Clock.after`. */
 export class LazyTimers {
   readonly #clock: Pick<Clock, "after" | "nowMs">;
-  #young: LazyTimer[] = [];
+  #unarmed: LazyTimer[] = [];
 
   constructor(clock: Pick<Clock, "after" | "nowMs">) {
     this.#clock = clock;
@@ -39,13 +39,13 @@ export class LazyTimers {
   after(delayMs: number, task: () => void): Timer {
     if (!(delayMs >= DELAY_MS_MIN)) return this.#clock.after(delayMs, task);
     const timer = new LazyTimer(task, this.#clock.nowMs() + delayMs);
-    if (this.#young.push(timer) === 1) this.#clock.after(LAZY_MS, this.#setAll);
+    if (this.#unarmed.push(timer) === 1) this.#clock.after(ARM_DELAY_MS, this.#armAll);
     return timer;
   }
 
-  readonly #setAll = (): void => {
-    const timers = this.#young, nowMs = this.#clock.nowMs();
-    this.#young = [];
+  readonly #armAll = (): void => {
+    const timers = this.#unarmed, nowMs = this.#clock.nowMs();
+    this.#unarmed = [];
     for (const timer of timers) {
       if (timer.task !== null) {
         timer.set = this.#clock.after(Math.ceil(timer.atMs - nowMs), timer.task);

@@ -104,7 +104,7 @@ export class RealNetwork implements Network {
 class SecuredListener implements Listener {
   readonly #tcp: Listener;
   readonly #queue: HandshakeQueue;
-  readonly #unfinished = new PendingConnections(UNFINISHED_HANDSHAKES_MAX);
+  readonly #handshaking = new PendingConnections(UNFINISHED_HANDSHAKES_MAX);
   readonly #context: () => SecureContext;
 
   /** @param options `context` returns the current TLS context. */
@@ -122,15 +122,15 @@ class SecuredListener implements Listener {
   }
 
   async accept(): Promise<Connection | null> {
-    const below = await this.#tcp.accept();
-    if (below === null) return null;
-    const onSettled = () => this.#unfinished.delete(connection);
-    const connection = new SecuredConnection(below, {
+    const transport = await this.#tcp.accept();
+    if (transport === null) return null;
+    const onSettled = () => this.#handshaking.delete(connection);
+    const connection = new SecuredConnection(transport, {
       secureContext: this.#context(),
       queue: this.#queue,
       onSettled,
     });
-    this.#unfinished.add(connection);
+    this.#handshaking.add(connection);
     return connection;
   }
 

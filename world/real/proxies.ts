@@ -28,21 +28,21 @@ import {
 
 /** The version 2 signature: CR LF CR LF NUL CR LF `QUIT` LF. */
 const SIGNATURE = Uint8Array.of(13, 10, 13, 10, 0, 13, 10, 81, 85, 73, 84, 10);
-const TEXT_BEGIN = new TextEncoder().encode("PROXY ");
+const TEXT_PREFIX = new TextEncoder().encode("PROXY ");
 /** Maximum size of a version 1 header, including CR LF. */
 const TEXT_BYTES_MAX = 107;
 /** Maximum size of a version 2 header. Some proxies add TLVs, such as a certificate name. */
 const BINARY_BYTES_MAX = 4096;
-const BINARY_HEAD_BYTES = 16;
+const FIXED_HEADER_BYTES = 16;
 /** The byte after the signature for version 2 with the PROXY command. A proxy's own connections use LOCAL instead. */
-const FOR_CLIENT = 0x21;
+const PROXY_COMMAND = 0x21;
 /** Length of an address by family: TCP over IPv4 and IPv6. */
 const ADDRESS_BYTES: ReadonlyMap<number, number> = new Map([[0x11, 4], [0x21, 16]]);
 /** Prefix of an IPv4-mapped IPv6 address. */
 const MAPPED_IPV4 = Uint8Array.of(0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff);
 const LF = 10;
 /** Timeout for receiving the header, in milliseconds. */
-const HEAD_TIMEOUT_MS = 10_000;
+const HEADER_TIMEOUT_MS = 10_000;
 /** Maximum number of proxy connections that have not sent their header yet. */
 const PENDING_MAX = 1024;
 
@@ -111,7 +111,7 @@ export class ProxiedListener implements Listener {
   async #acceptNext(): Promise<void> {
     const connection = await this.#tcp.accept();
     if (connection === null) this.#isClosed = true;
-    else if (this.#proxies.has(hostOf(connection))) this.#readHead(connection);
+    else if (this.#proxies.has(hostOf(connection))) this.#readHeader(connection);
     else this.#add(connection);
   }
 
@@ -126,11 +126,11 @@ export class ProxiedListener implements Listener {
     this.#wake = Promise.withResolvers();
   }
 
-  async #readHead(connection: Connection): Promise<void> {
+  async #readHeader(connection: Connection): Promise<void> {
     this.#pending.add(connection);
-    const timer = setTimeout(() => connection.close(), HEAD_TIMEOUT_MS);
+    const timer = setTimeout(() => connection.close(), HEADER_TIMEOUT_MS);
     try {
-      this.#add(await clientBehind(connection));
+      this.#add(await readProxyHeader(connection));
     } catch {
       connection.close(); // the proxy has disconnected
     } finally {
@@ -144,62 +144,62 @@ export class ProxiedListener implements Listener {
  * Reads the PROXY header and returns the client's connection. Without a complete header, all bytes are passed through,
  * because HTTP can identify the client with `X-Forwarded-For`, and the protocol layer logs anything unrecognized.
  */
-async function clientBehind(connection: Connection): Promise<Connection> {
-  let head: Uint8Array = new Uint8Array(0);
+async function readProxyHeader(connection: Connection): Promise<Connection> {
+  let header: Uint8Array = new Uint8Array(0);
   /** Reads up to `bytesMax` bytes. Returns false at the end of the stream. */
   const readMore = async (bytesMax: number) => {
     const more = new Uint8Array(bytesMax);
     const count = await connection.read(more);
-    if (count !== null) head = concatBytes([head, more.subarray(0, count)]);
+    if (count !== null) header = concatBytes([header, more.subarray(0, count)]);
     return count !== null;
   };
   // ⛔ Never wait for bytes beyond the header, because the client may send only one small request.
-  while (missingBytes(head) > 0 && await readMore(missingBytes(head)));
-  const client = head[0] === TEXT_BEGIN[0] ? clientInText(head) : clientInBytes(head);
+  while (missingBytes(header) > 0 && await readMore(missingBytes(header)));
+  const client = header[0] === TEXT_PREFIX[0] ? parseTextHeader(header) : parseBinaryHeader(header);
   return new ProxiedConnection(connection, {
     remote: client || connection.remote,
-    begin: client === null && head.length > 0 ? head : null,
+    begin: client === null && header.length > 0 ? header : null,
   });
 }
 
 /** Returns the minimum number of missing header bytes, or 0 if the header is complete or this is not a header. */
-function missingBytes(head: Uint8Array): number {
-  if (isPrefix(head, TEXT_BEGIN)) {
-    const isWhole = head.at(-1) === LF || head.length >= TEXT_BYTES_MAX;
-    return isWhole ? 0 : Math.max(1, TEXT_BEGIN.length - head.length);
+function missingBytes(header: Uint8Array): number {
+  if (isPrefix(header, TEXT_PREFIX)) {
+    const isComplete = header.at(-1) === LF || header.length >= TEXT_BYTES_MAX;
+    return isComplete ? 0 : Math.max(1, TEXT_PREFIX.length - header.length);
   }
-  if (!isPrefix(head, SIGNATURE)) return 0;
-  if (head.length < BINARY_HEAD_BYTES) return BINARY_HEAD_BYTES - head.length;
-  const length = head[14]! * 256 + head[15]!;
-  return length > BINARY_BYTES_MAX ? 0 : BINARY_HEAD_BYTES + length - head.length;
+  if (!isPrefix(header, SIGNATURE)) return 0;
+  if (header.length < FIXED_HEADER_BYTES) return FIXED_HEADER_BYTES - header.length;
+  const length = header[14]! * 256 + header[15]!;
+  return length > BINARY_BYTES_MAX ? 0 : FIXED_HEADER_BYTES + length - header.length;
 }
 
 /** Whether either array is a prefix of the other. */
-function isPrefix(head: Uint8Array, begin: Uint8Array): boolean {
-  return begin.subarray(0, head.length).every((byte, i) => byte === head[i]);
+function isPrefix(header: Uint8Array, begin: Uint8Array): boolean {
+  return begin.subarray(0, header.length).every((byte, i) => byte === header[i]);
 }
 
 /** Parses a version 1 header. Returns the client's address, "" if it is unknown, or `null` for an invalid header. */
-function clientInText(head: Uint8Array): string | null {
-  const text = new TextDecoder().decode(head);
+function parseTextHeader(header: Uint8Array): string | null {
+  const text = new TextDecoder().decode(header);
   if (/^PROXY UNKNOWN( .*)?\r\n$/.test(text)) return "";
   const [, host, port] = /^PROXY TCP[46] (\S+) \S+ (\d{1,5}) \d{1,5}\r\n$/.exec(text) ?? [];
   return host && isIP(host) ? formatAddress({ host, port: Number(port) }) : null;
 }
 
-/** Like {@link clientInText}, for a version 2 header. */
-function clientInBytes(head: Uint8Array): string | null {
-  if (head.length < BINARY_HEAD_BYTES || !isPrefix(head, SIGNATURE)) return null;
-  const bytes = ADDRESS_BYTES.get(head[13]!);
+/** Like {@link parseTextHeader}, for a version 2 header. */
+function parseBinaryHeader(header: Uint8Array): string | null {
+  if (header.length < FIXED_HEADER_BYTES || !isPrefix(header, SIGNATURE)) return null;
+  const bytes = ADDRESS_BYTES.get(header[13]!);
   // The proxy's own health check, or a protocol other than TCP.
-  if (head[12] !== FOR_CLIENT || bytes === undefined) return "";
-  const addresses = head.subarray(BINARY_HEAD_BYTES);
+  if (header[12] !== PROXY_COMMAND || bytes === undefined) return "";
+  const addresses = header.subarray(FIXED_HEADER_BYTES);
   if (addresses.length < 2 * bytes + 4) return null;
   const port = addresses[2 * bytes]! * 256 + addresses[2 * bytes + 1]!;
-  return formatAddress({ host: hostIn(addresses.subarray(0, bytes)), port });
+  return formatAddress({ host: formatHost(addresses.subarray(0, bytes)), port });
 }
 
-function hostIn(address: Uint8Array): string {
+function formatHost(address: Uint8Array): string {
   if (address.length === 4) return address.join(".");
   // ⛔ Use dotted notation. In hexadecimal, `networkOf()` would count all IPv4 clients as one network.
   if (isPrefix(address, MAPPED_IPV4)) return `::ffff:${address.subarray(12).join(".")}`;
@@ -212,34 +212,34 @@ function hostIn(address: Uint8Array): string {
 /** A client's connection through a proxy. */
 class ProxiedConnection implements Connection {
   readonly remote: string;
-  readonly #below: Connection;
+  readonly #transport: Connection;
   /** Client bytes that were consumed while checking for a header. */
-  #begin: Uint8Array | null;
+  #prefix: Uint8Array | null;
 
-  constructor(below: Connection, { begin, remote }: { begin: Uint8Array | null; remote: string }) {
-    this.#below = below;
-    this.#begin = begin;
+  constructor(inner: Connection, { begin, remote }: { begin: Uint8Array | null; remote: string }) {
+    this.#transport = inner;
+    this.#prefix = begin;
     this.remote = remote;
   }
 
   get direct(): DirectConnection | null {
-    return this.#begin === null ? this.#below.direct ?? null : null;
+    return this.#prefix === null ? this.#transport.direct ?? null : null;
   }
 
   read(into: Uint8Array): Promise<number | null> {
-    const begin = this.#begin;
-    if (begin === null) return this.#below.read(into);
+    const begin = this.#prefix;
+    if (begin === null) return this.#transport.read(into);
     const count = Math.min(begin.length, into.length);
     into.set(begin.subarray(0, count));
-    this.#begin = count === begin.length ? null : begin.subarray(count);
+    this.#prefix = count === begin.length ? null : begin.subarray(count);
     return Promise.resolve(count);
   }
 
   write(bytes: Uint8Array): Promise<void> {
-    return this.#below.write(bytes);
+    return this.#transport.write(bytes);
   }
 
   close(): void {
-    this.#below.close();
+    this.#transport.close();
   }
 }

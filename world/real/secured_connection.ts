@@ -29,7 +29,7 @@ const UNREAD_BYTES_MAX = 16 * 1024;
 /** Number of bytes that `isTlsHello` needs to distinguish a ClientHello from a client frame. */
 const HELLO_BYTES_MIN = 6;
 /** Size of a TLS record header: type, version, and the length in the last two bytes. */
-const RECORD_HEAD_BYTES = 5;
+const RECORD_HEADER_BYTES = 5;
 /** A fatal `unexpected_message` alert. It signals to a plaintext peer that this port requires TLS (`isTlsAlert`). */
 const ALERT = Uint8Array.of(21, 3, 3, 0, 2, 2, 10);
 /** The human-readable equivalent for browsers, which try http:// first. */
@@ -70,16 +70,16 @@ export interface SecuredOptions {
 /** An accepted TLS connection. The handshake starts automatically, and reads and writes wait for it. */
 export class SecuredConnection implements Connection {
   readonly remote: string;
-  readonly #below: Connection;
+  readonly #transport: Connection;
   readonly #handshake: Promise<SocketConnection | null>;
   readonly #queue: HandshakeQueue;
   #tls: TLSSocket | null = null;
   #isSecure = false;
   #socket: SocketConnection | null = null;
 
-  constructor(below: Connection, options: SecuredOptions) {
-    this.remote = below.remote;
-    this.#below = below;
+  constructor(transport: Connection, options: SecuredOptions) {
+    this.remote = transport.remote;
+    this.#transport = transport;
     this.#queue = options.queue;
     this.#handshake = this.#performHandshake(options);
     this.#handshake.catch(() => {}); // read() and write() report it
@@ -100,7 +100,7 @@ export class SecuredConnection implements Connection {
     this.#queue.leave(this);
     if (this.#isSecure) this.#socket!.close();
     else if (this.#tls !== null) this.#tls.destroy();
-    else this.#below.close();
+    else this.#transport.close();
   }
 
   /** Resolves once TLS has processed the ClientHello, or with `null` if the connection was closed before that. */
@@ -113,7 +113,7 @@ export class SecuredConnection implements Connection {
     };
     try {
       // Start TLS only after the ClientHello has arrived, so that an idle client is cheap.
-      const hello = await readHello(this.#below);
+      const hello = await readHello(this.#transport);
       const isDone = hello !== null && await this.#queue.run(this, async () => {
         const responded = this.#begin(hello, options.secureContext);
         this.#tls!.once("secure", () => {
@@ -127,7 +127,7 @@ export class SecuredConnection implements Connection {
       return this.#socket;
     } catch (error) {
       settle();
-      this.#below.close();
+      this.#transport.close();
       throw error;
     }
   }
@@ -135,9 +135,9 @@ export class SecuredConnection implements Connection {
   /** Resolves after the expensive part of the handshake: when the server's response is written, or on failure. */
   #begin(hello: Uint8Array, secureContext: SecureContext): Promise<void> {
     return new Promise((resolve) => {
-      const stream = streamOf(this.#below, {
+      const stream = streamOf(this.#transport, {
         hello,
-        isWanted: () => resumed(tls),
+        awaitDemand: () => untilResumed(tls),
         onWrite: resolve,
         onFailed: (error) => tls.destroy(error),
       });
@@ -153,45 +153,45 @@ export class SecuredConnection implements Connection {
 /**
  * Resolves when the socket is not paused. Otherwise TLS would buffer without limit while it is paused.
  */
-async function resumed(socket: Socket): Promise<void> {
+async function untilResumed(socket: Socket): Promise<void> {
   if (socket.isPaused()) await new Promise((resolve) => socket.once("resume", resolve));
 }
 
 /**
  * Wraps the connection in a Node.js stream.
  *
- * @param above `hello` holds the bytes that were already read. `isWanted` resolves when more may be read.
+ * @param tlsLayer `hello` holds the bytes that were already read. `awaitDemand` resolves when more may be read.
  */
 function streamOf(
   connection: Connection,
-  above: {
+  tlsLayer: {
     hello: Uint8Array;
-    isWanted: () => Promise<void>;
+    awaitDemand: () => Promise<void>;
     onWrite: () => void;
     onFailed: (error: Error) => void;
   },
 ): Duplex {
-  let spaceBytes = READ_BYTES_MIN;
-  let hello: Uint8Array | null = above.hello;
+  let bufferBytes = READ_BYTES_MIN;
+  let hello: Uint8Array | null = tlsLayer.hello;
   const read = async () => {
-    await above.isWanted();
+    await tlsLayer.awaitDemand();
     if (hello !== null) {
       const first = hello;
       hello = null;
       return first;
     }
-    const space = Buffer.allocUnsafeSlow(spaceBytes);
-    const count = await connection.read(space);
+    const buffer = Buffer.allocUnsafeSlow(bufferBytes);
+    const count = await connection.read(buffer);
     if (count === null) return null;
-    spaceBytes = count === spaceBytes ? READ_BYTES_MAX : READ_BYTES_MIN;
-    return space.subarray(0, count);
+    bufferBytes = count === bufferBytes ? READ_BYTES_MAX : READ_BYTES_MIN;
+    return buffer.subarray(0, count);
   };
   return new Duplex({
     read() {
-      read().then((bytes) => this.push(bytes), above.onFailed);
+      read().then((bytes) => this.push(bytes), tlsLayer.onFailed);
     },
     write(bytes: Uint8Array, _encoding, done) {
-      above.onWrite();
+      tlsLayer.onWrite();
       connection.write(bytes).then(() => done(), done);
     },
     destroy(error, done) {
@@ -208,19 +208,19 @@ function streamOf(
  * @throws {NetworkError} if it is not TLS.
  */
 async function readHello(connection: Connection): Promise<Uint8Array | null> {
-  let space = Buffer.allocUnsafeSlow(READ_BYTES_MIN);
+  let buffer = Buffer.allocUnsafeSlow(READ_BYTES_MIN);
   let filled = 0;
   for (let neededBytes = HELLO_BYTES_MIN; filled < neededBytes;) {
-    const count = await connection.read(space.subarray(filled));
+    const count = await connection.read(buffer.subarray(filled));
     if (count === null) return null;
     filled += count;
     if (filled < HELLO_BYTES_MIN) continue;
-    if (!isTlsHello(space)) return await rejectPlaintext(connection, space);
-    neededBytes = RECORD_HEAD_BYTES + space.readUInt16BE(RECORD_HEAD_BYTES - 2);
+    if (!isTlsHello(buffer)) return await rejectPlaintext(connection, buffer);
+    neededBytes = RECORD_HEADER_BYTES + buffer.readUInt16BE(RECORD_HEADER_BYTES - 2);
     // Grow the buffer only as bytes arrive, regardless of the declared length.
-    if (filled === space.length) space = Buffer.concat([space], 2 * filled);
+    if (filled === buffer.length) buffer = Buffer.concat([buffer], 2 * filled);
   }
-  return space.subarray(0, filled);
+  return buffer.subarray(0, filled);
 }
 
 /** Responds directly, because TLS would interpret the frame as a large record and wait for the remainder. */

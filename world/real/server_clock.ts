@@ -11,28 +11,28 @@
 import { RealClock } from "./clock.ts";
 
 /** Maximum work between two I/O polls, in milliseconds. */
-const WORK_MS = 2;
+const POLL_INTERVAL_MS = 2;
 
 /** Timeout for the loopback round trip, in milliseconds. It normally takes less than 1 ms. */
 const POLL_TIMEOUT_MS = 200;
 /** Duration of the fallback to timers after that timeout, in milliseconds. */
-const TIMERS_MS = 60_000;
+const TIMER_FALLBACK_MS = 60_000;
 
 /** Both ends of the loopback connection. */
-interface Pair {
+interface SocketPair {
   near: Deno.TcpConn;
   far: Deno.TcpConn;
 }
 
 /** {@link RealClock} for a server. Even under load, `soon` runs its task after pending I/O. */
 export class ServerClock extends RealClock {
-  readonly #connect: () => Promise<Pair>;
-  #pair: Promise<Pair> | null = null;
+  readonly #connect: () => Promise<SocketPair>;
+  #pair: Promise<SocketPair> | null = null;
   /** Until this time, timers are used instead of the socket. */
   #timersUntilMs = -Infinity;
   readonly #byte = new Uint8Array(1);
   /** Tasks that wait for the current poll. `null` if no poll is running. */
-  #held: (() => void)[] | null = null;
+  #deferredTasks: (() => void)[] | null = null;
   /** Time spent working since the last poll, excluding the current event loop iteration. */
   #workedMs = 0;
   /** Start of the current iteration, or `null` while the process may be idle and no time is measured. */
@@ -41,21 +41,21 @@ export class ServerClock extends RealClock {
   #isBusy = false;
 
   /** @param connect Replaces the loopback connection in tests. */
-  constructor(connect: () => Promise<Pair> = connectPair) {
+  constructor(connect: () => Promise<SocketPair> = connectPair) {
     super();
     this.#connect = connect;
   }
 
   override soon(task: () => void): void {
-    if (this.#held !== null) return void this.#held.push(task);
+    if (this.#deferredTasks !== null) return void this.#deferredTasks.push(task);
     this.#isBusy = true;
     const nowMs = this.nowMs();
     if (this.#roundStartMs === null) {
       this.#roundStartMs = nowMs;
       super.soon(this.#endRound);
     }
-    if (this.#workedMs + nowMs - this.#roundStartMs < WORK_MS) return super.soon(task);
-    this.#held = [task];
+    if (this.#workedMs + nowMs - this.#roundStartMs < POLL_INTERVAL_MS) return super.soon(task);
+    this.#deferredTasks = [task];
     this.#poll();
   }
 
@@ -69,13 +69,13 @@ export class ServerClock extends RealClock {
   };
 
   async #poll(): Promise<void> {
-    const isSeen = this.nowMs() >= this.#timersUntilMs && await this.#pollSocket();
+    const hasPolled = this.nowMs() >= this.#timersUntilMs && await this.#pollSocket();
     // A timer also makes the runtime poll, but takes 1 to 2 ms.
-    if (!isSeen) await new Promise<void>((resolve) => this.after(1, resolve));
-    const held = this.#held!;
-    this.#held = null;
+    if (!hasPolled) await new Promise<void>((resolve) => this.after(1, resolve));
+    const deferredTasks = this.#deferredTasks!;
+    this.#deferredTasks = null;
     this.#workedMs = 0;
-    for (const task of held) super.soon(task);
+    for (const task of deferredTasks) super.soon(task);
   }
 
   /**
@@ -84,17 +84,17 @@ export class ServerClock extends RealClock {
    */
   async #pollSocket(): Promise<boolean> {
     const pair = this.#pair ??= this.#connect();
-    const seen = pair.then(({ near, far }) =>
+    const roundTrip = pair.then(({ near, far }) =>
       Promise.all([far.read(this.#byte), near.write(this.#byte)])
     ).then(() => true, () => false);
     // ⛔ A timeout is essential, because all tasks wait for this and a firewall may silently drop loopback traffic.
-    const { promise: late, resolve } = Promise.withResolvers<null>();
+    const { promise: timeout, resolve } = Promise.withResolvers<null>();
     // The second timer lets a process that was itself busy or paused read the byte before the timeout fires.
     const timer = this.after(POLL_TIMEOUT_MS, () => this.after(1, () => resolve(null)));
-    const isSeen = await Promise.race([seen, late]);
+    const hasPolled = await Promise.race([roundTrip, timeout]);
     timer.cancel();
-    if (isSeen === null) this.#timersUntilMs = this.nowMs() + TIMERS_MS;
-    if (isSeen) return true;
+    if (hasPolled === null) this.#timersUntilMs = this.nowMs() + TIMER_FALLBACK_MS;
+    if (hasPolled) return true;
     this.#pair = null;
     pair.then(({ near, far }) => {
       near.close();
@@ -104,7 +104,7 @@ export class ServerClock extends RealClock {
   }
 }
 
-async function connectPair(): Promise<Pair> {
+async function connectPair(): Promise<SocketPair> {
   const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   try {
     const { port } = listener.addr;

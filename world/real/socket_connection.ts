@@ -27,7 +27,7 @@ const CLOSED_EARLY =
   "the peer closed the connection during the TLS handshake. Is a node with TLS running there?";
 
 /** OpenSSL's error codes for a certificate from an unknown authority. */
-const UNTRUSTED: ReadonlySet<string> = new Set([
+const UNTRUSTED_CERT_CODES: ReadonlySet<string> = new Set([
   "DEPTH_ZERO_SELF_SIGNED_CERT",
   "SELF_SIGNED_CERT_IN_CHAIN",
   "UNABLE_TO_GET_ISSUER_CERT_LOCALLY",
@@ -50,31 +50,31 @@ export function connectSocket(address: Address, options: SocketOptions): Promise
   const action = `Can't connect to ${formatAddress(address)}`;
   return new Promise((resolve, reject) => {
     const keepAlive = { keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS };
-    const below = connect({ ...address, noDelay: true, ...keepAlive });
-    const socket = authorities === null ? below : securedSocket(below, address.host, authorities);
+    const tcp = connect({ ...address, noDelay: true, ...keepAlive });
+    const socket = authorities === null ? tcp : securedSocket(tcp, address.host, authorities);
     const timer = setTimeout(() => {
-      below.destroy();
+      tcp.destroy();
       socket.destroy();
       reject(new NetworkError("Timeout", `${action}: timed out after ${timeoutMs} ms.`));
     }, timeoutMs);
     const fail = (error: Error) => {
       clearTimeout(timer);
-      below.destroy();
+      tcp.destroy();
       reject(socketErrorOf(error, action));
     };
-    for (const one of new Set([below, socket])) one.on("error", fail);
+    for (const layer of new Set([tcp, socket])) layer.on("error", fail);
     socket.once("close", () => fail(new Error(CLOSED_EARLY)));
-    socket.once(socket === below ? "connect" : "secureConnect", () => {
+    socket.once(socket === tcp ? "connect" : "secureConnect", () => {
       clearTimeout(timer);
       const remote = formatAddress(address);
-      resolve(new SocketConnection(socket, { remote, unreadBytesMax, below }));
+      resolve(new SocketConnection(socket, { remote, unreadBytesMax, tcp }));
     });
   });
 }
 
-function securedSocket(below: Socket, host: string, authorities: readonly string[]): Socket {
+function securedSocket(tcp: Socket, host: string, authorities: readonly string[]): Socket {
   return connectTls({
-    socket: below,
+    socket: tcp,
     host,
     ...(isIP(host) === 0 && { servername: host }),
     ...(authorities.length > 0 && { ca: [...authorities] }),
@@ -86,7 +86,7 @@ export class SocketConnection implements Connection {
   readonly remote: string;
   readonly #socket: Socket;
   /** The underlying TCP socket of a TLS connection. */
-  readonly #below: Socket | null;
+  readonly #tcp: Socket | null;
   readonly #unreadBytesMax: number;
   #chunks: Uint8Array[] = [];
   #unreadBytes = 0;
@@ -94,15 +94,15 @@ export class SocketConnection implements Connection {
   #isEnded = false;
   #wakeReader: (() => void) | null = null;
 
-  /** @param options `below` is the underlying TCP socket of a TLS socket. */
+  /** @param options `tcp` is the underlying TCP socket of a TLS socket. */
   constructor(
     socket: Socket,
-    options: { remote: string; unreadBytesMax: number; below?: Socket },
+    options: { remote: string; unreadBytesMax: number; tcp?: Socket },
   ) {
-    const { remote, below = null } = options;
+    const { remote, tcp = null } = options;
     this.remote = remote;
     this.#socket = socket;
-    this.#below = below === socket ? null : below;
+    this.#tcp = tcp === socket ? null : tcp;
     this.#unreadBytesMax = options.unreadBytesMax;
     socket.on("data", (chunk: Uint8Array) => {
       this.#chunks.push(chunk);
@@ -161,11 +161,11 @@ export class SocketConnection implements Connection {
   /** Deno's TLS socket keeps buffering input while it is paused, so the underlying TCP socket must stop too. */
   #pause(): void {
     this.#socket.pause();
-    if (this.#below !== null) handleOf(this.#below)?.readStop();
+    if (this.#tcp !== null) handleOf(this.#tcp)?.readStop();
   }
 
   #resume(): void {
-    if (this.#below !== null) handleOf(this.#below)?.readStart();
+    if (this.#tcp !== null) handleOf(this.#tcp)?.readStart();
     this.#socket.resume();
   }
 
@@ -193,7 +193,7 @@ function socketErrorOf(error: NodeJS.ErrnoException, action: string): NetworkErr
 
 function reasonOf({ code = "", message }: NodeJS.ErrnoException): string {
   if (code === "ERR_SSL_WRONG_VERSION_NUMBER") return "the peer does not use TLS";
-  if (UNTRUSTED.has(code)) {
+  if (UNTRUSTED_CERT_CODES.has(code)) {
     // Deno reports the same code for both cases.
     return `the peer's certificate has expired or is not signed by a trusted CA (${code})`;
   }

@@ -32,8 +32,8 @@ export async function listenOnUnixSocket(path: string): Promise<UnixListener> {
     await remove(path).catch(() => {});
   });
   await Deno.chmod(path, 0o600);
-  const kept = cleanup.move();
-  return Object.assign(listener, { [Symbol.asyncDispose]: () => kept.disposeAsync() });
+  const resources = cleanup.move();
+  return Object.assign(listener, { [Symbol.asyncDispose]: () => resources.disposeAsync() });
 }
 
 /** Connects to a socket. @throws the runtime's errors. */

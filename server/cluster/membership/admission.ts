@@ -232,9 +232,9 @@ export class RejectionTracker {
     const { code, isAuthenticated, reason } = rejection;
     if (!isAuthenticated) return null;
     const { nowMs } = view;
-    const before = this.#last.get(from);
-    const isSame = before?.code === code && nowMs - before.lastMs < REJECTION_VALID_MS;
-    const firstMs = isSame ? before.firstMs : nowMs;
+    const previous = this.#last.get(from);
+    const isSame = previous?.code === code && nowMs - previous.lastMs < REJECTION_VALID_MS;
+    const firstMs = isSame ? previous.firstMs : nowMs;
     this.#last.set(from, { code, firstMs, lastMs: nowMs });
     switch (code) {
       case RejectionCode.removed:

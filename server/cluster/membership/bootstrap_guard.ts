@@ -21,11 +21,11 @@ import { type Hello, NO_CLUSTER } from "../../rpc/mod.ts";
  * Number of intervals into which the wait is divided. A node on a busy host handles pending connections between the
  * intervals, so it does not miss a connection attempt that arrived in time.
  */
-const WAITS = 20;
+const WAIT_STEPS = 20;
 /** Maximum number of tracked callers. The limit is needed because callers are unauthenticated. */
 const CALLERS_MAX = 100;
 /** Time after which a connection attempt expires, in milliseconds. Cluster members retry every few seconds. */
-export const CALL_COUNTS_MS = 60_000;
+export const CALLER_TTL_MS = 60_000;
 
 /** Tracks connection attempts from existing clusters, and delays the bootstrap while they continue. */
 export class BootstrapGuard {
@@ -54,7 +54,7 @@ export class BootstrapGuard {
    * with this id, which has also connected. That cluster is only contacting an address that one of its nodes once had.
    */
   #claimant(nodeId: number): Hello | undefined {
-    const sinceMs = this.#clock.nowMs() - CALL_COUNTS_MS;
+    const sinceMs = this.#clock.nowMs() - CALLER_TTL_MS;
     for (const [key, { atMs }] of this.#callers) if (atMs <= sinceMs) this.#callers.delete(key);
     const callers = [...this.#callers.values()].map(({ hello }) => hello);
     return callers.find(({ clusterId }) => !this.#callers.has(`${clusterId} ${nodeId}`));
@@ -71,17 +71,17 @@ export class BootstrapGuard {
   async makeCluster(
     identity: Identity,
     { nodeId, bootstrapWaitMs: waitMs = 0 }: Pick<NodeConfig, "nodeId" | "bootstrapWaitMs">,
-    parts: { logger: Logger; random: Random; signal: AbortSignal },
+    deps: { logger: Logger; random: Random; signal: AbortSignal },
   ): Promise<void> {
-    const { logger, random, signal } = parts;
+    const { logger, random, signal } = deps;
     if (waitMs > 0) {
       logger.log("info", "waiting for connections from an existing cluster before bootstrapping", {
         waitMs,
       });
     }
-    const warnings = new LogLimiter({ intervalMs: CALL_COUNTS_MS });
-    for (let i = 0, claimant: Hello | undefined; i < WAITS || claimant !== undefined; i++) {
-      if (waitMs > 0) await sleep(this.#clock, waitMs / WAITS, signal);
+    const warnings = new LogLimiter({ intervalMs: CALLER_TTL_MS });
+    for (let i = 0, claimant: Hello | undefined; i < WAIT_STEPS || claimant !== undefined; i++) {
+      if (waitMs > 0) await sleep(this.#clock, waitMs / WAIT_STEPS, signal);
       claimant = this.#claimant(nodeId);
       if (claimant === undefined || !warnings.admit(this.#clock.nowMs())) continue;
       logger.log("warn", claimText(nodeId, claimant));

@@ -3,7 +3,7 @@ import { silentLogger } from "../../../world/mod.ts";
 import { SeededRandom, SimClock } from "../../../tests/sim/world/mod.ts";
 import type { Identity } from "./identity.ts";
 import { type Hello, NO_CLUSTER } from "../../rpc/mod.ts";
-import { BootstrapGuard, CALL_COUNTS_MS } from "./bootstrap_guard.ts";
+import { BootstrapGuard, CALLER_TTL_MS } from "./bootstrap_guard.ts";
 
 const WAIT_MS = 5000;
 const CALL_MS = 4000;
@@ -30,7 +30,7 @@ async function madeAfterMs(
     const raftAddress = { host: "db2", port: 6000 };
     for (const caller of callers) guard.recordCaller({ ...caller, raftAddress } as Hello);
   });
-  await clock.settle(made, { maxMs: 10 * CALL_COUNTS_MS });
+  await clock.settle(made, { maxMs: 10 * CALLER_TTL_MS });
   assert.ok(identity.isBootstrapNode);
   return clock.nowMs();
 }
@@ -44,7 +44,7 @@ Deno.test("BootstrapGuard bootstraps if only joining nodes connect", async () =>
 Deno.test("BootstrapGuard waits and logs advice while another cluster claims this node", async () => {
   const logged: string[] = [];
   const madeMs = await madeAfterMs([{ nodeId: 2, clusterId: "a" }], logged);
-  assert.ok(madeMs >= CALL_MS + CALL_COUNTS_MS && madeMs < CALL_MS + 2 * CALL_COUNTS_MS);
+  assert.ok(madeMs >= CALL_MS + CALLER_TTL_MS && madeMs < CALL_MS + 2 * CALLER_TTL_MS);
   assert.equal(logged.length, 1);
   assert.match(logged[0]!, /node 2 at db2:6000 .* remove-node 1 .* --join/);
 });

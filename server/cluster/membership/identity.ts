@@ -121,15 +121,15 @@ export function bootstrapCluster(identity: Identity, random: Random): void {
 
 /** Reads the identity. Returns `null` for a new directory. @throws {ForeignDirectoryError} */
 export async function readIdentity(disk: Disk): Promise<Identity | null> {
-  const whole: Identity[] = [];
+  const intact: Identity[] = [];
   let damage: ForeignDirectoryError | null = null;
   for (const name of IDENTITY_FILES) {
-    const read = decode(await readUnlessLost(disk, name), name);
+    const read = decode(await readOrEmpty(disk, name), name);
     if (read instanceof ForeignDirectoryError) damage = read;
-    else if (read !== null) whole.push(read);
+    else if (read !== null) intact.push(read);
   }
   // Prefer the file that is written last. ⛔ If either file has `unfit`, the directory must not be used.
-  const identity = whole.find(({ unfit }) => unfit !== undefined) ?? whole.at(-1);
+  const identity = intact.find(({ unfit }) => unfit !== undefined) ?? intact.at(-1);
   if (identity !== undefined) return identity;
   if (damage !== null) throw damage;
   const data = (await disk.list()).find(({ name }) => isStoreFile(name));
@@ -141,7 +141,7 @@ export async function readIdentity(disk: Disk): Promise<Identity | null> {
 }
 
 /** Reads a file. An unreadable sector is treated as corruption. */
-async function readUnlessLost(disk: Disk, name: string): Promise<Uint8Array | null> {
+async function readOrEmpty(disk: Disk, name: string): Promise<Uint8Array | null> {
   try {
     return await disk.readSmall(name);
   } catch (error) {

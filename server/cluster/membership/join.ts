@@ -142,7 +142,7 @@ async function isMemberAt({ peers }: JoinDeps, address: Address): Promise<boolea
     return true;
   } catch (error) {
     if (error instanceof RemoteError) return true;
-    const rejection = error instanceof HandshakeRejectedError ? error.byOther : null;
+    const rejection = error instanceof HandshakeRejectedError ? error.peerRejection : null;
     if (rejection?.code === RejectionCode.noCluster) return false;
     if (rejection?.code === RejectionCode.needsToken) return true;
     throw error;
@@ -296,7 +296,8 @@ async function requireReachable(
     .callAddress(peers, address, undefined, { timeoutMs: REACH_TIMEOUT_MS })
     .then(() => null, (error) => error);
   const isMember = failure === null || failure instanceof RemoteError ||
-    (failure instanceof HandshakeRejectedError && failure.byOther?.code === RejectionCode.sameId);
+    (failure instanceof HandshakeRejectedError &&
+      failure.peerRejection?.code === RejectionCode.sameId);
   // A rejection is the expected result, because the new node belongs to no cluster yet.
   if (!isMember && !(failure instanceof PeerUnavailableError)) return;
   throw new UnavailableError(

@@ -25,7 +25,7 @@ const DOWN_AFTER_MS = 5000;
 /** Maximum time since the last contact with a live voter, in milliseconds. Idle connections ping every 250 ms. */
 const LIVE_WITHIN_MS = 1000;
 /** Interval at which a node without a Raft leader runs peer discovery, in milliseconds. */
-const FIND_EVERY_MS = 2000;
+const DISCOVERY_INTERVAL_MS = 2000;
 /** Timeout for one proposal or configuration change, in milliseconds. */
 const CHANGE_TIMEOUT_MS = 3000;
 
@@ -55,11 +55,11 @@ export class Membership {
   #timer: Timer | null = null;
   #isBusy = false;
   #isStopped = false;
-  #announced: (() => void)[] = [];
+  #onAnnounced: (() => void)[] = [];
   /** Nodes that were declared lost and have already been logged. */
   #declaredLost: ReadonlySet<number> = new Set();
-  #registered: (() => void)[] = [];
-  #findAtMs: number;
+  #onRegistered: (() => void)[] = [];
+  #nextDiscoveryMs: number;
 
   constructor(deps: MembershipDeps) {
     this.#deps = deps;
@@ -69,7 +69,7 @@ export class Membership {
       advice: "Start the nodes that are down, and check the network between them",
     });
     this.#newestFormat = deps.newestFormat ?? NEWEST_FORMAT;
-    this.#findAtMs = deps.clock.nowMs() + FIND_EVERY_MS;
+    this.#nextDiscoveryMs = deps.clock.nowMs() + DISCOVERY_INTERVAL_MS;
   }
 
   start(): void {
@@ -85,13 +85,13 @@ export class Membership {
   /** Resolves when the local metadata has this node's current addresses and node epoch. */
   announced(): Promise<void> {
     if (this.#isAnnounced()) return Promise.resolve();
-    return new Promise((resolve) => this.#announced.push(resolve));
+    return new Promise((resolve) => this.#onAnnounced.push(resolve));
   }
 
   /** Resolves when the node epoch of this process is registered in metadata, replacing the node's previous epoch. */
   registered(): Promise<void> {
     if (this.#isRegistered()) return Promise.resolve();
-    return new Promise((resolve) => this.#registered.push(resolve));
+    return new Promise((resolve) => this.#onRegistered.push(resolve));
   }
 
   /** Handles a change to the nodes in metadata. Logs each node that was declared lost, because that is irreversible. */
@@ -139,9 +139,9 @@ export class Membership {
   }
 
   #handleAnnounced(): void {
-    if (this.#isRegistered()) { for (const resolve of this.#registered.splice(0)) resolve(); }
-    if (this.#announced.length === 0 || !this.#isAnnounced() || this.#canRaiseFormat()) return;
-    for (const resolve of this.#announced.splice(0)) resolve();
+    if (this.#isRegistered()) { for (const resolve of this.#onRegistered.splice(0)) resolve(); }
+    if (this.#onAnnounced.length === 0 || !this.#isAnnounced() || this.#canRaiseFormat()) return;
+    for (const resolve of this.#onAnnounced.splice(0)) resolve();
   }
 
   async #runNextStep(): Promise<void> {
@@ -191,8 +191,8 @@ export class Membership {
   /** Starts peer discovery if it is due. Does not wait for it, because a leader may be elected meanwhile. */
   #maybeFindPeers(): void {
     const { clock, findPeers } = this.#deps;
-    if (clock.nowMs() < this.#findAtMs) return;
-    this.#findAtMs = clock.nowMs() + FIND_EVERY_MS;
+    if (clock.nowMs() < this.#nextDiscoveryMs) return;
+    this.#nextDiscoveryMs = clock.nowMs() + DISCOVERY_INTERVAL_MS;
     findPeers();
   }
 

@@ -29,11 +29,11 @@ export class NodeEpochHistory {
   readonly #logger: Logger;
   #current: string;
 
-  private constructor(file: IdentityFile, parts: { uuid: string; logger: Logger }) {
+  private constructor(file: IdentityFile, deps: { uuid: string; logger: Logger }) {
     this.#file = file;
-    this.#logger = parts.logger;
+    this.#logger = deps.logger;
     this.former = file.identity.runs;
-    this.#current = nextNodeEpoch(this.former, parts.uuid);
+    this.#current = nextNodeEpoch(this.former, deps.uuid);
   }
 
   /**
@@ -43,12 +43,12 @@ export class NodeEpochHistory {
    */
   static async begin(
     file: IdentityFile,
-    parts: { uuid: string; logger: Logger },
+    deps: { uuid: string; logger: Logger },
   ): Promise<NodeEpochHistory> {
-    const history = new NodeEpochHistory(file, parts);
+    const history = new NodeEpochHistory(file, deps);
     const withoutNumber = (message: string, reason: string) => {
-      history.#current = parts.uuid;
-      parts.logger.log("warn", message, { reason });
+      history.#current = deps.uuid;
+      deps.logger.log("warn", message, { reason });
     };
     const next = withPending(history.former, history.#current);
     if (next === null) {
@@ -60,13 +60,13 @@ export class NodeEpochHistory {
       return history;
     }
     const { identity } = file;
-    const before = identity.runs;
+    const previous = identity.runs;
     identity.runs = next;
     try {
       await file.save();
     } catch (error) {
       if (!(error instanceof DiskError) || error.code !== "NoSpace") throw error;
-      identity.runs = before;
+      identity.runs = previous;
       withoutNumber("node epoch was not recorded because the disk is full", error.message);
     }
     return history;

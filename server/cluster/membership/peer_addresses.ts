@@ -21,23 +21,23 @@ export interface PeerAddressesDeps {
 
 /** Applies membership changes in metadata to the peer connections and to the `peers` key of the identity. */
 export class PeerAddresses {
-  readonly #parts: PeerAddressesDeps;
+  readonly #deps: PeerAddressesDeps;
   /**
    * Nodes that were removed from metadata, but are still in Raft's configuration. They stay connected until they have
    * left it, so that they learn of their removal.
    */
   readonly #pendingRemoval: Set<number> = new Set();
 
-  constructor(parts: PeerAddressesDeps) {
-    this.#parts = parts;
-    for (const { id, host, port } of parts.identityFile.identity.peers) {
-      parts.peers.setAddress(id, { host, port });
+  constructor(deps: PeerAddressesDeps) {
+    this.#deps = deps;
+    for (const { id, host, port } of deps.identityFile.identity.peers) {
+      deps.peers.setAddress(id, { host, port });
     }
   }
 
   /** Handles a change to the nodes in metadata. `change` is `null` after a snapshot. */
   nodesChanged(nodes: MetadataState["nodes"], change: Change | null): void {
-    const { identityFile, logger, peers } = this.#parts;
+    const { identityFile, logger, peers } = this.#deps;
     const { identity } = identityFile;
     // A new node may reuse the id of a removed one.
     for (const id of nodes.keys()) this.#pendingRemoval.delete(id);
@@ -60,13 +60,13 @@ export class PeerAddresses {
     const members = new Set([...voters, ...votersOutgoing, ...learners]);
     for (const id of this.#pendingRemoval.difference(members)) {
       this.#pendingRemoval.delete(id);
-      this.#parts.peers.remove(id);
+      this.#deps.peers.remove(id);
     }
   }
 
   /** Returns the known nodes that were removed. */
   #removedNodesOf(nodes: MetadataState["nodes"], change: Change | null): number[] {
-    const { identityFile: { identity }, nodeEpoch } = this.#parts;
+    const { identityFile: { identity }, nodeEpoch } = this.#deps;
     // A snapshot does not list removed nodes. Once metadata contains this process's node epoch, it is recent enough
     // that any known node missing from it must have been removed.
     const candidates = nodes.get(identity.nodeId)?.nodeEpoch === nodeEpoch

@@ -28,8 +28,8 @@ export class WallClockBounds {
   readonly #clock: Pick<Clock, "nowMs" | "wallMs">;
   readonly #logger: Logger;
   /** Offsets between the wall clock and the monotonic clock, observed in the current and the previous period. */
-  #starts: WallTimeRange;
-  #formerStarts: WallTimeRange;
+  #offsets: WallTimeRange;
+  #previousOffsets: WallTimeRange;
   #periodEndMs: number;
   #hasJumped = false;
 
@@ -37,21 +37,21 @@ export class WallClockBounds {
     this.#clock = clock;
     this.#logger = logger;
     const nowMs = clock.nowMs();
-    this.#starts = this.#formerStarts = rangeOf(clock.wallMs() - nowMs);
+    this.#offsets = this.#previousOffsets = rangeOf(clock.wallMs() - nowMs);
     this.#periodEndMs = nowMs + PERIOD_MS;
   }
 
   /** Returns the range of plausible current times. */
   now(): WallTimeRange {
     const nowMs = this.#clock.nowMs();
-    const start = rangeOf(this.#clock.wallMs() - nowMs);
+    const offset = rangeOf(this.#clock.wallMs() - nowMs);
     if (nowMs >= this.#periodEndMs) {
-      this.#formerStarts = this.#starts;
-      this.#starts = start;
+      this.#previousOffsets = this.#offsets;
+      this.#offsets = offset;
       this.#periodEndMs = nowMs + PERIOD_MS;
     }
-    this.#starts = union(this.#starts, start);
-    const { earliestMs, latestMs } = union(this.#starts, this.#formerStarts);
+    this.#offsets = union(this.#offsets, offset);
+    const { earliestMs, latestMs } = union(this.#offsets, this.#previousOffsets);
     this.#logJump(latestMs - earliestMs);
     return { earliestMs: nowMs + earliestMs, latestMs: nowMs + latestMs };
   }

@@ -3,7 +3,7 @@
  *
  * | observation on the Raft leader | delay before failover |
  * | ------------------------------ | --------------------- |
- * | closed port (`Peers.portClosedOf`), confirmed by a majority of the voters | none |
+ * | closed port (`Peers.epochIfPortClosed`), confirmed by a majority of the voters | none |
  * | no contact, and the host does not keep a probe connection open | `failoverMs` |
  * | no contact, but the host keeps the probe connection open, so the process is paused | {@link PROCESS_PAUSE_MS} |
  *
@@ -56,7 +56,7 @@ const DETECTOR_RPC = defineService("failureDetector", {
 export interface FailureDetectorDeps {
   nodeId: number;
   metadata: () => Pick<MetadataState, "nodes">;
-  peers: Pick<Peers, "call" | "lastContactMs" | "nodeIds" | "probe" | "portClosedOf">;
+  peers: Pick<Peers, "call" | "lastContactMs" | "nodeIds" | "probe" | "epochIfPortClosed">;
   raft: Pick<RaftNode, "isLeader" | "onLeaderDown" | "status">;
   clock: Clock;
   /** See `NodeConfig`. */
@@ -162,7 +162,7 @@ export class FailureDetector {
 
   /** Returns the node's registered process if this node has found its port closed, otherwise `null`. */
   #processWithClosedPort(node: number): NodeProcess | null {
-    const nodeEpoch = this.#deps.peers.portClosedOf(node);
+    const nodeEpoch = this.#deps.peers.epochIfPortClosed(node);
     const isRegistered = this.#deps.metadata().nodes.get(node)?.nodeEpoch === nodeEpoch;
     return nodeEpoch !== null && isRegistered ? { node, nodeEpoch } : null;
   }
@@ -190,7 +190,7 @@ export class FailureDetector {
   async #awaitPortClosed({ node, nodeEpoch }: NodeProcess): Promise<boolean> {
     const { clock, config, peers } = this.#deps;
     const deadlineMs = clock.nowMs() + config.failoverMs;
-    for (let next = null; peers.portClosedOf(node) !== nodeEpoch;) {
+    for (let next = null; peers.epochIfPortClosed(node) !== nodeEpoch;) {
       // `stop()` resolves the promise without replacing it.
       if (next === this.#nextPortClosed) return false;
       next = this.#nextPortClosed;

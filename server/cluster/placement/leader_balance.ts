@@ -25,7 +25,7 @@ export function nextLeader(current: number, available: readonly number[]): numbe
  * Returns the next leader of a single-partition topic: round-robin, skipping overloaded nodes. Otherwise all partitions
  * of a failed node would move to the same successor. `leads` counts the partitions of all topics.
  */
-export function leaderInTurn(
+export function rotatingLeader(
   current: number,
   { available, leads }: { available: readonly number[]; leads: LeaderCounts },
 ): number {
@@ -69,7 +69,7 @@ export function stickyLeader(partition: PartitionInfo, available: readonly numbe
   const { leader } = openSegmentOf(partition);
   const others = othersThan(leader, available);
   if (others.length === 0 || available.includes(leader)) return leader;
-  return others[(Math.floor(fractionOf(topic.name) * others.length) + index) % others.length]!;
+  return others[(Math.floor(unitHashOf(topic.name) * others.length) + index) % others.length]!;
 }
 
 function othersThan(node: number, available: readonly number[]): number[] {
@@ -77,7 +77,7 @@ function othersThan(node: number, available: readonly number[]): number[] {
 }
 
 /** Hashes a string to a number in [0, 1), using FNV-1a and a mixing step. */
-function fractionOf(text: string): number {
+function unitHashOf(text: string): number {
   let hash = 0x811c9dc5;
   for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193);
   hash = Math.imul(hash ^ (hash >>> 15), 0x2c1b3c6d);

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { type MetadataState, openSegmentOf } from "../../metadata/mod.ts";
 import { creation, sealing, stateAfter } from "../../../tests/helpers/metadata/mod.ts";
-import { firstLeaders, leaderInTurn, nextLeader, stickyLeader } from "./leader_balance.ts";
+import { firstLeaders, nextLeader, rotatingLeader, stickyLeader } from "./leader_balance.ts";
 
 Deno.test("nextLeader() returns the available nodes round-robin by id", () => {
   assert.equal(nextLeader(1, [3, 1, 2]), 2);
@@ -20,7 +20,7 @@ function takeOver(state: MetadataState, node: number, available: readonly number
   for (const partition of state.partitions.values()) {
     const { leader, number } = openSegmentOf(partition);
     if (leader !== node) continue;
-    const nextLeader = leaderInTurn(node, { available, leads: state.leads });
+    const nextLeader = rotatingLeader(node, { available, leads: state.leads });
     const next = { partition: partition.name, nextLeader, nextReplicas: [nextLeader] };
     assert.ok(state.apply(sealing(number, 0, next), []).ok);
   }
@@ -34,7 +34,7 @@ function singleTopics(): MetadataState {
   );
 }
 
-Deno.test("leaderInTurn() spreads a node's partitions, including during a rolling restart", () => {
+Deno.test("rotatingLeader() spreads a node's partitions, including during a rolling restart", () => {
   const state = singleTopics();
   for (const gone of [1, 2, 3]) {
     const counts = takeOver(state, gone, [1, 2, 3].filter((id) => id !== gone));
@@ -42,7 +42,7 @@ Deno.test("leaderInTurn() spreads a node's partitions, including during a rollin
   }
 });
 
-Deno.test("leaderInTurn() leaves partitions on a quickly restarted node rather than overload the others", () => {
+Deno.test("rotatingLeader() leaves partitions on a quickly restarted node rather than overload the others", () => {
   const counts = takeOver(singleTopics(), 1, [1, 2, 3]);
   assert.ok(Math.max(...counts) <= 1.1 * 100 + 2, `${counts}`);
 });

@@ -1,8 +1,8 @@
 /**
  * Decides when a node that leads too many partitions transfers leadership to other nodes.
  *
- * A restarted node initially leads nothing, so after a rolling restart one node leads almost all partitions. Rollovers
- * reduce the imbalance (`leader_balance.ts`), but that can take days.
+ * A restarted node initially leads nothing, so after a rolling restart one node leads almost all partitions. A
+ * segment roll can pick a new leader (`leader_balance.ts`), which reduces the imbalance, but that can take days.
  *
  * @module
  */
@@ -11,7 +11,7 @@ import type { Clock } from "../../../world/mod.ts";
 import type { MetadataState } from "../../metadata/mod.ts";
 import { isOverloadedLeader, LeaderMoves } from "./leader_moves.ts";
 import type { Liveness } from "./liveness.ts";
-import { FREE_SHARE_MIN, type Topology } from "./topology.ts";
+import { FREE_RATIO_MIN, type Topology } from "./topology.ts";
 
 /**
  * Maximum number of leadership transfers per periodic check. Each transfer starts a new segment and delays clients by a
@@ -21,7 +21,7 @@ const MOVES_PER_CHECK = 250;
 /** Maximum number of times the backoff doubles after reverted transfers. By default the backoff reaches two hours. */
 const DOUBLINGS_MAX = 6;
 /** Minimum free fraction of a receiving node's volume. With less, the node would soon lose the partitions again. */
-const RECEIVER_FREE_SHARE_MIN = 1.5 * FREE_SHARE_MIN;
+const TARGET_FREE_RATIO_MIN = 1.5 * FREE_RATIO_MIN;
 
 /** Dependencies of {@link LeaderBalancer}. */
 export interface LeaderBalancerDeps {
@@ -38,18 +38,18 @@ export interface LeaderBalancerDeps {
 export class LeaderBalancer {
   readonly #deps: LeaderBalancerDeps;
   /** Fingerprint of the nodes at the last check: their ids, node epochs, and whether they are lost. */
-  #nodes = "";
+  #fingerprint = "";
   /** Time since which the fingerprint has been unchanged. */
-  #sameSinceMs = Infinity;
+  #stableSinceMs = Infinity;
   /** Time since which this node has been overloaded. */
   #overloadedSinceMs = Infinity;
-  #last: LeaderMoves | null = null;
+  #lastPlan: LeaderMoves | null = null;
   /**
    * Number of consecutive plans that failovers have reverted. Each one doubles the backoff. ⛔ A target may be reachable
    * from this node but not from the Raft leader. Every transferred partition would then fail over immediately, and
    * without the backoff the transfers would create new segments indefinitely.
    */
-  #timesUndone = 0;
+  #reverts = 0;
 
   constructor(deps: LeaderBalancerDeps) {
     this.#deps = deps;
@@ -65,34 +65,34 @@ export class LeaderBalancer {
     const available = liveness.availableNodes();
     const nowMs = clock.nowMs();
     const isGone = (id: number) => liveness.isLost(id) || liveness.isLongUnavailable(id);
-    const now = [...nodes.values()].map(({ id, nodeEpoch }) => `${id} ${nodeEpoch} ${isGone(id)}`)
-      .join();
-    const last = this.#last;
-    if (now !== this.#nodes) this.#timesUndone = 0;
-    else if (last?.wereUndone) this.#timesUndone = Math.min(this.#timesUndone + 1, DOUBLINGS_MAX);
-    if (now !== this.#nodes || draining.size > 0 || last?.wereUndone) this.#sameSinceMs = nowMs;
-    this.#nodes = now;
-    this.#last = null;
+    const fingerprint = [...nodes.values()]
+      .map(({ id, nodeEpoch }) => `${id} ${nodeEpoch} ${isGone(id)}`).join();
+    const last = this.#lastPlan, hasChanged = fingerprint !== this.#fingerprint;
+    if (hasChanged) this.#reverts = 0;
+    else if (last?.wasReverted) this.#reverts = Math.min(this.#reverts + 1, DOUBLINGS_MAX);
+    if (hasChanged || draining.size > 0 || last?.wasReverted) this.#stableSinceMs = nowMs;
+    this.#fingerprint = fingerprint;
+    this.#lastPlan = null;
     // A restarted node has a new node epoch, which resets the wait. Brief unresponsiveness does not reset it.
     // Otherwise an overloaded node that is often unresponsive would never be relieved.
     if (![...nodes.keys()].every((id) => available.includes(id) || isGone(id))) return null;
-    const receivers = topology().leadersAmong(available, RECEIVER_FREE_SHARE_MIN);
+    const receivers = topology().leadersAmong(available, TARGET_FREE_RATIO_MIN);
     const leaders = available.filter((id) => id === node || receivers.includes(id));
     // Leaders of busy single-partition topics change constantly, so only sustained overload counts.
     if (!isOverloadedLeader(node, { available: leaders, leads })) {
       this.#overloadedSinceMs = Infinity;
     } else this.#overloadedSinceMs = Math.min(this.#overloadedSinceMs, nowMs);
-    if (nowMs - this.#sameSinceMs < afterMs * 2 ** this.#timesUndone) return null;
+    if (nowMs - this.#stableSinceMs < afterMs * 2 ** this.#reverts) return null;
     // Balance within topics first, because that also changes the totals.
-    const isOfAllTopics = last?.isWithinTopics === false &&
+    const isCrossTopic = last?.isWithinTopics === false &&
       nowMs - this.#overloadedSinceMs >= afterMs;
     const movesMax = MOVES_PER_CHECK;
-    return this.#last = new LeaderMoves({
+    return this.#lastPlan = new LeaderMoves({
       node,
       available,
       leaders,
       leads,
-      isOfAllTopics,
+      isCrossTopic,
       movesMax,
     });
   }

@@ -23,7 +23,7 @@ export function isOverloadedLeader(
   node: number,
   { available, leads }: { available: readonly number[]; leads: LeaderCounts },
 ): boolean {
-  return leads.of(node) > (1 + EXCESS_MAX) * shareOf(leads, available) + 1;
+  return leads.of(node) > (1 + EXCESS_MAX) * meanOf(leads, available) + 1;
 }
 
 /** The inputs of a {@link LeaderMoves} plan. */
@@ -37,13 +37,13 @@ export interface LeaderMovesDeps {
   /** Number of partitions that each node leads, across all topics. */
   leads: LeaderCounts;
   /** Whether to also balance the totals across all topics. Otherwise each topic is balanced separately. */
-  isOfAllTopics: boolean;
+  isCrossTopic: boolean;
   /** Maximum number of transfers. */
   movesMax: number;
 }
 
 /** Leader counts after the transfers planned so far. */
-interface Planned {
+interface PlannedCounts {
   counts: LeaderCounts;
   /** Whether the plan has already transferred one of these partitions. */
   hasTransferred: boolean;
@@ -60,10 +60,10 @@ export class LeaderMoves {
   readonly #deps: LeaderMovesDeps;
   readonly #leaders: readonly number[];
   readonly #others: readonly number[];
-  readonly #all: Planned;
+  readonly #all: PlannedCounts;
   /** Planned counts of the topics that have a transfer. */
-  readonly #topics: Map<TopicInfo, Planned> = new Map();
-  #left: number;
+  readonly #topics: Map<TopicInfo, PlannedCounts> = new Map();
+  #movesLeft: number;
   #isWithinTopics = false;
   /** The planned transfers: the partition, the segment that is sealed, and the new leader. */
   readonly #transfers: { partition: PartitionInfo; segment: number; next: number }[] = [];
@@ -73,7 +73,7 @@ export class LeaderMoves {
     this.#leaders = deps.leaders ?? deps.available;
     this.#others = this.#leaders.filter((id) => id !== deps.node).sort((a, b) => a - b);
     this.#all = { counts: deps.leads.copy(), hasTransferred: false };
-    this.#left = deps.movesMax;
+    this.#movesLeft = deps.movesMax;
   }
 
   /** Whether the plan corrects an imbalance within a topic. */
@@ -85,7 +85,7 @@ export class LeaderMoves {
    * Whether most partitions transferred to some node have since failed over. ⛔ Check each target separately, because
    * the Raft leader may reach only some of them. A failover can choose any node, not only this one.
    */
-  get wereUndone(): boolean {
+  get wasReverted(): boolean {
     return this.#deps.available.some((node) => {
       if (node === this.#deps.node) return false;
       const transferred = this.#transfers.filter(({ next }) => next === node);
@@ -100,23 +100,23 @@ export class LeaderMoves {
   /** Returns the partition's new leader, or `null` if leadership stays on this node. */
   nextLeaderOf(partition: PartitionInfo): number | null {
     const { topic } = partition;
-    const { isOfAllTopics, node } = this.#deps;
+    const { isCrossTopic, node } = this.#deps;
     // Do not move internal topics, because their leaders are group coordinators.
-    if (this.#left === 0 || isInternal(topic.name)) return null;
+    if (this.#movesLeft === 0 || isInternal(topic.name)) return null;
     if (partition.assigned !== undefined) {
       return this.#returnToAssigned(partition, partition.assigned);
     }
-    if (topic.partitions.length === 1 && !isOfAllTopics) return null;
+    if (topic.partitions.length === 1 && !isCrossTopic) return null;
     const ofTopic = this.#topics.get(topic) ?? { counts: topic.leads, hasTransferred: false };
     let next = this.#receiver(ofTopic, () => true);
     if (next !== null) {
       this.#isWithinTopics = true;
       ofTopic.hasTransferred = true;
-    } else if (isOfAllTopics) {
-      const share = shareOf(this.#all.counts, this.#leaders);
+    } else if (isCrossTopic) {
+      const mean = meanOf(this.#all.counts, this.#leaders);
       // The transfer must not increase the imbalance within the topic.
       const hasFewer = (id: number) => ofTopic.counts.of(id) < ofTopic.counts.of(node);
-      next = this.#receiver(this.#all, (id) => this.#all.counts.of(id) < share && hasFewer(id));
+      next = this.#receiver(this.#all, (id) => this.#all.counts.of(id) < mean && hasFewer(id));
       if (next !== null) this.#all.hasTransferred = true;
     }
     if (next === null) return null;
@@ -136,19 +136,19 @@ export class LeaderMoves {
     const { leader, replicas } = openSegmentOf(partition);
     const wanted = assigned.filter((id) => this.#deps.available.includes(id));
     const [first = leader] = wanted;
-    const isThere = first === leader && wanted.every((id) => replicas.includes(id));
-    return isThere ? null : this.#transfer(partition, first);
+    const isOnTarget = first === leader && wanted.every((id) => replicas.includes(id));
+    return isOnTarget ? null : this.#transfer(partition, first);
   }
 
   #transfer(partition: PartitionInfo, next: number): number {
-    this.#left--;
+    this.#movesLeft--;
     this.#transfers.push({ partition, segment: openSegmentOf(partition).number, next });
     return next;
   }
 
   /** Returns the node that leads the fewest of these partitions, if a transfer to it reduces the imbalance. */
   #receiver(
-    { counts, hasTransferred }: Planned,
+    { counts, hasTransferred }: PlannedCounts,
     isAllowed: (id: number) => boolean,
   ): number | null {
     const { node } = this.#deps;
@@ -156,7 +156,7 @@ export class LeaderMoves {
     const leadsMost = this.#others.every((id) =>
       counts.of(id) < count || (counts.of(id) === count && id > node)
     );
-    if (!leadsMost && !(hasTransferred && count - 1 >= shareOf(counts, this.#leaders))) return null;
+    if (!leadsMost && !(hasTransferred && count - 1 >= meanOf(counts, this.#leaders))) return null;
     const order = (a: number, b: number) =>
       counts.of(a) - counts.of(b) || this.#all.counts.of(a) - this.#all.counts.of(b);
     return this.#others.filter((id) => count - counts.of(id) > 1 && isAllowed(id)).sort(order)[0] ??
@@ -164,6 +164,6 @@ export class LeaderMoves {
   }
 }
 
-function shareOf(counts: LeaderCounts, available: readonly number[]): number {
+function meanOf(counts: LeaderCounts, available: readonly number[]): number {
   return available.reduce((sum, id) => sum + counts.of(id), 0) / available.length;
 }

@@ -43,8 +43,8 @@ class Node {
   plan(available: readonly number[], movesMax: number): Command[] {
     const { id: node, state } = this;
     const { leads } = state;
-    const isOfAllTopics = !this.#isWithinTopics && isOverloadedLeader(node, { available, leads });
-    const moves = new LeaderMoves({ node, available, leads, isOfAllTopics, movesMax });
+    const isCrossTopic = !this.#isWithinTopics && isOverloadedLeader(node, { available, leads });
+    const moves = new LeaderMoves({ node, available, leads, isCrossTopic, movesMax });
     const seals = [...state.partitions.values()].flatMap((partition) => {
       const { leader, number } = openSegmentOf(partition);
       const next = leader === node ? moves.nextLeaderOf(partition) : null;
@@ -143,7 +143,7 @@ Deno.test("LeaderMoves ignores small imbalances and internal topics", () => {
     node: 1,
     available,
     leads,
-    isOfAllTopics: true,
+    isCrossTopic: true,
     movesMax: 9,
   });
   for (const partition of state.partitions.values()) {

@@ -25,7 +25,7 @@ export interface LivenessDeps {
     | "hadContact"
     | "isConnected"
     | "isConnectedTo"
-    | "lastCalledMs"
+    | "lastInboundMs"
     | "lastContactMs"
   >;
   raft: Pick<RaftNode, "stalledMs">;
@@ -121,7 +121,7 @@ export class Liveness {
     const { clock, nodeId, peers, raft } = this.#deps;
     if (node === nodeId) return Infinity;
     const unreachableAtMs = peers.disconnectedSinceMs(node) + UNREACHABLE_MS;
-    const isolatedAtMs = Math.max(this.#startedMs, peers.lastCalledMs(node)) + UNREACHABLE_MS;
+    const isolatedAtMs = Math.max(this.#startedMs, peers.lastInboundMs(node)) + UNREACHABLE_MS;
     const failoverAtMs = Math.min(unreachableAtMs, isolatedAtMs, this.#failoverAtMs(node));
     return Math.min(failoverAtMs - clock.nowMs(), UNREACHABLE_MS - raft.stalledMs(node));
   }

@@ -43,7 +43,7 @@ class Group {
         isConnectedTo: (id, nodeEpoch) =>
           hadContact(id) && nodeEpoch === (this.nodeEpochs.get(id) ?? nodeEpoch),
         lastContactMs: (id: number) => this.heardMs.get(id)!,
-        lastCalledMs: (id: number) => this.calledMs.get(id) ?? this.heardMs.get(id)!,
+        lastInboundMs: (id: number) => this.calledMs.get(id) ?? this.heardMs.get(id)!,
         disconnectedSinceMs: (id: number) => this.disconnectedMs.get(id) ?? Infinity,
       },
       raft: { stalledMs: (id: number) => this.stalledMs.get(id) ?? 0 },

@@ -14,7 +14,7 @@ import type {
 } from "../../metadata/mod.ts";
 import { isInternal, openSegmentOf } from "../../metadata/mod.ts";
 import type { Placement } from "../../replication/mod.ts";
-import { firstLeaders, leaderInTurn, stickyLeader } from "./leader_balance.ts";
+import { firstLeaders, rotatingLeader, stickyLeader } from "./leader_balance.ts";
 import type { Liveness } from "./liveness.ts";
 import { type SegmentKey, Topology } from "./topology.ts";
 import type { Volumes } from "./volumes.ts";
@@ -112,9 +112,9 @@ export class Placer {
     const nodes = this.#nodes();
     const available = nodes.topology.leadersAmong(nodes.available);
     const firstIndex = topic?.partitions.length ?? 0;
-    return firstLeaders(partitions, { available, leads: topic?.leads, turn }).map((inTurn, i) => {
+    return firstLeaders(partitions, { available, leads: topic?.leads, turn }).map((fallback, i) => {
       const assigned = all?.[i];
-      const leader = assigned?.find((id) => nodes.available.includes(id)) ?? inTurn;
+      const leader = assigned?.find((id) => nodes.available.includes(id)) ?? fallback;
       const key = { partition: `${name}/${firstIndex + i}`, segment: 0 };
       const replicas = placeReplicas(leader, { ...nodes, assigned, replicationFactor }, key);
       return assigned === undefined ? { leader, replicas } : { leader, replicas, assigned };
@@ -162,7 +162,7 @@ export class Placer {
     return assigned?.find((id) => leaders.includes(id)) ??
       (partitions.length > 1
         ? stickyLeader(partition, leaders)
-        : leaderInTurn(current, { available: leaders, leads }));
+        : rotatingLeader(current, { available: leaders, leads }));
   }
 
   #nodes(): Nodes {

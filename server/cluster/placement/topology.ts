@@ -18,7 +18,7 @@
 import { wrapU32 } from "../../../world/mod.ts";
 
 /** A node is low on space if less than this fraction of its volume is free. */
-export const FREE_SHARE_MIN = 0.1;
+export const FREE_RATIO_MIN = 0.1;
 
 /** The file system of a node's data directory. */
 export interface Volume {
@@ -89,14 +89,14 @@ export class Topology {
   }
 
   /** Returns the free fraction of the node's volume after adding `moreBytes`. An unknown volume counts as empty. */
-  freeShareOf(node: number, moreBytes = 0): number {
+  freeRatioOf(node: number, moreBytes = 0): number {
     const volume = this.volumeOf(node);
     return volume === undefined ? 1 : (volume.freeBytes - moreBytes) / volume.sizeBytes;
   }
 
-  /** Whether less than {@link FREE_SHARE_MIN} of the node's volume is free. */
+  /** Whether less than {@link FREE_RATIO_MIN} of the node's volume is free. */
   isLowOnSpace(node: number): boolean {
-    return this.freeShareOf(node) < FREE_SHARE_MIN;
+    return this.freeRatioOf(node) < FREE_RATIO_MIN;
   }
 
   /** Returns a numeric id of the node's zone. */
@@ -110,11 +110,11 @@ export class Topology {
   }
 
   /**
-   * Returns the nodes eligible to lead: those with at least `freeShareMin` free. If fewer than half qualify, all are
+   * Returns the nodes eligible to lead: those with at least `freeRatioMin` free. If fewer than half qualify, all are
    * eligible. Otherwise a node added to a nearly full cluster would receive all client traffic.
    */
-  leadersAmong(nodes: readonly number[], freeShareMin: number = FREE_SHARE_MIN): readonly number[] {
-    const withSpace = nodes.filter((id) => this.freeShareOf(id) >= freeShareMin);
+  leadersAmong(nodes: readonly number[], freeRatioMin: number = FREE_RATIO_MIN): readonly number[] {
+    const withSpace = nodes.filter((id) => this.freeRatioOf(id) >= freeRatioMin);
     return 2 * withSpace.length >= nodes.length ? withSpace : nodes;
   }
 
@@ -159,7 +159,7 @@ export class Topology {
     const hash = hashOf(key);
     return replicas.toSorted((a, b) =>
       this.#costOf(b, replicas) - this.#costOf(a, replicas) ||
-      this.freeShareOf(a) - this.freeShareOf(b) ||
+      this.freeRatioOf(a) - this.freeRatioOf(b) ||
       this.#rankOf(b, hash) - this.#rankOf(a, hash)
     )[0];
   }
@@ -242,7 +242,7 @@ export class Topology {
 
   /** Rendezvous score; lower is better. It is exponentially distributed, so a node wins in proportion to its weight. */
   #rankOf(node: number, hash: number): number {
-    const uniform = (mixed(hash ^ mixed(node)) + 0.5) / 2 ** 32;
+    const uniform = (fmix32(hash ^ fmix32(node)) + 0.5) / 2 ** 32;
     return -Math.log(uniform) / (this.volumeOf(node)?.sizeBytes ?? this.#defaultWeight);
   }
 
@@ -259,11 +259,11 @@ function hashOf({ partition, segment }: SegmentKey): number {
   for (let i = 0; i < partition.length; i++) {
     hash = Math.imul(hash ^ partition.charCodeAt(i), 0x01000193);
   }
-  return mixed(mixed(hash) + segment);
+  return fmix32(fmix32(hash) + segment);
 }
 
 /** The finalizer of MurmurHash3: each bit of the input changes about half of the output. */
-function mixed(value: number): number {
+function fmix32(value: number): number {
   let hash = Math.imul(value ^ (value >>> 16), 0x85ebca6b);
   hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
   return wrapU32(hash ^ (hash >>> 16));

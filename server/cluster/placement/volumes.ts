@@ -10,7 +10,7 @@
 import type { Logger } from "../../../world/mod.ts";
 import type { BackgroundJob, BackgroundJobs } from "../../common/mod.ts";
 import { defineService, type Endpoints, oneWay, type Peers, serve } from "../../rpc/mod.ts";
-import { FREE_SHARE_MIN, type Volume } from "./topology.ts";
+import { FREE_RATIO_MIN, type Volume } from "./topology.ts";
 
 const VOLUME_RPC = defineService("volumes", { report: oneWay<Volume>() });
 
@@ -62,7 +62,7 @@ export class Volumes {
     if (volume === null || !Number.isSafeInteger(volume.sizeBytes)) return;
     this.#record(nodeId, volume);
     for (const id of others) VOLUME_RPC.report.send(peers, id, volume);
-    const isLow = volume.freeBytes < FREE_SHARE_MIN * volume.sizeBytes;
+    const isLow = volume.freeBytes < FREE_RATIO_MIN * volume.sizeBytes;
     if (isLow && !this.#isLow && others.length > 0) {
       logger.log("info", "less than 10% of the volume is free; placement prefers other nodes", {
         ...volume,

@@ -32,7 +32,7 @@ export function chooseVoters(topology: Topology, candidates: readonly number[]):
   const left = [...candidates], voters: number[] = [];
   while (left.length > 0 && voters.length < MAX_VOTERS) {
     const costs = left.map((id) =>
-      MAX_VOTERS * countBeside(id, voters, zoneOf) + countBeside(id, voters, hostOf)
+      MAX_VOTERS * countInDomain(id, voters, zoneOf) + countInDomain(id, voters, hostOf)
     );
     voters.push(...left.splice(costs.indexOf(Math.min(...costs)), 1));
   }
@@ -44,12 +44,12 @@ export function chooseVoters(topology: Topology, candidates: readonly number[]):
 
 /** Whether a majority remains after the loss of any one failure domain. */
 function survivesOutage(voters: readonly number[], domainOf: (id: number) => number): boolean {
-  const largest = Math.max(...voters.map((id) => countBeside(id, voters, domainOf)));
+  const largest = Math.max(...voters.map((id) => countInDomain(id, voters, domainOf)));
   return voters.length - largest >= majorityOf(voters.length);
 }
 
 /** Counts the `nodes` that are in the failure domain of `node`. */
-function countBeside(
+function countInDomain(
   node: number,
   nodes: readonly number[],
   domainOf: (id: number) => number,

@@ -26,14 +26,14 @@ import {
   type PartitionInfo,
   type SegmentInfo,
 } from "../../metadata/mod.ts";
-import { FREE_SHARE_MIN, type Topology } from "../placement/mod.ts";
+import { FREE_RATIO_MIN, type Topology } from "../placement/mod.ts";
 
 /** Differences between two loads at which balancing starts and stops, as fractions of the larger load. */
 const IMBALANCE = { begin: 0.1, end: 0.04 } as const;
 /** Minimum free fraction of the target's volume after a move for space. The margin keeps segments from moving back. */
-const TARGET_FREE_SHARE_MIN = 2 * FREE_SHARE_MIN;
+const TARGET_FREE_RATIO_MIN = 2 * FREE_RATIO_MIN;
 /** Free fraction below which a node accepts no move, even for zone diversity. The space is reserved for appends. */
-export const FREE_SHARE_FLOOR: number = FREE_SHARE_MIN / 2;
+export const FREE_RATIO_FLOOR: number = FREE_RATIO_MIN / 2;
 /** Overhead per replica, in bytes: the smallest extent. As a result, very small segments are balanced by count. */
 const REPLICA_OVERHEAD_BYTES = 64 * 1024;
 /** Maximum number of moves per plan for rule 1, and again for the other rules. The next plan uses updated loads. */
@@ -76,12 +76,12 @@ export class MovePlan {
   /** Number of segments that need a move for rule 1, including those beyond {@link PLANNED_MOVES_MAX}. */
   misplaced = 0;
   readonly #deps: MovePlanDeps;
-  /** The targets above {@link FREE_SHARE_FLOOR}. */
+  /** The targets above {@link FREE_RATIO_FLOOR}. */
   readonly #targetsWithSpace: readonly number[];
   /** Bytes on each source after the planned moves. */
-  readonly #heldBytes: Map<number, number>;
+  readonly #nodeBytes: Map<number, number>;
   /** Net bytes that the planned moves add to each source. */
-  readonly #gainedBytes: Map<number, number> = new Map();
+  readonly #addedBytes: Map<number, number> = new Map();
   /** Volume size of each source. All sizes are 1 if any is unknown. */
   readonly #sizes: Map<number, number>;
   /** Cache of whether a replica set could be spread better. Metadata shares the arrays of equal sets. */
@@ -92,8 +92,8 @@ export class MovePlan {
   constructor(deps: MovePlanDeps) {
     this.#deps = deps;
     const { sources, targets, topology } = deps;
-    this.#targetsWithSpace = targets.filter((id) => topology.freeShareOf(id) >= FREE_SHARE_FLOOR);
-    this.#heldBytes = new Map(sources.map((id) => [id, 0]));
+    this.#targetsWithSpace = targets.filter((id) => topology.freeRatioOf(id) >= FREE_RATIO_FLOOR);
+    this.#nodeBytes = new Map(sources.map((id) => [id, 0]));
     const areReported = sources.every((id) => topology.volumeOf(id) !== undefined);
     this.#sizes = new Map(
       sources.map((id) => [id, areReported ? topology.volumeOf(id)!.sizeBytes : 1]),
@@ -129,8 +129,8 @@ export class MovePlan {
   count(partition: PartitionInfo, segment: SegmentInfo, mayMove: boolean): void {
     this.segments++;
     for (const id of segment.replicas) {
-      const held = this.#heldBytes.get(id);
-      if (held !== undefined) this.#heldBytes.set(id, held + weightOf(segment));
+      const held = this.#nodeBytes.get(id);
+      if (held !== undefined) this.#nodeBytes.set(id, held + weightOf(segment));
     }
     if (!this.#isMovable(partition, segment)) return;
     const { assigned } = partition;
@@ -152,15 +152,15 @@ export class MovePlan {
     const bytes = weightOf(segment);
     const pairs = this.#pairs.getOrInsertComputed(segment.replicas, (set) => this.#pairsOf(set));
     const pair = pairs.find(({ from, to }) =>
-      this.#freeShareOf(to, bytes) >= TARGET_FREE_SHARE_MIN &&
+      this.#freeRatioOf(to, bytes) >= TARGET_FREE_RATIO_MIN &&
       // The source remains the fuller node, so each move reduces the imbalance and none is reversed.
       (this.#isLowOnSpace(from) || this.#loadOf(to, bytes) <= this.#loadOf(from, -bytes))
     );
     if (pair === undefined) return;
     this.#forSpace.push(moveOf({ partition, segment }, pair));
     for (const [id, change] of [[pair.from, -bytes], [pair.to, bytes]] as const) {
-      this.#heldBytes.set(id, this.#heldBytes.get(id)! + change);
-      this.#gainedBytes.set(id, (this.#gainedBytes.get(id) ?? 0) + change);
+      this.#nodeBytes.set(id, this.#nodeBytes.get(id)! + change);
+      this.#addedBytes.set(id, (this.#addedBytes.get(id) ?? 0) + change);
     }
     this.#pairs.clear();
   }
@@ -168,7 +168,7 @@ export class MovePlan {
   /** Whether the segment is fully replicated on the sources. Otherwise it is offloaded or needs repair first. */
   #isMovable({ topic }: PartitionInfo, { replicas }: SegmentInfo): boolean {
     return replicas.length === topic.replicationFactor &&
-      replicas.every((id) => this.#heldBytes.has(id));
+      replicas.every((id) => this.#nodeBytes.has(id));
   }
 
   #hasBetterSpread(replicas: readonly number[]): boolean {
@@ -203,7 +203,7 @@ export class MovePlan {
   }
 
   #isWorthMoving({ from, to }: NodePair): boolean {
-    if (this.#freeShareOf(to) < TARGET_FREE_SHARE_MIN) return false;
+    if (this.#freeRatioOf(to) < TARGET_FREE_RATIO_MIN) return false;
     if (this.#isLowOnSpace(from)) return true;
     if (this.#forPlacement.length > 0) return false;
     const load = this.#loadOf(from), gap = load - this.#loadOf(to);
@@ -213,16 +213,16 @@ export class MovePlan {
   }
 
   #loadOf(node: number, moreBytes = 0): number {
-    return (this.#heldBytes.get(node)! + moreBytes) / this.#sizes.get(node)!;
+    return (this.#nodeBytes.get(node)! + moreBytes) / this.#sizes.get(node)!;
   }
 
   #isLowOnSpace(node: number): boolean {
-    return this.#freeShareOf(node) < FREE_SHARE_MIN;
+    return this.#freeRatioOf(node) < FREE_RATIO_MIN;
   }
 
   /** Returns the free fraction after the planned moves. An unknown volume counts as empty. */
-  #freeShareOf(node: number, moreBytes = 0): number {
-    return this.#deps.topology.freeShareOf(node, (this.#gainedBytes.get(node) ?? 0) + moreBytes);
+  #freeRatioOf(node: number, moreBytes = 0): number {
+    return this.#deps.topology.freeRatioOf(node, (this.#addedBytes.get(node) ?? 0) + moreBytes);
   }
 }
 

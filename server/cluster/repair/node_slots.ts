@@ -24,7 +24,7 @@ export class NodeSlots {
 
   /** Whether the step may start. A throttled step requires idle nodes, so it leaves a slot for repair on each. */
   admits(step: RepairStep): boolean {
-    if (step.kind === "drop") return step.keepers.every((id) => this.outbound(id) < SLOTS_PER_NODE);
+    if (step.kind === "drop") return step.survivors.every((n) => this.outbound(n) < SLOTS_PER_NODE);
     const slots = step.kind === "move" || step.isThrottled ? 1 : SLOTS_PER_NODE;
     return this.inbound(step.node) < slots && this.outbound(step.from) < slots;
   }
@@ -44,6 +44,6 @@ export class NodeSlots {
       else counts.set(node, count);
     };
     if (step.kind !== "drop") add(this.#inbound, step.node);
-    for (const node of step.kind === "drop" ? step.keepers : [step.from]) add(this.#outbound, node);
+    for (const id of step.kind === "drop" ? step.survivors : [step.from]) add(this.#outbound, id);
   }
 }

@@ -18,7 +18,7 @@ import {
   type SegmentInfo,
   segmentOf,
 } from "../../metadata/mod.ts";
-import { FREE_SHARE_FLOOR, MovePlan, newestFirst, type PlannedMove } from "./move_plan.ts";
+import { FREE_RATIO_FLOOR, MovePlan, newestFirst, type PlannedMove } from "./move_plan.ts";
 import type { NodeSlots } from "./node_slots.ts";
 import { type RepairView, sourceFor } from "./repair_plan.ts";
 import type { CopyStep } from "./repair_step.ts";
@@ -88,12 +88,12 @@ export class Rebalancer {
   #planning: object | null = null;
   #nextPlanMs = 0;
   /** Fingerprint of the live nodes and their node epochs, and the time of its last change. */
-  #nodes = { text: "", sinceMs: 0 };
+  #membership = { text: "", sinceMs: 0 };
   /** Whether the last plan had moves for space. */
   #isBalancing = false;
   /** Number of moves since the start of rebalancing was logged. `null` while no rebalancing is in progress. */
   #movesSinceLogged: number | null = null;
-  #found = { misplacedSegments: 0, imbalance: 0 };
+  #stats = { misplacedSegments: 0, imbalance: 0 };
 
   constructor(deps: RebalancerDeps) {
     this.#deps = deps;
@@ -106,7 +106,7 @@ export class Rebalancer {
   }
 
   get report(): Omit<RebalanceReport, "moved" | "movedBytes"> {
-    return { running: this.#running, planned: this.#queue.length, ...this.#found };
+    return { running: this.#running, planned: this.#queue.length, ...this.#stats };
   }
 
   /** Discards all state. Call it when this node stops or is not the Raft leader. */
@@ -114,9 +114,9 @@ export class Rebalancer {
     this.#queue = [];
     this.#failures.clear();
     this.#planning = this.#movesSinceLogged = null;
-    this.#nodes = { text: "", sinceMs: 0 };
+    this.#membership = { text: "", sinceMs: 0 };
     this.#isBalancing = false;
-    this.#found = { misplacedSegments: 0, imbalance: 0 };
+    this.#stats = { misplacedSegments: 0, imbalance: 0 };
     this.job.reset();
   }
 
@@ -125,8 +125,8 @@ export class Rebalancer {
     const { clock, metadata: { state: { nodes } } } = this.#deps;
     const nowMs = clock.nowMs();
     const text = this.#sources().map((id) => `${id} ${nodes.get(id)!.nodeEpoch}`).join();
-    if (text !== this.#nodes.text) {
-      this.#nodes = { text, sinceMs: nowMs };
+    if (text !== this.#membership.text) {
+      this.#membership = { text, sinceMs: nowMs };
       this.#queue = [];
       this.#planning = null;
       // A restart may have fixed the cause of the failures.
@@ -186,7 +186,7 @@ export class Rebalancer {
     const segment = partition && segmentOf(partition, move.segment);
     if (segment?.replicaChanges !== move.replicaChanges) return null;
     if (moveBytesPerSecond(move.to) === 0 || !view.isLive(move.to)) return null;
-    if (view.topology.freeShareOf(move.to) < FREE_SHARE_FLOOR) return null;
+    if (view.topology.freeRatioOf(move.to) < FREE_RATIO_FLOOR) return null;
     const attempt = this.#failures.get(segmentSubject(move))?.attempts ?? 0;
     const from = sourceFor(state, { segment, node: move.to, attempt, slots }, view);
     if (from === undefined) return null;
@@ -223,7 +223,7 @@ export class Rebalancer {
       );
       const { imbalance, misplaced } = plan;
       // A recent membership change may be part of a rolling restart, or the first of several additions.
-      const isStable = clock.nowMs() - this.#nodes.sinceMs >= bounds.afterMs;
+      const isStable = clock.nowMs() - this.#membership.sinceMs >= bounds.afterMs;
       const isForSpace = isStable && plan.isUneven;
       if (isForSpace) {
         await this.#scanSegments(() => isAbandoned() || plan.isFull, (...found) => {
@@ -231,7 +231,7 @@ export class Rebalancer {
         });
       }
       if (isAbandoned()) return;
-      this.#found = { misplacedSegments: misplaced, imbalance: Math.round(100 * imbalance) / 100 };
+      this.#stats = { misplacedSegments: misplaced, imbalance: Math.round(100 * imbalance) / 100 };
       this.#isBalancing = isForSpace && plan.moves.length > 0;
       this.#adopt(plan);
     } finally {
@@ -252,7 +252,7 @@ export class Rebalancer {
     this.job.retain((subject) => failing.has(subject));
     if (moves.length > 0) {
       if (this.#movesSinceLogged === null) {
-        logger.log("info", "started rebalancing sealed segments", this.#found);
+        logger.log("info", "started rebalancing sealed segments", this.#stats);
       }
       this.#movesSinceLogged ??= 0;
       this.#nextPlanMs = nowMs;
@@ -260,7 +260,7 @@ export class Rebalancer {
     }
     this.#nextPlanMs = nowMs + everyMs + segments * DELAY_MS_PER_SEGMENT;
     if (this.#movesSinceLogged === null) return;
-    const fields = { moves: this.#movesSinceLogged, ...this.#found };
+    const fields = { moves: this.#movesSinceLogged, ...this.#stats };
     logger.log("info", "finished rebalancing sealed segments", fields);
     this.#movesSinceLogged = null;
   }

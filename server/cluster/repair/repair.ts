@@ -280,7 +280,7 @@ export class Repair {
     await job.run(() => this.#removeUnregistered());
     job.retain((subject) => [...metadata.state.draining].some((id) => subject === `node ${id}`));
     for (const id of metadata.state.draining) {
-      if (await this.#holdsAnything(id)) continue;
+      if (await this.#hasReplicas(id)) continue;
       // Continue after a failure, because this removal may depend on another node being removed first.
       await job.run(() => this.#removeOne(id), `node ${id}`);
     }
@@ -340,7 +340,7 @@ export class Repair {
    * Whether the node has any replica. The scan yields to the event loop, so its result may be stale. The `removeNode`
    * command therefore checks again.
    */
-  async #holdsAnything(id: number): Promise<boolean> {
+  async #hasReplicas(id: number): Promise<boolean> {
     const { clock, metadata } = this.#deps;
     let isFound = false;
     await clock.scheduler.forEach(metadata.state.partitions.values(), ({ segments }) => {

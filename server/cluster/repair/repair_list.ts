@@ -74,9 +74,9 @@ type Scope = "lastReplica" | "raised" | "released" | "ordinary";
 /** The segments of one scope that may need repair. Initially it contains all segments. */
 export class RepairList {
   readonly #partitions: Map<string, Suspects> = new Map();
-  #isAll = true;
+  #needsFullScan = true;
   /** Fingerprint of the node states when the list was last used. */
-  #nodes = "";
+  #fingerprint = "";
   readonly #scope: Scope | undefined;
   #hasUnchecked = false;
 
@@ -88,7 +88,7 @@ export class RepairList {
   /** Handles a metadata change. `null` means that anything may have changed. */
   changed(change: Change | null): void {
     if (change === null) {
-      this.#isAll = true;
+      this.#needsFullScan = true;
       this.#partitions.clear();
     } else if (change.kind === "partition") {
       if (change.segment === null) this.#suspect(change.partition).from = 0;
@@ -156,13 +156,13 @@ export class RepairList {
       steps.push(step);
       return true;
     };
-    let checks = 0, needless = 0, blocked = 0;
-    const isOver = () =>
+    let checks = 0, healthy = 0, blocked = 0;
+    const isAtLimit = () =>
       steps.length >= limit || checks > CHECKS_MAX || blocked > BLOCKED_MAX.inAll;
     const waiting: [string, Suspects][] = [];
     const targetByFactor = new Map<number, number>();
     for (const [name, suspects] of this.#partitions) {
-      if (isOver()) break;
+      if (isAtLimit()) break;
       const partition = state.partitions.get(name);
       if (!partition || (this.#scope === "raised" && partition.topic.reassignments === 0)) {
         this.#partitions.delete(name);
@@ -186,13 +186,13 @@ export class RepairList {
           : null;
         checks++;
         if (step === null) {
-          needless++;
+          healthy++;
           suspects.single.delete(number);
           suspects.failures.delete(number);
         } else if (failure === undefined) {
           if (!admit(step)) blocked++;
         } else if (failure.notBeforeMs <= nowMs) retries.push(step);
-        if (isOver() || blocked - blockedBefore >= BLOCKED_MAX.inPartition) break;
+        if (isAtLimit() || blocked - blockedBefore >= BLOCKED_MAX.inPartition) break;
       }
       const isDone = suspects.single.size === 0 && suspects.from === Infinity;
       if (isDone) this.#partitions.delete(name);
@@ -204,7 +204,7 @@ export class RepairList {
       this.#partitions.set(name, suspects);
     }
     for (const step of retries) admit(step);
-    this.#hasUnchecked = checks > CHECKS_MAX && 2 * needless > checks;
+    this.#hasUnchecked = checks > CHECKS_MAX && 2 * healthy > checks;
     return steps;
   }
 
@@ -226,9 +226,9 @@ export class RepairList {
         state.draining.has(id)
       }`
     ).join();
-    if (nodes === this.#nodes && !this.#isAll) return;
-    this.#nodes = nodes;
-    this.#isAll = false;
+    if (nodes === this.#fingerprint && !this.#needsFullScan) return;
+    this.#fingerprint = nodes;
+    this.#needsFullScan = false;
     for (const suspects of this.#partitions.values()) suspects.failures.clear();
     for (const partition of state.partitions.values()) {
       if (this.#scope === "raised" && partition.topic.reassignments === 0) continue;

@@ -14,8 +14,8 @@ import {
   type SegmentInfo,
 } from "../../metadata/mod.ts";
 import type { Topology } from "../placement/mod.ts";
-import { BUCKET, FREE_SHARE_FLOOR_MIN, SLOTS_PER_NODE } from "../../replication/mod.ts";
-import { FREE_SHARE_FLOOR } from "./move_plan.ts";
+import { BUCKET, FREE_DISK_RATIO_MIN, SLOTS_PER_NODE } from "../../replication/mod.ts";
+import { FREE_RATIO_FLOOR } from "./move_plan.ts";
 import type { NodeSlots } from "./node_slots.ts";
 import type { RepairStep } from "./repair_step.ts";
 
@@ -79,12 +79,12 @@ export function isBelowRaisedFactor(
 }
 
 /** Returns the fraction of the target's volume that a copy of the segment must leave free for appends. */
-export function freeShareFloorOf(
+export function freeRatioFloorOf(
   state: MetadataState,
   segment: SegmentInfo,
   view: LossView,
 ): number {
-  return hasLastReplica(state, segment, view) ? FREE_SHARE_FLOOR_MIN : FREE_SHARE_FLOOR;
+  return hasLastReplica(state, segment, view) ? FREE_DISK_RATIO_MIN : FREE_RATIO_FLOOR;
 }
 
 /** Whether the step is subject to the rate limit for moves. */
@@ -118,9 +118,9 @@ export function underReplication(
   const staying = new Set(stayingNodes(state, view));
   return (segment) => {
     if (segment.replicas.length === 0) return false;
-    let keepers = 0;
-    for (const id of segment.replicas) if (staying.has(id)) keepers++;
-    return keepers < wanted;
+    let survivors = 0;
+    for (const id of segment.replicas) if (staying.has(id)) survivors++;
+    return survivors < wanted;
   };
 }
 
@@ -141,11 +141,11 @@ export function stepFor(
   // ⛔ Rehydrate only if the topic has no local retention. Otherwise copying and offloading would alternate forever.
   if (isOffloaded(segment) && localRetentionOf(partition.topic) !== null) return null;
   const target = { partition: partition.name, segment: segment.number };
-  const keepers = segment.replicas.filter(isKept);
-  const awaited = awaitedReplicas(state, { segment, keepers }, view);
-  if (keepers.length + awaited.length < wanted) {
+  const survivors = segment.replicas.filter(isKept);
+  const awaited = awaitedReplicas(state, { segment, survivors }, view);
+  if (survivors.length + awaited.length < wanted) {
     const rotation = Math.floor(attempt / Math.max(1, allSourcesOf(segment, view).length));
-    const staying = [...keepers, ...awaited];
+    const staying = [...survivors, ...awaited];
     const node = targetFor(state, { ...subject, segment, staying, rotation }, view);
     if (node === undefined) return null;
     const from = sourceFor(state, { segment, node, attempt, slots }, view);
@@ -153,13 +153,13 @@ export function stepFor(
     const isRaised = isBelowRaisedFactor(state, { partition, segment }, view);
     return { kind: "copy", ...target, node, from, ...isRaised && { isThrottled: true } };
   }
-  const gone = goneReplica(state, { partition, segment, keepers }, view);
-  const node = gone ?? surplusReplica({ ...subject, segment, keepers }, view);
+  const gone = goneReplica(state, { partition, segment, survivors }, view);
+  const node = gone ?? surplusReplica({ ...subject, segment, survivors }, view);
   if (node === undefined) return null;
   // ⛔ Include the unresponsive replicas. After an undetected process pause, this node may wrongly consider all other
   // nodes lost.
   const others = segment.replicas.filter((id) => id !== node);
-  const drop = { kind: "drop" as const, ...target, node, keepers: others };
+  const drop = { kind: "drop" as const, ...target, node, survivors: others };
   return gone === undefined ? { ...drop, isSurplus: true } : drop;
 }
 
@@ -170,10 +170,10 @@ export function stepFor(
  */
 function awaitedReplicas(
   state: MetadataState,
-  { keepers, segment }: { segment: SegmentInfo; keepers: readonly number[] },
+  { survivors, segment }: { segment: SegmentInfo; survivors: readonly number[] },
   { isAwaited, isLive, isLost }: RepairView,
 ): number[] {
-  if (keepers.filter(isLive).length < WAITING_REPLICAS_MIN) return [];
+  if (survivors.filter(isLive).length < WAITING_REPLICAS_MIN) return [];
   return segment.replicas.filter((id) => isLost(id) && isAwaited?.(id) && !isLeaving(state, id));
 }
 
@@ -185,12 +185,12 @@ function isLeaving(state: MetadataState, node: number): boolean {
 /** Returns a lost or draining node whose replica is no longer needed. */
 function goneReplica(
   state: MetadataState,
-  subject: { partition: PartitionInfo; segment: SegmentInfo; keepers: readonly number[] },
+  subject: { partition: PartitionInfo; segment: SegmentInfo; survivors: readonly number[] },
   view: LossView,
 ): number | undefined {
-  const { keepers, segment, partition: { topic: { replicationFactor } } } = subject;
+  const { survivors, segment, partition: { topic: { replicationFactor } } } = subject;
   // ⛔ Drop a lost replica only after it has been replaced, because its node may still return with all the records.
-  if (keepers.length >= replicationFactor) {
+  if (survivors.length >= replicationFactor) {
     const lost = segment.replicas.find((id) => view.isLost(id) && !isLeaving(state, id));
     if (lost !== undefined) return lost;
   }
@@ -204,16 +204,16 @@ function goneReplica(
  * choice would leave the segment in more zones or on more hosts.
  */
 function surplusReplica(
-  subject: StepSubject & { segment: SegmentInfo; keepers: readonly number[] },
+  subject: StepSubject & { segment: SegmentInfo; survivors: readonly number[] },
   { isLive, topology }: RepairView,
 ): number | undefined {
-  const { keepers, partition: { assigned, name, topic }, replaces, segment } = subject;
-  if (keepers.length <= topic.replicationFactor || !keepers.every(isLive)) return undefined;
-  const worst = topology.surplus({ partition: name, segment: segment.number }, keepers)!;
-  const best = keepers.filter((id) => id !== worst);
+  const { survivors, partition: { assigned, name, topic }, replaces, segment } = subject;
+  if (survivors.length <= topic.replicationFactor || !survivors.every(isLive)) return undefined;
+  const worst = topology.surplus({ partition: name, segment: segment.number }, survivors)!;
+  const best = survivors.filter((id) => id !== worst);
   const preferred = [
-    ...keepers.filter((id) => id === replaces),
-    ...keepers.filter((id) => assigned !== undefined && !assigned.includes(id)),
+    ...survivors.filter((id) => id === replaces),
+    ...survivors.filter((id) => assigned !== undefined && !assigned.includes(id)),
   ];
   return preferred.find((from) =>
     from === worst || topology.keepsSpread(best, { from, to: worst })
@@ -245,8 +245,8 @@ function targetFor(
   const live = [...state.nodes.keys()].filter((id) =>
     isLive(id) && !state.draining.has(id) && !segment.replicas.includes(id)
   );
-  const floor = freeShareFloorOf(state, segment, view);
-  const withSpace = live.filter((id) => topology.freeShareOf(id, segment.bytes ?? 0) >= floor);
+  const floor = freeRatioFloorOf(state, segment, view);
+  const withSpace = live.filter((id) => topology.freeRatioOf(id, segment.bytes ?? 0) >= floor);
   const candidates = withSpace.length > 0 ? withSpace : live;
   if (resumesAt !== undefined && candidates.includes(resumesAt)) return resumesAt;
   const isAssigned = (id: number) => assigned?.includes(id) === true;

@@ -87,7 +87,7 @@ Deno.test("stepFor() moves a segment off a draining node: it copies first, then 
   ]);
   state.apply(repairing(state, "addReplica", { node: 4 }), []);
   assert.deepEqual(repairPlan(state, viewOf({}), 9), [
-    { kind: "drop", partition: "t", segment: 1, node: 2, keepers: [1, 3, 4] },
+    { kind: "drop", partition: "t", segment: 1, node: 2, survivors: [1, 3, 4] },
   ]);
 });
 
@@ -109,32 +109,32 @@ Deno.test("stepFor() drops a lost node's replica once enough others have the seg
   assert.deepEqual(repairPlan(state, view, 9), [], "no other node can replace it");
   const spare = stateWith({ nodes: 4, replicas: [1, 2, 3, 4], factor: 3 });
   assert.deepEqual(repairPlan(spare, view, 9), [
-    { kind: "drop", partition: "t", segment: 1, node: 2, keepers: [1, 3, 4] },
+    { kind: "drop", partition: "t", segment: 1, node: 2, survivors: [1, 3, 4] },
   ]);
 });
 
 Deno.test("stepFor() includes unresponsive nodes in the replicas that a drop must check", () => {
   const state = stateWith({ nodes: 3, replicas: [1, 2, 3], factor: 3, draining: [2] });
   assert.deepEqual(repairPlan(state, viewOf({ lost: [3] }), 9), [
-    { kind: "drop", partition: "t", segment: 1, node: 2, keepers: [1, 3] },
+    { kind: "drop", partition: "t", segment: 1, node: 2, survivors: [1, 3] },
   ]);
 });
 
 Deno.test("stepFor() drops the lost nodes first among draining nodes", () => {
   const state = stateWith({ nodes: 3, replicas: [1, 2, 3], factor: 3, draining: [2, 3] });
   assert.deepEqual(repairPlan(state, viewOf({ lost: [3] }), 9), [
-    { kind: "drop", partition: "t", segment: 1, node: 3, keepers: [1, 2] },
+    { kind: "drop", partition: "t", segment: 1, node: 3, survivors: [1, 2] },
   ]);
   state.apply(repairing(state, "dropReplica", { node: 3 }), []);
   assert.deepEqual(repairPlan(state, viewOf({ lost: [3] }), 9), [
-    { kind: "drop", partition: "t", segment: 1, node: 2, keepers: [1] },
+    { kind: "drop", partition: "t", segment: 1, node: 2, survivors: [1] },
   ]);
 });
 
 Deno.test("stepFor() drops the replica of a removed node", () => {
   const state = stateWith({ nodes: 2, replicas: [1, 2, 9], factor: 3 });
   assert.deepEqual(repairPlan(state, viewOf({}), 9), [
-    { kind: "drop", partition: "t", segment: 1, node: 9, keepers: [1, 2] },
+    { kind: "drop", partition: "t", segment: 1, node: 9, survivors: [1, 2] },
   ]);
 });
 

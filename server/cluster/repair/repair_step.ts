@@ -18,15 +18,15 @@ export interface CopyStep {
   isThrottled?: true;
 }
 
-/** Drops the replica on `node` if enough of `keepers` have a complete copy. */
+/** Drops the replica on `node` if enough of `survivors` have a complete copy. */
 export interface DropStep {
   kind: "drop";
   partition: string;
   segment: number;
   node: number;
   /** All other replicas. */
-  keepers: number[];
-  /** Set if the node is neither lost nor draining. All keepers must then be complete, instead of a majority. */
+  survivors: number[];
+  /** Set if the node is neither lost nor draining. All survivors must then be complete, instead of a majority. */
   isSurplus?: true;
 }
 

@@ -359,7 +359,7 @@ Deno.test("Repair reports which replica prevents a drop, and why", async () => {
   });
   await clock.runFor(LOOK_MS);
   repair.stop();
-  assert.match([...reasons].join(), /node 2: 0 records.*node 3: a frame is corrupt/);
+  assert.match([...reasons].join(), /node 2: 0 log records.*node 3: a frame is corrupt/);
 });
 
 Deno.test("Repair throttles a move, and cancels it when its segment needs repair", async () => {

@@ -159,7 +159,7 @@ export class Scrub {
     const target = parseSegmentLogName(name)!;
     const log = store.get(name);
     if (!log || !isSealed(target) || log.damage.length > 0) return;
-    const corruption = await this.#readThrough(log, { canRepair: true });
+    const corruption = await this.#readAll(log, { canRepair: true });
     this.progress.segments++;
     if (corruption === null) return;
     this.progress.corrupt++;
@@ -178,7 +178,7 @@ export class Scrub {
   async #readInternal(name: string): Promise<void> {
     const { logger, store } = this.#deps;
     const log = store.get(name);
-    const corruption = log ? await this.#readThrough(log, { canRepair: false }) : null;
+    const corruption = log ? await this.#readAll(log, { canRepair: false }) : null;
     if (corruption === null) return;
     this.progress.corruptInternalLogs++;
     logger.log("error", "scrub found a corrupt frame in an internal log: replace the disk", {
@@ -191,14 +191,14 @@ export class Scrub {
    * Reads an entire log. Returns the first corruption error, or `null` if there is none or the log is trimmed, deleted
    * or replaced during the read.
    */
-  async #readThrough(
+  async #readAll(
     log: Log,
     { canRepair }: { canRepair: boolean },
   ): Promise<Error | null> {
     const end = log.endPosition;
     try {
       for (let position = log.startPosition; position < end;) {
-        const run = await this.#readSome(log, position, canRepair);
+        const run = await this.#readChunk(log, position, canRepair);
         if (run.count === 0) break;
         position += run.count;
         await this.#throttle(run.bytes.length);
@@ -214,7 +214,7 @@ export class Scrub {
    * Reads one chunk. Unreadable sectors are the most common corruption, but an I/O error may be transient, so the read
    * is retried once. With `canRepair`, a second failure is recorded in the log's `damage`, which triggers a repair.
    */
-  async #readSome(log: Log, position: number, canRepair: boolean): Promise<ReadResult> {
+  async #readChunk(log: Log, position: number, canRepair: boolean): Promise<ReadResult> {
     try {
       return await log.read(position, { maxBytes: READ_BYTES });
     } catch (error) {

@@ -25,7 +25,7 @@ import {
   targetOf,
 } from "../../replication/mod.ts";
 import {
-  freeShareFloorOf,
+  freeRatioFloorOf,
   isThrottled,
   type RepairView,
   stepFor,
@@ -41,7 +41,8 @@ const MOVE_SLICE_MS = 50;
 const CANCEL_CHECK_MS = 1000;
 /**
  * Maximum delay between the slices of a copy, in milliseconds. The target deletes a partial copy after 70 s without an
- * RPC (`unregistered_copies.ts`). At a very low rate, the remaining delay is applied after the copy.
+ * RPC (`unregistered_copies.ts`). If the rate limit requires a longer delay, the excess carries over and is waited out
+ * after the copy.
  */
 const SLICE_GAP_MS_MAX = 30_000;
 
@@ -81,7 +82,7 @@ interface Sealed {
   readonly expectedChanges: number;
 }
 
-/** A copied slice and its start time. `bytes` includes bytes of earlier slices that are not yet fully throttled. */
+/** A copied slice and its start time. `bytes` includes the throttle debt carried over from earlier slices. */
 interface TimedSlice {
   readonly bytes: number;
   readonly startMs: number;
@@ -138,9 +139,10 @@ export class StepRunner {
     if (!isThrottled(step)) return;
     if (step.kind === "move" && next?.kind === "drop") this.counts.moved++;
     // Throttle only after the addition, because the target keeps an unregistered copy for a limited time.
-    const shortUntilMs = lastSlice.startMs + (step.kind === "move" ? SLICE_GAP_MS_MAX : 0);
+    // From `preemptAtMs` on, a repair of this segment may cut the wait short.
+    const preemptAtMs = lastSlice.startMs + (step.kind === "move" ? SLICE_GAP_MS_MAX : 0);
     const isWanted = () =>
-      this.#mayMove(step) && (this.#deps.clock.nowMs() < shortUntilMs || !this.#needsRepair(step));
+      this.#mayMove(step) && (this.#deps.clock.nowMs() < preemptAtMs || !this.#needsRepair(step));
     await this.#throttle(step, { ...lastSlice, onProgress, isWanted });
   }
 
@@ -163,7 +165,7 @@ export class StepRunner {
   ): Promise<TimedSlice | null> {
     const { clock, isActive, link, moveBytesPerSecond } = this.#deps;
     const { from, kind, node } = step, { end, target } = sealed;
-    const isSlow = isThrottled(step);
+    const isPaced = isThrottled(step);
     if (step.isThrottled && moveBytesPerSecond(node) === 0) {
       throw new CopyPostponedError(
         `segment.move.bytes.per.second is 0 for node ${node}: raise it to apply the higher replication factor`,
@@ -172,23 +174,23 @@ export class StepRunner {
     // A slow move must not delay the repair of its segment.
     const isWanted = () =>
       this.#isUnchanged(sealed) &&
-      (isSlow ? this.#mayMove(step) && !this.#needsRepair(step) : isActive());
-    for (let reached = -1, debtBytes = 0; isWanted();) {
+      (isPaced ? this.#mayMove(step) && !this.#needsRepair(step) : isActive());
+    for (let lastPosition = -1, debtBytes = 0; isWanted();) {
       if (kind === "copy") this.#reserveSpace(step);
       const startMs = clock.nowMs();
       const pacedBytes = Math.ceil(moveBytesPerSecond(node) * MOVE_SLICE_MS / 1000);
-      const maxBytes = Math.min(isSlow ? pacedBytes : Infinity, SLICE_BYTES_MAX);
+      const maxBytes = Math.min(isPaced ? pacedBytes : Infinity, SLICE_BYTES_MAX);
       const { bytes, position } = await link.copySlice(node, target, { from, end, maxBytes });
       onProgress();
       if (kind === "move") this.counts.movedBytes += bytes;
       this.#recordCopied(step, bytes);
       const slice = { bytes: debtBytes + bytes, startMs };
       if (position >= end) return slice;
-      if (position <= reached) {
-        throw new Error(`the copy on node ${node} stalled at ${position} of ${end} records`);
+      if (position <= lastPosition) {
+        throw new Error(`the copy on node ${node} stalled at ${position} of ${end} log records`);
       }
-      reached = position;
-      if (!isSlow) continue;
+      lastPosition = position;
+      if (!isPaced) continue;
       const untilMs = clock.nowMs() + SLICE_GAP_MS_MAX, isInGap = () => clock.nowMs() < untilMs;
       await this.#throttle(step, { ...slice, onProgress, isWanted: () => isInGap() && isWanted() });
       const paidBytes = moveBytesPerSecond(node) * (clock.nowMs() - startMs) / 1000;
@@ -212,14 +214,14 @@ export class StepRunner {
     for (const [other, bytes] of this.#pendingBytes) {
       if (other !== step && other.node === step.node) freeBytes -= bytes;
     }
-    const floorBytes = Math.ceil(freeShareFloorOf(state, segment, view) * volume.sizeBytes);
+    const floorBytes = Math.ceil(freeRatioFloorOf(state, segment, view) * volume.sizeBytes);
     if (freeBytes - neededBytes < floorBytes) {
       this.#pendingBytes.delete(step);
       throw new CopyPostponedError(
         `node ${step.node} has ${
           Math.max(0, freeBytes)
-        } bytes free. The copy needs ${neededBytes}, ` +
-          `and ${floorBytes} must remain free for appends. Add disk space or nodes, or delete data`,
+        } bytes free. The copy needs ${neededBytes} bytes, ` +
+          `and ${floorBytes} bytes must remain free for appends. Add disk space or nodes, or delete data`,
       );
     }
     this.#pendingBytes.set(step, neededBytes);
@@ -268,7 +270,7 @@ export class StepRunner {
     if (original.length !== end || !isSameDigest(original, copy)) {
       throw new Error(
         `the copy on node ${node} (${describe(copy)}) does not match its source on node ${from} ` +
-          `(${describe(original)}); expected ${end} records`,
+          `(${describe(original)}); expected ${end} log records`,
       );
     }
     return new Map([[from, original], [node, copy]]);
@@ -291,14 +293,14 @@ export class StepRunner {
    * @param digests The digests already read. More replicas are read only if these are not enough.
    */
   async #drop(
-    { isSurplus, keepers, node }: DropStep,
+    { isSurplus, survivors, node }: DropStep,
     { digests, sealed }: { sealed: Sealed; digests: Map<number, Digest> },
   ): Promise<void> {
     const { link, metadata } = this.#deps;
     const { end, expectedChanges, target } = sealed;
-    const needed = isSurplus ? keepers.length : majorityOf(keepers.length);
+    const needed = isSurplus ? survivors.length : majorityOf(survivors.length);
     const completeDigests = () =>
-      keepers.flatMap((id) => digests.get(id) ?? []).filter(({ length }) => length === end);
+      survivors.flatMap((id) => digests.get(id) ?? []).filter(({ length }) => length === end);
     const errors = new Map<number, string>();
     if (completeDigests().length < needed) {
       const query = (id: number) =>
@@ -306,17 +308,17 @@ export class StepRunner {
           (digest) => void digests.set(id, digest),
           (error) => void errors.set(id, error.message),
         );
-      await Promise.all(keepers.filter((id) => !digests.has(id)).map(query));
+      await Promise.all(survivors.filter((id) => !digests.has(id)).map(query));
     }
-    const whole = completeDigests();
-    if (whole.length < needed || !whole.every((digest) => isSameDigest(digest, whole[0]!))) {
-      const results = keepers.map((id) =>
+    const intact = completeDigests();
+    if (intact.length < needed || !intact.every((digest) => isSameDigest(digest, intact[0]!))) {
+      const results = survivors.map((id) =>
         `node ${id}: ${
           digests.has(id) ? describe(digests.get(id)!) : errors.get(id) ?? "not queried"
         }`
       );
       throw new Error(
-        `cannot drop the replica on node ${node} until ${needed} others have the same ${end} records ` +
+        `cannot drop the replica on node ${node} until ${needed} others have the same ${end} log records ` +
           `(${results.join("; ")})`,
       );
     }
@@ -350,5 +352,5 @@ export class StepRunner {
 }
 
 function describe({ checksum, entries, length }: Digest): string {
-  return `${length} records, ${entries} messages, checksum ${checksum.toString(16)}`;
+  return `${length} log records, ${entries} messages, checksum ${checksum.toString(16)}`;
 }

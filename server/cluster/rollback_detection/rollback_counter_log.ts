@@ -63,7 +63,7 @@ export class RollbackCounterLog {
   /** The log for the next counter. `null` if a new log must be created. */
   #log: Log | null;
   /** Logs that can be deleted when the next counter is durable. */
-  #old: Log[];
+  #oldLogs: Log[];
 
   private constructor(
     store: LogStore,
@@ -80,7 +80,7 @@ export class RollbackCounterLog {
     const last = logs.at(-1);
     // `log.certain` stays false after corruption, so start a new log in that case.
     this.#log = last?.certain ? last : null;
-    this.#old = logs.filter((log) => log !== this.#log);
+    this.#oldLogs = logs.filter((log) => log !== this.#log);
   }
 
   /** Reads the directory's counters. Tests use `recordsMax` to override the number of records per log. */
@@ -104,16 +104,16 @@ export class RollbackCounterLog {
    */
   async write(peerCounters: PeerCounters): Promise<number> {
     if (this.#log !== null && this.#log.endPosition >= this.#recordsMax) {
-      this.#old.push(this.#log);
+      this.#oldLogs.push(this.#log);
       this.#log = null;
     }
-    const before = Math.max(this.counterAtStart, ...this.#old.map(lastCounterOf));
-    const log = this.#log ??= this.#store.create(`${LOG_PREFIX}${before}`, { durability: "each" });
+    const base = Math.max(this.counterAtStart, ...this.#oldLogs.map(lastCounterOf));
+    const log = this.#log ??= this.#store.create(`${LOG_PREFIX}${base}`, { durability: "each" });
     const { endPosition } = log;
     const written = log.append(batchOf(encodeField(PEER_COUNTERS, [...peerCounters.values()])));
     if (log.endPosition > endPosition) this.appends++;
     const position = await written;
-    while (this.#old.length > 0) await this.#store.delete(this.#old.pop()!.name);
+    while (this.#oldLogs.length > 0) await this.#store.delete(this.#oldLogs.pop()!.name);
     return firstCounterOf(log) + position;
   }
 }

@@ -62,8 +62,8 @@ export class RollbackDetector {
   /** The counter that was last sent on each connection. */
   readonly #sent: WeakMap<Hello, number> = new WeakMap();
   /** Appends to the log store, excluding counter writes: the count at the last check, and the count already covered. */
-  #seen = 0;
-  #covered = 0;
+  #appendsSeen = 0;
+  #appendsCovered = 0;
 
   private constructor(store: LogStore, log: RollbackCounterLog) {
     this.#store = store;
@@ -153,9 +153,9 @@ export class RollbackDetector {
    * counters. Otherwise idle nodes would trigger each other's writes indefinitely.
    */
   async #maybeWrite({ clock, isRemoved }: RollbackDetectorDeps): Promise<void> {
-    const before = this.#seen;
-    const accepted = this.#seen = this.#store.stats.appends - this.#log.appends;
-    const isDue = accepted !== this.#covered;
+    const previous = this.#appendsSeen;
+    const appendCount = this.#appendsSeen = this.#store.stats.appends - this.#log.appends;
+    const isDue = appendCount !== this.#appendsCovered;
     if (!isDue && !(this.#hasUnsaved && clock.nowMs() - this.#savedMs >= SAVE_EVERY_MS)) return;
     for (const incarnation of this.#peerCounters.keys()) {
       if (isRemoved(incarnation)) this.#peerCounters.delete(incarnation);
@@ -166,9 +166,9 @@ export class RollbackDetector {
       this.#savedMs = clock.nowMs();
       if (!isDue) return;
       this.#durable = counter;
-      this.#covered = before;
+      this.#appendsCovered = previous;
     } catch (error) {
-      this.#seen = before;
+      this.#appendsSeen = previous;
       this.#hasUnsaved = true;
       throw error;
     }

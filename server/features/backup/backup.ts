@@ -31,7 +31,7 @@ import { Planner } from "./planner.ts";
 import { Uploader } from "./uploader.ts";
 
 /** Maximum interval at which the Raft leader renews the planner's appointment, in milliseconds. */
-const APPOINT_MS = 2000;
+const APPOINT_INTERVAL_MS = 2000;
 /** Time after which a planner stops if its appointment is not renewed, in milliseconds. */
 const PLANNER_TERM_MS = 15_000;
 
@@ -57,7 +57,7 @@ export const BUCKET_BOUNDS: Readonly<BucketBounds> = {
 const BACKUP_LAG_MS_MAX = 300_000;
 const LAG_CYCLES_MAX = 5;
 
-const UNKNOWN: Omit<PlannerStatus, "backupLagMs" | "unverifiedMs"> = {
+const INITIAL_STATUS: Omit<PlannerStatus, "backupLagMs" | "unverifiedMs"> = {
   restorePointMs: null,
   pendingBytes: 0,
   error: null,
@@ -82,11 +82,11 @@ export class Backup {
   #timer: Timer | null = null;
   #planning: { planner: Planner; tenure: string; end: Timer | null } | null = null;
   /** On the Raft leader: the current planner, and the number of earlier appointments in this term. */
-  #appointed = { node: 0, term: 0, count: 0, sweepsAtOnce: false };
+  #appointment = { node: 0, term: 0, count: 0, sweepsAtOnce: false };
   #wasUnshared = false;
-  #status = UNKNOWN;
+  #status = INITIAL_STATUS;
   /** Local time before which all acknowledged messages are in the bucket. */
-  #currentMs: number | null = null;
+  #backedUpMs: number | null = null;
   /** Local start time of the last verification that found no corruption. */
   #verifiedMs: number | null = null;
   /** The backup prefix that the status describes. */
@@ -148,7 +148,7 @@ export class Backup {
 
   start(): void {
     const { clock, everyMs } = this.context;
-    this.#timer = clock.after(Math.min(APPOINT_MS, everyMs / 2), async () => {
+    this.#timer = clock.after(Math.min(APPOINT_INTERVAL_MS, everyMs / 2), async () => {
       if (this.context.raft.isLeader) await this.#appoint();
       if (!this.#stop.signal.aborted) this.start();
     });
@@ -163,13 +163,13 @@ export class Backup {
 
   /** The backup status, from metadata and from the Raft leader's latest report. */
   get status(): BackupStatus {
-    const prefix = this.#followPrefix(), { clock, metadata } = this.context;
+    const prefix = this.#refreshPrefix(), { clock, metadata } = this.context;
     const { conflict, damage, missing } = metadata.state.backup;
     const ageOf = (ms: number | null) => Math.round(clock.nowMs() - (ms ?? this.#startedMs));
     return {
       ...this.#status,
       prefix,
-      backupLagMs: ageOf(this.#currentMs),
+      backupLagMs: ageOf(this.#backedUpMs),
       lagThresholdMs: Math.max(BACKUP_LAG_MS_MAX, LAG_CYCLES_MAX * this.context.everyMs),
       error: conflict ?? this.#status.error,
       isCopy: conflict !== null,
@@ -183,20 +183,20 @@ export class Backup {
   }
 
   /** Returns the current backup prefix. Resets the status and stops the planner if the prefix has changed. */
-  #followPrefix(): string {
+  #refreshPrefix(): string {
     const prefix = backupPrefixOf(this.context.metadata.state, this.context.clusterId);
     if (prefix === this.#prefix) return prefix;
     this.#endPlanning();
     if (this.#prefix !== null) this.#startedMs = this.context.clock.nowMs();
     this.#prefix = prefix;
-    this.#status = UNKNOWN;
-    this.#currentMs = this.#verifiedMs = null;
+    this.#status = INITIAL_STATUS;
+    this.#backedUpMs = this.#verifiedMs = null;
     return prefix;
   }
 
   /** Uploads a compacted segment. See {@link uploadNewLog}. */
   uploadNewLog(log: NewLogUpload): Promise<StoredObject> {
-    const context = { ...this.context, prefix: this.#followPrefix() };
+    const context = { ...this.context, prefix: this.#refreshPrefix() };
     return uploadNewLog(context, { ...log, signal: this.#stop.signal });
   }
 
@@ -208,7 +208,7 @@ export class Backup {
 
   /** ⛔ Rule 2 (docs/internals/backup.md). Uncommitted records may never become part of the segment. */
   #committedEndOf(partition: string, number: number): LogEnd | null {
-    const led = this.context.segments.led(partition);
+    const led = this.context.segments.leaderSegment(partition);
     if (led?.number !== number) return null;
     const { bytes, offset, position } = led.writer.committed;
     return { position, offset, bytes };
@@ -242,13 +242,13 @@ export class Backup {
   async #appoint(): Promise<void> {
     const { call, clock, isLive, metadata, nodeId } = this.context;
     const { term } = this.context.raft.status;
-    if (term !== this.#appointed.term) {
-      this.#appointed = { node: nodeId, term, count: 0, sweepsAtOnce: false };
+    if (term !== this.#appointment.term) {
+      this.#appointment = { node: nodeId, term, count: 0, sweepsAtOnce: false };
     }
-    const { count, node, sweepsAtOnce } = this.#appointed;
-    const prefix = this.#followPrefix();
+    const { count, node, sweepsAtOnce } = this.#appointment;
+    const prefix = this.#refreshPrefix();
     const ageOf = (ms: number | null) => ms === null ? null : clock.nowMs() - ms;
-    const ages = { backupLagMs: ageOf(this.#currentMs), unverifiedMs: ageOf(this.#verifiedMs) };
+    const ages = { backupLagMs: ageOf(this.#backedUpMs), unverifiedMs: ageOf(this.#verifiedMs) };
     const appointment = {
       planner: node,
       tenure: `${term} ${count}`,
@@ -261,7 +261,7 @@ export class Backup {
     const responses = await Promise.all(
       nodes.map((id) => call(id, "appoint", appointment).catch(() => null)),
     );
-    if (prefix !== this.#followPrefix()) return;
+    if (prefix !== this.#refreshPrefix()) return;
     const planned = responses[nodes.indexOf(node)]?.planned;
     if (planned) {
       const { isNetworkIsolated: _, ...status } = planned;
@@ -275,12 +275,12 @@ export class Backup {
     // ⛔ The nodes share a bucket again, but it lacks the objects that were uploaded to the other bucket. Appoint a new
     // planner, which verifies and repairs the backup.
     if (this.#wasUnshared && !isUnshared) {
-      this.#appointed = { node, term, count: count + 1, sweepsAtOnce: true };
+      this.#appointment = { node, term, count: count + 1, sweepsAtOnce: true };
     }
     this.#wasUnshared = isUnshared;
     if (planned?.isNetworkIsolated === false) return;
     const next = nodes[(nodes.indexOf(node) + 1) % nodes.length] ?? nodeId;
-    if (next !== node) this.#appointed = { ...this.#appointed, node: next, count: count + 1 };
+    if (next !== node) this.#appointment = { ...this.#appointment, node: next, count: count + 1 };
   }
 
   #updateStatus({ backupLagMs, unverifiedMs, ...status }: PlannerStatus): void {
@@ -291,14 +291,14 @@ export class Backup {
     };
     if (backupLagMs === null) return;
     const currentMs = this.context.clock.nowMs() - backupLagMs;
-    this.#currentMs = Math.max(this.#currentMs ?? -Infinity, currentMs);
+    this.#backedUpMs = Math.max(this.#backedUpMs ?? -Infinity, currentMs);
   }
 
   /** Handles an appointment by starting, renewing or stopping this node's planner. */
   #handleAppointment(appointment: Appointment): AppointmentResponse {
     const { planner, status, sweepsAtOnce, tenure, wasUnshared } = appointment;
     const { clock, nodeId, raft } = this.context, uploader = this.#uploader;
-    const prefix = this.#followPrefix();
+    const prefix = this.#refreshPrefix();
     if (!raft.isLeader && appointment.prefix === prefix) this.#updateStatus(status);
     this.#wasUnshared = wasUnshared;
     const isUnshared = this.context.unseenNodes().length > 0;

@@ -39,9 +39,9 @@ import type { FailedReads } from "./failed_reads.ts";
 import { manifestObjectOf } from "./manifest.ts";
 import { segmentIdOf, segmentObjectName } from "./names.ts";
 
-/** Read-ahead size as a multiple of the bytes already read sequentially, up to {@link AHEAD_BYTES_MAX}. */
-const GROWTH = 8;
-const AHEAD_BYTES_MAX = 4 * WINDOW_BYTES;
+/** Read-ahead size as a multiple of the bytes already read sequentially, up to {@link READ_AHEAD_BYTES_MAX}. */
+const READ_AHEAD_FACTOR = 8;
+const READ_AHEAD_BYTES_MAX = 4 * WINDOW_BYTES;
 /** Timeout for a read, in milliseconds. It expires before the RPC of a forwarding node times out. */
 const WAIT_MS_MAX = REQUEST_TIMEOUT_MS - 1000;
 /** Maximum number of read end offsets that are tracked to detect sequential reads. */
@@ -114,7 +114,7 @@ async function attempt<T>(
 ): Promise<T> {
   const { clock, outcomes, waitMsMax } = shared;
   const failed = (reason: string) =>
-    isRetry ? new UnavailableError(reason) : reportedFailure(shared, { ...stored, reason }, use);
+    isRetry ? new UnavailableError(reason) : reportFailure(shared, { ...stored, reason }, use);
   for (const deadlineMs = clock.nowMs() + waitMsMax;;) {
     try {
       const result = use();
@@ -125,14 +125,14 @@ async function attempt<T>(
       if (!(error instanceof UnavailableError)) throw error;
       if (!(error instanceof WouldBlockError)) throw failed(error.message);
       if (isNonBlocking) throw error;
-      const leftMs = deadlineMs - clock.nowMs();
-      if (leftMs <= 0) throw failed(`the request timed out after ${waitMsMax} ms`);
-      await withLimit(clock, leftMs, error.arrival);
+      const remainingMs = deadlineMs - clock.nowMs();
+      if (remainingMs <= 0) throw failed(`the request timed out after ${waitMsMax} ms`);
+      await withLimit(clock, remainingMs, error.arrival);
     }
   }
 }
 
-function reportedFailure(
+function reportFailure(
   shared: Shared,
   { partition, reason, segment }: Stored & { reason: string },
   use: () => unknown,
@@ -169,7 +169,7 @@ export function storedObjectOf({ partition, segment }: Stored): SegmentObject {
 export function validateObjectLength({ entries, length }: Digest, segment: SegmentInfo): void {
   if (length === segment.length && entries === segment.count) return;
   throw new UnavailableError(
-    `its object has ${entries} messages in ${length} records, expected ${segment.count} in ${segment.length}`,
+    `the segment's object has ${entries} messages in ${length} log records; expected ${segment.count} messages in ${segment.length} log records`,
   );
 }
 
@@ -247,18 +247,18 @@ class BucketLog implements StoredLog {
     return { blocks: source.requireLoaded(window), window: window! };
   }
 
-  #read(object: IndexedObject, place: SegmentLocation, limits: ReadLimits): ReadResult {
-    const number = blockAt(object.blocks, place);
+  #read(object: IndexedObject, location: SegmentLocation, limits: ReadLimits): ReadResult {
+    const number = blockAt(object.blocks, location);
     const { blocks, window } = this.#window(object, number);
     const from = blocks[number - window.start]!, { bytes: last } = blocks.at(-1)!;
     const { buffer, byteOffset } = from.bytes, endAt = last.byteOffset + last.length;
     const bytes = new Uint8Array(buffer, byteOffset, endAt - byteOffset);
-    const read = sliceRecords({ ...from, bytes }, place, limits);
+    const read = sliceRecords({ ...from, bytes }, location, limits);
     // A single-record read is rarely followed by another in the same window.
     const isConsumed = limits.maxBytes === 1 || read.firstOffset + read.entryCount ===
         blocks.at(-1)!.firstOffset + blocks.at(-1)!.entryCount;
     this.#shared.cache.touch(window, { isConsumed });
-    this.#readAhead(read, { block: number, crossesSegments: place.by === "offset" });
+    this.#readAhead(read, { block: number, crossesSegments: location.by === "offset" });
     return read;
   }
 
@@ -273,22 +273,22 @@ class BucketLog implements StoredLog {
     const { readEnds, source } = this.#shared;
     let { segment } = this.#stored;
     const { partition } = this.#stored, start = segment.baseOffset + firstOffset;
-    const beforeBytes = readEnds.get(`${partition.name} ${start}`) ?? 0;
-    readEnds.set(`${partition.name} ${start + entryCount}`, beforeBytes + bytes.length);
-    let leftBytes = Math.min(GROWTH * beforeBytes, AHEAD_BYTES_MAX);
-    for (; leftBytes > 0 && segment.stored !== null; block = 0) {
+    const sequentialBytes = readEnds.get(`${partition.name} ${start}`) ?? 0;
+    readEnds.set(`${partition.name} ${start + entryCount}`, sequentialBytes + bytes.length);
+    let budgetBytes = Math.min(READ_AHEAD_FACTOR * sequentialBytes, READ_AHEAD_BYTES_MAX);
+    for (; budgetBytes > 0 && segment.stored !== null; block = 0) {
       const index = source.index(storedObjectOf({ partition, segment })), object = index?.value;
       if (!object) {
         index?.arrival.then(() =>
           index.value?.blocks[0] && source.window(index.value, 0, "prefetch")
         );
-        leftBytes -= segment.bytes!;
+        budgetBytes -= segment.bytes!;
       }
-      for (; object && block < object.blocks.length && leftBytes > 0; block++) {
+      for (; object && block < object.blocks.length && budgetBytes > 0; block++) {
         if (source.window(object, block, "prefetch") === null) return;
-        leftBytes -= object.blocks[block]!.lengthBytes;
+        budgetBytes -= object.blocks[block]!.lengthBytes;
       }
-      leftBytes -= WINDOW_BYTES_MIN;
+      budgetBytes -= WINDOW_BYTES_MIN;
       const end = segment.baseOffset + segment.count!;
       if (!crossesSegments || end < logStartOffsetOf(partition)) return;
       const next = this.#segmentAhead(end);

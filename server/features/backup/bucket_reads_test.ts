@@ -17,7 +17,7 @@ import { WouldBlockError } from "../../replication/mod.ts";
 import { bucketReadsOf, storedObjectOf } from "./bucket_reads.ts";
 import { DataObjectWriter } from "./data_object.ts";
 import { segmentIdOf } from "./names.ts";
-import { checkedIndexOf } from "./object_check.ts";
+import { verifiedIndex } from "./object_check.ts";
 
 const MIB = 1024 * 1024;
 
@@ -164,13 +164,13 @@ Deno.test("Reads fail while the bucket is unresponsive, or the object is missing
   await clock.runFor(1000);
   assert.equal((await read()).firstPosition, 0);
   partition.segments[0]!.count! -= 1;
-  await assert.rejects(read(), /its object has \d+ messages/);
+  await assert.rejects(read(), /segment's object has \d+ messages/);
 });
 
-Deno.test("checkedIndexOf() detects a changed byte by the store's checksum or by reading all blocks", async () => {
+Deno.test("verifiedIndex() detects a changed byte by the store's checksum or by reading all blocks", async () => {
   const crc32c = crc32cByTables;
   const { bucket, clock, gets, name, records, store } = await setUp(17 * MIB, { crc32c });
-  const check = () => clock.settle(checkedIndexOf({ store, crc32c }, { name, sha256: null }));
+  const check = () => clock.settle(verifiedIndex({ store, crc32c }, { name, sha256: null }));
   const checksum = crc32c(records.bytes, 0, records.lengthBytes, 0);
   for (const [hasChecksums, requests] of [[true, 3], [false, 6]] as const) {
     bucket.hasChecksums = hasChecksums;

@@ -29,7 +29,7 @@ const INDEX_BYTES = { each: 512, block: 224 } as const;
 /** Maximum number of indexes and manifests in flight. */
 const INDEX_LOADS_MAX = 64;
 /** Time for which a failed request is cached before it is retried, in milliseconds. */
-const FAILURE_MS = 1000;
+const FAILURE_CACHE_MS = 1000;
 /** Backoff before a load is retried when the cache is full, in milliseconds. */
 const SPACE_RETRY_MS = 50;
 
@@ -46,7 +46,7 @@ export type Window = CachedRange<ReadResult[]>;
 /** Cache kind for indexes and manifests, keyed by object name. */
 const INDEXES: RangeKind<IndexedObject | Manifest> = {
   isRemote: true,
-  failureMs: FAILURE_MS,
+  failureMs: FAILURE_CACHE_MS,
   sizeOf: (index) =>
     INDEX_BYTES.each +
     (index instanceof Manifest ? index.lengthBytes : INDEX_BYTES.block * index.blocks.length),
@@ -61,7 +61,7 @@ export class BucketSource {
   /** Cache kind for windows, keyed by object key and block numbers. */
   readonly #windows: RangeKind<ReadResult[]> = {
     isRemote: true,
-    failureMs: FAILURE_MS,
+    failureMs: FAILURE_CACHE_MS,
     sizeOf: (blocks) =>
       Math.max(blocks.reduce((sum, { bytes }) => sum + bytes.length, 0), WINDOW_BYTES_MIN),
     // Free the buffer explicitly. Otherwise every 64 MiB read would trigger a full garbage collection.
@@ -70,11 +70,11 @@ export class BucketSource {
   #indexLoads = 0;
   #spaceRetry: Promise<void> | null = null;
 
-  constructor(parts: ObjectSource & { clock: Clock; cache: RangeCache; waitMsMax: number }) {
-    this.#objects = parts;
-    this.#clock = parts.clock;
-    this.#cache = parts.cache;
-    this.#waitMsMax = parts.waitMsMax;
+  constructor(deps: ObjectSource & { clock: Clock; cache: RangeCache; waitMsMax: number }) {
+    this.#objects = deps;
+    this.#clock = deps.clock;
+    this.#cache = deps.cache;
+    this.#waitMsMax = deps.waitMsMax;
   }
 
   index({ name, sha256 }: SegmentObject): CachedRange<IndexedObject> | null {

@@ -30,10 +30,10 @@ const EMPTY = new Uint8Array(0);
 export class Claims {
   readonly #context: PrefixContext;
   /** The last claim that this planner has written. */
-  #written: string | null = null;
+  #lastWrittenClaim: string | null = null;
   #isClosed = false;
   /** Serializes claims, because their numbers must be consecutive. */
-  readonly #claiming = new SerialTasks();
+  readonly #claimQueue = new SerialTasks();
 
   constructor(context: PrefixContext) {
     this.#context = context;
@@ -46,7 +46,7 @@ export class Claims {
    * @throws {ObjectStoreError | UnavailableError | OutcomeUnknownError}
    */
   claim(): Promise<void> {
-    return this.#claiming.run(() => this.#claim());
+    return this.#claimQueue.run(() => this.#claim());
   }
 
   /**
@@ -64,8 +64,8 @@ export class Claims {
     await metadata.refresh();
     listed = await this.#list(recorded = this.#recordedNames());
     await metadata.refresh();
-    const own = new Set([...recorded, ...this.#recordedNames()]);
-    const foreign = listed.findLast((name) => !own.has(name));
+    const ownClaims = new Set([...recorded, ...this.#recordedNames()]);
+    const foreign = listed.findLast((name) => !ownClaims.has(name));
     if (foreign === undefined) return listed.length > 0;
     throw await reportConflict(
       this.#context,
@@ -96,7 +96,7 @@ export class Claims {
     // ⛔ Close the old prefixes. Otherwise a clone could claim one and delete segments that are not copied yet.
     for (const old of unclosed) await this.#put(closedObjectName(clusterId + old));
     // Write the previous claim first. Otherwise attempts during an outage would evict all written claims from metadata.
-    if (previous !== undefined && previous !== this.#written) await this.#write(previous);
+    if (previous !== undefined && previous !== this.#lastWrittenClaim) await this.#write(previous);
     const claim = { number: claimCount + 1, token: random.uuid().replaceAll("-", "").slice(-16) };
     await metadata.propose({ kind: "claimBackup", suffix, ...claim });
     await this.#write(claimObjectName(prefix, claim));
@@ -105,7 +105,7 @@ export class Claims {
 
   async #write(name: string): Promise<void> {
     await this.#put(name);
-    this.#written = name;
+    this.#lastWrittenClaim = name;
   }
 
   async #put(name: string): Promise<void> {

@@ -55,7 +55,7 @@ export const BUCKET_FORMAT = 2;
 /** Target block size, in bytes. ⛔ It is part of the format, because all nodes must produce identical objects. */
 export const BLOCK_BYTES = 1024 * 1024;
 /** Size of the first read of an index, in bytes. It covers the index of a segment of 1 GiB. */
-const LAST_BYTES = 96 * 1024;
+const INDEX_READ_BYTES = 96 * 1024;
 /** Size limit for an index, in bytes. It allows a segment of 700 GiB. */
 const INDEX_BYTES_MAX = 64 * 1024 * 1024;
 /** Size limit for a block, in bytes: {@link BLOCK_BYTES} plus the largest record, with a margin. */
@@ -163,7 +163,7 @@ export class DataObjectWriter {
   sha256: string | null = null;
   readonly #crc32c: Crc32c;
   readonly #blockBytes: number;
-  #at: number;
+  #sizeBytes: number;
   #blocks: Block[] = [];
   /** Running hash of each block of a segment object. */
   readonly #hashes: Sha256[] = [];
@@ -178,7 +178,7 @@ export class DataObjectWriter {
     const json = JSON.stringify(header ?? {}, Object.keys(header ?? {}).sort());
     this.start = new ByteWriter().u32(MAGIC).u8(BUCKET_FORMAT).u8(0).string(json).view;
     this.#crc32c = crc32c;
-    this.#at = this.start.length;
+    this.#sizeBytes = this.start.length;
     this.#isSegment = header !== null;
   }
 
@@ -198,7 +198,7 @@ export class DataObjectWriter {
       block.lengthBytes += reader.end - start;
       block.checksum = crc32c(bytes, start, reader.end, block.checksum);
       this.#hashes.at(-1)?.update(bytes.subarray(start, reader.end));
-      this.#at += reader.end - start;
+      this.#sizeBytes += reader.end - start;
     }
   }
 
@@ -228,7 +228,7 @@ export class DataObjectWriter {
     if (last !== undefined && last.lengthBytes < this.#blockBytes) return last;
     const timestampMsMax = last?.timestampMsMax ?? -1;
     const empty = { count: 0, messageCount: 0, lengthBytes: 0, checksum: 0 };
-    this.#blocks.push({ position, offset, at: this.#at, timestampMsMax, ...empty });
+    this.#blocks.push({ position, offset, at: this.#sizeBytes, timestampMsMax, ...empty });
     if (this.#isSegment) this.#hashes.push(newSha256());
     return this.#blocks.at(-1)!;
   }
@@ -265,7 +265,7 @@ export async function readSegmentIndex(
   for (const block of blocks) {
     validateBlock(name, block);
     if (block.position !== position || block.offset !== offset || block.at !== at) {
-      throw corrupt(name, "the blocks in its index are not contiguous");
+      throw corruptError(name, "the blocks in its index are not contiguous");
     }
     position += block.count;
     offset += block.messageCount;
@@ -280,7 +280,7 @@ export async function readTailIndex(source: ObjectSource, name: string): Promise
   let end = 0;
   for (const chunk of chunks) {
     validateBlock(name, chunk);
-    if (chunk.at < end) throw corrupt(name, "the chunks in its index overlap");
+    if (chunk.at < end) throw corruptError(name, "the chunks in its index overlap");
     end = chunk.at + chunk.lengthBytes;
   }
   return chunks;
@@ -299,7 +299,7 @@ function decodeIndex<T>(
   try {
     return decodeField(field, encoded);
   } catch (error) {
-    throw error instanceof MalformedError ? corrupt(name, "its index is malformed") : error;
+    throw error instanceof MalformedError ? corruptError(name, "its index is malformed") : error;
   }
 }
 
@@ -307,21 +307,24 @@ function validateBlock(name: string, { at, count, messageCount, lengthBytes }: B
   if (count > 0 && messageCount <= count && lengthBytes > 0 && lengthBytes <= BLOCK_BYTES_MAX) {
     return;
   }
-  throw corrupt(name, `its index has an invalid size for the block at byte ${at}`);
+  throw corruptError(name, `its index has an invalid size for the block at byte ${at}`);
 }
 
 async function readIndex({ crc32c, store }: ObjectSource, name: string): Promise<Uint8Array> {
-  let { bytes, lengthBytes } = await store.get(name, { last: LAST_BYTES });
+  let { bytes, lengthBytes } = await store.get(name, { last: INDEX_READ_BYTES });
   const end = () => bytes.length - TRAILER_BYTES;
   const indexBytes = end() < 0 ? Infinity : getU32(bytes, end());
-  if (indexBytes + TRAILER_BYTES > lengthBytes) throw corrupt(name, "it has no index");
+  if (indexBytes + TRAILER_BYTES > lengthBytes) throw corruptError(name, "it has no index");
   if (indexBytes > INDEX_BYTES_MAX) {
-    throw corrupt(name, `its index of ${indexBytes} bytes exceeds the limit of ${INDEX_BYTES_MAX}`);
+    throw corruptError(
+      name,
+      `its ${indexBytes}-byte index exceeds the limit of ${INDEX_BYTES_MAX}`,
+    );
   }
   if (indexBytes > end()) ({ bytes } = await store.get(name, { last: indexBytes + TRAILER_BYTES }));
   const start = end() - indexBytes;
   if (start < 0 || crc32c(bytes, start, end(), 0) !== getU32(bytes, end() + 4)) {
-    throw corrupt(name, "checksum mismatch in its index");
+    throw corruptError(name, "checksum mismatch in its index");
   }
   return bytes.subarray(start, end());
 }
@@ -341,23 +344,23 @@ export async function readBlocks(
     start,
     length: last.at + last.lengthBytes - start,
   });
-  const checked = blocks.map((block) =>
-    checkedRecords(source, {
+  const verifiedBlocks = blocks.map((block) =>
+    verifyBlock(source, {
       name,
       block,
       bytes: all.subarray(block.at - start).subarray(0, block.lengthBytes),
     })
   );
-  return await Promise.all(checked);
+  return await Promise.all(verifiedBlocks);
 }
 
-async function checkedRecords(
+async function verifyBlock(
   { crc32c, sha256 }: ObjectSource,
   { block, bytes, name }: { name: string; block: Block | SegmentBlock; bytes: Uint8Array },
 ): Promise<ReadResult> {
   const { at, checksum, count, messageCount, lengthBytes, offset, position } = block;
   if (bytes.length < lengthBytes || crc32c(bytes, 0, lengthBytes, 0) !== checksum) {
-    throw corrupt(name, `checksum mismatch in the block at byte ${at}`);
+    throw corruptError(name, `checksum mismatch in the block at byte ${at}`);
   }
   if ("sha256" in block && await (sha256 ?? sha256Of)(bytes) !== block.sha256) {
     throw new DigestMismatchError(
@@ -367,7 +370,7 @@ async function checkedRecords(
   // Validate the framing here, because record readers assert that it is correct.
   const found = countRecords(bytes);
   if (found?.count !== count || found.entryCount !== messageCount) {
-    throw corrupt(name, `the records in the block at byte ${at} do not match the index`);
+    throw corruptError(name, `the log records in the block at byte ${at} do not match the index`);
   }
   return {
     bytes,
@@ -388,6 +391,6 @@ export function validateBucketFormat(format: number): void {
   );
 }
 
-function corrupt(name: string, why: string): MalformedError {
-  return new MalformedError(`The object ${name} is corrupt: ${why}.`);
+function corruptError(name: string, reason: string): MalformedError {
+  return new MalformedError(`The object ${name} is corrupt: ${reason}.`);
 }

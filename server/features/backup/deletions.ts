@@ -14,12 +14,12 @@ export class Deletions {
   readonly #store: Pick<ObjectStore, "deleteMany">;
   readonly #mustBeAllowed: () => Promise<void>;
   readonly #names: string[] = [];
-  readonly #sending = new SerialTasks();
+  readonly #requestQueue = new SerialTasks();
 
   /** @param mustBeAllowed Called immediately before each request. If it throws, the batch is dropped. */
-  constructor(store: Pick<ObjectStore, "deleteMany">, mustBeAllowed: () => Promise<void>) {
+  constructor(store: Pick<ObjectStore, "deleteMany">, checkAllowed: () => Promise<void>) {
     this.#store = store;
-    this.#mustBeAllowed = mustBeAllowed;
+    this.#mustBeAllowed = checkAllowed;
   }
 
   /** Adds an object to the batch, and calls {@link flush} if the batch is full. */
@@ -31,7 +31,7 @@ export class Deletions {
   async flush(): Promise<void> {
     const names = this.#names.splice(0);
     if (names.length === 0) return;
-    await this.#sending.run(async () => {
+    await this.#requestQueue.run(async () => {
       // ⛔ Rule 12. A conflict may have been detected since the names were added.
       await this.#mustBeAllowed();
       await this.#store.deleteMany(names);

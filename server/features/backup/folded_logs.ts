@@ -26,7 +26,7 @@ const MANIFESTS_MAX = 64;
 export class FoldedLogs {
   readonly state: MetadataState;
   readonly #source: ObjectSource & { prefix: string };
-  readonly #read = new BoundedMap<FoldedRange, Promise<RangeSegments | null>>(MANIFESTS_MAX);
+  readonly #manifests = new BoundedMap<FoldedRange, Promise<RangeSegments | null>>(MANIFESTS_MAX);
 
   constructor(source: ObjectSource & { prefix: string }, state: MetadataState) {
     this.#source = source;
@@ -60,8 +60,8 @@ export class FoldedLogs {
   }
 
   #segmentsOf(folded: Folded): Promise<RangeSegments | null> {
-    const segments = this.#read.get(folded.range) ?? this.#load(folded);
-    this.#read.renew(folded.range, segments);
+    const segments = this.#manifests.get(folded.range) ?? this.#load(folded);
+    this.#manifests.renew(folded.range, segments);
     return segments;
   }
 

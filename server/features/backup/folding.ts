@@ -26,14 +26,14 @@ import {
   type UnfoldedSegment,
   withAborts,
 } from "../../metadata/mod.ts";
-import { firstRetained, openPartOf } from "../../replication/mod.ts";
+import { firstRetained, openSizeOf } from "../../replication/mod.ts";
 import type { BackupContext } from "./backup_calls.ts";
 import { encodeManifest, type Folded, readManifest, readRange } from "./manifest.ts";
 import { manifestObjectName } from "./names.ts";
 import { isUnusable } from "./object_check.ts";
 
 /** Number of segments awaiting rehydration at which no further range is unfolded for rehydration. */
-const RETURNING_MAX = 10_000;
+const REHYDRATING_MAX = 10_000;
 
 /** Size limits for folds. */
 export type FoldBounds = Pick<BucketBounds, "foldEntriesMin" | "manifestSegmentsMax">;
@@ -128,23 +128,23 @@ export class Folding {
     if (rest.length === 0 || rest.length === all.length) return;
     await this.#context.metadata.propose({
       kind: "trimFolded",
-      ...namesOf(partition, range),
+      ...rangeIdOf(partition, range),
       rest: summaryOf(rest),
     });
   }
 
   /** Evaluates retention with the first entry replaced by `first`. Returns 0 if this node is no longer the leader. */
   #firstRetained(partition: PartitionInfo, first: readonly SegmentInfo[]): number {
-    const { clock, segments } = this.#context, led = segments.led(partition.name);
+    const { clock, segments } = this.#context, led = segments.leaderSegment(partition.name);
     if (led === undefined) return 0;
-    const view = { ...openPartOf(led), wallMs: clock.earliestWallMs() };
+    const view = { ...openSizeOf(led), wallMs: clock.earliestWallMs() };
     return firstRetained(
       { ...partition, segments: [...first, ...partition.segments.slice(1)] },
       view,
     );
   }
 
-  /** Returns each partition's newest range that must be unfolded. Rehydration is limited by {@link RETURNING_MAX}. */
+  /** Returns each partition's newest range that must be unfolded. Rehydration is limited by {@link REHYDRATING_MAX}. */
   async findNeeded(): Promise<Due[]> {
     const { clock, metadata } = this.#context;
     const found = await this.#find((partition) => {
@@ -161,7 +161,7 @@ export class Folding {
     });
     return found.filter(({ partition, segment }) => {
       if (!isRehydrating(partition)) return true;
-      if (waiting >= RETURNING_MAX) return false;
+      if (waiting >= REHYDRATING_MAX) return false;
       waiting += segmentCountOf(segment);
       return true;
     });
@@ -180,7 +180,7 @@ export class Folding {
     if (!this.#isCurrent(partition) || !partition.segments.includes(range)) return;
     await this.#context.metadata.propose({
       kind: "unfoldSegments",
-      ...namesOf(partition, range),
+      ...rangeIdOf(partition, range),
       segments,
     });
   }
@@ -188,7 +188,9 @@ export class Folding {
   async #find(entryOf: (partition: PartitionInfo) => SegmentInfo | undefined): Promise<Due[]> {
     const { clock, metadata, segments } = this.#context, found: Due[] = [];
     await clock.scheduler.forEach(metadata.state.partitions.values(), (partition) => {
-      if (partition.segments.length === 1 || segments.led(partition.name) === undefined) return;
+      if (partition.segments.length === 1 || segments.leaderSegment(partition.name) === undefined) {
+        return;
+      }
       const segment = entryOf(partition);
       if (segment !== undefined) found.push({ partition, segment });
     });
@@ -210,12 +212,12 @@ export function nextRunOf(
   let run: SegmentInfo[] = [], count = 0;
   // The open segment is never foldable, so it terminates the last run.
   for (const entry of entries) {
-    const mayJoin = isFoldable(entry);
-    if (!mayJoin || count + segmentCountOf(entry) > manifestSegmentsMax) {
-      if (run.length >= (mayJoin ? 2 : foldEntriesMin)) return run;
+    const canFold = isFoldable(entry);
+    if (!canFold || count + segmentCountOf(entry) > manifestSegmentsMax) {
+      if (run.length >= (canFold ? 2 : foldEntriesMin)) return run;
       [run, count] = [[], 0];
     }
-    if (!mayJoin) continue;
+    if (!canFold) continue;
     run.push(entry);
     count += segmentCountOf(entry);
   }
@@ -235,7 +237,7 @@ function splitFirst(range: FoldedRange): SegmentInfo[] {
   }];
 }
 
-function namesOf(
+function rangeIdOf(
   { name }: PartitionInfo,
   { manifest: { lastNumber }, sha256 }: FoldedRange,
 ): { partition: string; lastNumber: number; sha256: string } {

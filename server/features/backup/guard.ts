@@ -30,13 +30,13 @@ import type { ObjectBuilder } from "./object_builder.ts";
 
 const PROBE_EVERY_MS = 86_400_000;
 /** Age at which a marker object is assumed to belong to a past node epoch, in milliseconds. */
-const ABANDONED_MS = 3 * PROBE_EVERY_MS;
+const STALE_MARKER_MS = 3 * PROBE_EVERY_MS;
 /** Number of backup cycles after which `cluster.json` is checked again, in case a volume was unmounted. */
-const ACCEPTED_CYCLES = 10;
+const RECHECK_CYCLES = 10;
 /** Initial backoff between checks, as a fraction of a backup cycle. It doubles up to one cycle. */
 const FIRST_BACKOFF_CYCLES = 1 / 64;
 /** Time allowed for a peer to start and write its marker object, in milliseconds. */
-const OTHERS_MS = 15_000;
+const PEER_GRACE_MS = 15_000;
 
 const ADVICE: Readonly<Partial<Record<ObjectStoreErrorKind, string>>> = {
   denied: "Check the credentials, and their permissions to write, read and list objects",
@@ -94,16 +94,16 @@ export class BucketGuard {
   readonly #deps: BucketGuardDeps;
   readonly #counts = { calls: 0, failedCalls: 0, uploadedBytes: 0, downloadedBytes: 0 };
   /** The latest check for `cluster.json`, and the time at which its result expires. */
-  #acceptance = { done: Promise.resolve(), endMs: -Infinity };
-  /** The prefix to which `#acceptance`, `#others` and the last probe apply. */
+  #identityCheck = { done: Promise.resolve(), endMs: -Infinity };
+  /** The prefix to which `#identityCheck`, `#markers` and the last probe apply. */
   #prefix: string;
-  #wasAccepted = false;
+  #wasVerified = false;
   #problem: BucketHealth["problem"] = null;
   #warnings: string[] = [];
   #probedMs = -Infinity;
   #isProbeDue = true;
   /** State of the search for each peer's marker object. `sinceMs` is the start of the search. */
-  readonly #others = new Map<
+  readonly #markers = new Map<
     number,
     { nodeEpoch: string; sinceMs: number; state: "sought" | "found" | "overdue" }
   >();
@@ -141,7 +141,7 @@ export class BucketGuard {
     this.#prefix = backupPrefixOf(deps.metadata.state, deps.clusterId);
     const { store } = deps;
     const counts = this.#counts;
-    async function* counted(body: AsyncIterable<Uint8Array>) {
+    async function* countBytes(body: AsyncIterable<Uint8Array>) {
       for await (const chunk of body) {
         counts.uploadedBytes += chunk.length;
         yield chunk;
@@ -152,7 +152,7 @@ export class BucketGuard {
       put: (name, body, options) =>
         this.#call(() => {
           if (body instanceof Uint8Array) counts.uploadedBytes += body.length;
-          return store.put(name, body instanceof Uint8Array ? body : counted(body), options);
+          return store.put(name, body instanceof Uint8Array ? body : countBytes(body), options);
         }),
       delete: (name) => this.#call(() => store.delete(name)),
       deleteMany: (names) => this.#call(() => store.deleteMany(names)),
@@ -180,19 +180,19 @@ export class BucketGuard {
 
   /** The bucket's health, for the node's status report. */
   get health(): BucketHealth {
-    this.#followPrefix();
+    this.#refreshPrefix();
     return {
       url: this.#deps.store.url,
       problem: this.#problem,
       warnings: this.#warnings,
       unseenNodes: this.#unconfirmedPeers().map(({ id }) => id)
-        .filter((id) => this.#others.get(id)?.state === "overdue"),
+        .filter((id) => this.#markers.get(id)?.state === "overdue"),
     };
   }
 
   /** `null` if all live nodes are confirmed to share this node's bucket, otherwise the reason. */
   get notSharedReason(): string | null {
-    this.#followPrefix();
+    this.#refreshPrefix();
     const [other] = this.#unconfirmedPeers();
     return other ? `node ${other.id} is not confirmed to use the same bucket` : null;
   }
@@ -208,16 +208,16 @@ export class BucketGuard {
 
   /** Makes the next request check for `cluster.json` first. */
   recheck(): void {
-    this.#acceptance = { done: Promise.resolve(), endMs: -Infinity };
+    this.#identityCheck = { done: Promise.resolve(), endMs: -Infinity };
   }
 
   /** Resets the state if the backup has moved to another prefix. */
-  #followPrefix(): void {
+  #refreshPrefix(): void {
     const prefix = backupPrefixOf(this.#deps.metadata.state, this.#deps.clusterId);
     if (prefix === this.#prefix) return;
     this.#prefix = prefix;
-    this.#wasAccepted = false;
-    this.#others.clear();
+    this.#wasVerified = false;
+    this.#markers.clear();
     this.#isProbeDue = true;
     this.recheck();
     this.#scheduleCheck(0);
@@ -226,8 +226,8 @@ export class BucketGuard {
   /** Called when a node has joined, left or restarted. */
   nodesChanged(): void {
     const { nodes } = this.#deps.metadata.state;
-    for (const id of this.#others.keys()) if (!nodes.has(id)) this.#others.delete(id);
-    const isNew = ({ id, nodeEpoch }: NodeInfo) => this.#others.get(id)?.nodeEpoch !== nodeEpoch;
+    for (const id of this.#markers.keys()) if (!nodes.has(id)) this.#markers.delete(id);
+    const isNew = ({ id, nodeEpoch }: NodeInfo) => this.#markers.get(id)?.nodeEpoch !== nodeEpoch;
     if (!this.#unconfirmedPeers({ includesDownNodes: true }).some(isNew)) return;
     this.#failures = 0;
     this.#scheduleCheck(this.#nextBackoffMs());
@@ -255,34 +255,34 @@ export class BucketGuard {
 
   #requireVerifiedBucket(): Promise<void> {
     const { clock, everyMs } = this.#deps;
-    this.#followPrefix();
-    if (clock.nowMs() < this.#acceptance.endMs) return this.#acceptance.done;
-    const acceptance = this.#acceptance = { done: this.#accept(), endMs: Infinity };
-    acceptance.done.then(() => ACCEPTED_CYCLES, () => FIRST_BACKOFF_CYCLES)
-      .then((cycles) => acceptance.endMs = clock.nowMs() + cycles * everyMs);
-    return acceptance.done;
+    this.#refreshPrefix();
+    if (clock.nowMs() < this.#identityCheck.endMs) return this.#identityCheck.done;
+    const check = this.#identityCheck = { done: this.#verifyIdentity(), endMs: Infinity };
+    check.done.then(() => RECHECK_CYCLES, () => FIRST_BACKOFF_CYCLES)
+      .then((cycles) => check.endMs = clock.nowMs() + cycles * everyMs);
+    return check.done;
   }
 
   /**
    * ⛔ Accepts an empty prefix only if the cluster has uploaded nothing. Otherwise a typo or an unmounted volume would
    * look like the loss of all objects, and the backup would continue in the wrong location.
    */
-  async #accept(): Promise<void> {
+  async #verifyIdentity(): Promise<void> {
     const { clusterId, logger, store } = this.#deps;
     const name = clusterObjectName(this.#prefix);
     const found = await store.head(name);
     if (found === null) {
       const needed = await this.#neededPrefixes();
       // The refresh may have revealed that the backup has moved.
-      this.#followPrefix();
-      if (name !== clusterObjectName(this.#prefix)) return await this.#accept();
+      this.#refreshPrefix();
+      if (name !== clusterObjectName(this.#prefix)) return await this.#verifyIdentity();
       for (const prefix of needed) {
         // Accept any object as evidence. A lifecycle rule expires `cluster.json` first, because it is the oldest.
-        const isThere = await store.head(clusterObjectName(prefix)) !== null ||
+        const exists = await store.head(clusterObjectName(prefix)) !== null ||
           (await store.list(`${prefix}/`)).objects.length > 0;
-        if (!isThere) throw new WrongBucketError(store.url, prefix);
+        if (!exists) throw new WrongBucketError(store.url, prefix);
       }
-      if (this.#wasAccepted) logger.log("warn", "bucket object is missing", { object: name });
+      if (this.#wasVerified) logger.log("warn", "bucket object is missing", { object: name });
     }
     if (found === null || found.lengthBytes === 0) {
       // No timestamp, because several nodes may write this object and its content must be identical.
@@ -291,7 +291,7 @@ export class BucketGuard {
         if (!isObjectStoreError(error, "exists")) throw error;
       });
     }
-    this.#wasAccepted ||= name === clusterObjectName(this.#prefix);
+    this.#wasVerified ||= name === clusterObjectName(this.#prefix);
   }
 
   /** Returns the prefixes that must exist: the cluster's own if it was used, and any that has offloaded segments. */
@@ -300,7 +300,7 @@ export class BucketGuard {
     await metadata.refresh().catch(() => {
       throw new ObjectStoreError("unavailable", "the first use of a bucket requires a quorum");
     });
-    const prefixes = new Set(this.#wasAccepted ? [this.#prefix] : []);
+    const prefixes = new Set(this.#wasVerified ? [this.#prefix] : []);
     for (const { segments } of metadata.state.partitions.values()) {
       for (const segment of segments) {
         if (segment.stored === this.#prefix || isOffloaded(segment)) prefixes.add(segment.stored!);
@@ -339,7 +339,7 @@ export class BucketGuard {
 
   async #probe(): Promise<void> {
     const { clock, logger, store } = this.#deps;
-    const before = { problem: this.#problem, warnings: this.#warnings, ms: this.#probedMs };
+    const previous = { problem: this.#problem, warnings: this.#warnings, ms: this.#probedMs };
     const prefix = this.#prefix;
     try {
       await this.#requireVerifiedBucket();
@@ -354,14 +354,14 @@ export class BucketGuard {
     if (this.#state === "stopped") return;
     if (this.#problem !== null) {
       const { advice, text } = this.#problem;
-      if (advice === before.problem?.advice) return;
+      if (advice === previous.problem?.advice) return;
       return logger.log("warn", `the bucket is unusable: ${text}. ${advice}`);
     }
-    if (before.problem !== null || before.ms === -Infinity) {
+    if (previous.problem !== null || previous.ms === -Infinity) {
       logger.log("info", "the bucket is available", { url: store.url });
     }
     for (const warning of this.#warnings) {
-      if (!before.warnings.includes(warning)) logger.log("warn", `bucket settings: ${warning}`);
+      if (!previous.warnings.includes(warning)) logger.log("warn", `bucket settings: ${warning}`);
     }
   }
 
@@ -378,15 +378,15 @@ export class BucketGuard {
       }
       const isReadable = await store.head(clusterObjectName(prefix)).then(Boolean, () => false);
       if (advice !== undefined || !isReadable) throw error;
-      const both = `${ADVICE[kind] ?? "Reads work, but writes fail"}. ${FULL_ADVICE}`;
-      throw new ObjectStoreError(kind, message, { advice: both });
+      const combinedAdvice = `${ADVICE[kind] ?? "Reads work, but writes fail"}. ${FULL_ADVICE}`;
+      throw new ObjectStoreError(kind, message, { advice: combinedAdvice });
     });
     if ((await store.get(scratch, { bytesMax: bytes.length })).bytes.join() !== bytes.join()) {
       throw new ObjectStoreError("unavailable", `${scratch} differs from what was written`);
     }
     await store.put(name, bytes);
     const all = await Array.fromAsync(listObjects(store, `${prefix}/probes/`));
-    const oldMs = await store.nowMs() - ABANDONED_MS;
+    const oldMs = await store.nowMs() - STALE_MARKER_MS;
     const warnings = (await store.lifecycleRules?.(`${prefix}/`) ?? [])
       .map((rule) => `the lifecycle rule ${rule}`);
     try {
@@ -404,13 +404,13 @@ export class BucketGuard {
     let isAnyNew = false;
     for (const { id, nodeEpoch } of this.#unconfirmedPeers()) {
       const checkedMs = clock.nowMs();
-      if (this.#others.get(id)?.nodeEpoch !== nodeEpoch) {
-        this.#others.set(id, { nodeEpoch, sinceMs: checkedMs, state: "sought" });
+      if (this.#markers.get(id)?.nodeEpoch !== nodeEpoch) {
+        this.#markers.set(id, { nodeEpoch, sinceMs: checkedMs, state: "sought" });
         isAnyNew = true;
       }
-      const other = this.#others.get(id)!;
+      const other = this.#markers.get(id)!;
       if (await store.head(probeObjectName(prefix, { id, nodeEpoch }))) other.state = "found";
-      else if (other.state === "sought" && checkedMs - other.sinceMs >= OTHERS_MS) {
+      else if (other.state === "sought" && checkedMs - other.sinceMs >= PEER_GRACE_MS) {
         other.state = "overdue";
         const text = "a peer's probe object is missing: configure the same bucket on all nodes";
         logger.log("warn", text, { peer: id, url: store.url });
@@ -424,7 +424,7 @@ export class BucketGuard {
   #unconfirmedPeers({ includesDownNodes = false } = {}): NodeInfo[] {
     const { isLive, metadata, self } = this.#deps;
     return [...metadata.state.nodes.values()].filter(({ id, nodeEpoch }) => {
-      const other = this.#others.get(id);
+      const other = this.#markers.get(id);
       const isFound = other?.state === "found" && other.nodeEpoch === nodeEpoch;
       return id !== self.id && !isFound && (includesDownNodes || isLive(id));
     });

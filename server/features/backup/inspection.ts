@@ -94,9 +94,9 @@ export class Inspector {
   readonly #corrupt = new BoundedMap<string, number | null>(CORRUPT_OBJECTS_MAX);
   /** The corrupt objects that were replaced by a different well-formed object. */
   readonly #replaced: Set<string> = new Set();
-  /** The tail objects included in `#covered`, with their {@link versionOf}, or `null` if not listed yet. */
+  /** The tail objects included in `#coverage`, with their {@link versionOf}, or `null` if not listed yet. */
   readonly #indexed: Map<string, string | null> = new Map();
-  #covered = new TailCoverage();
+  #coverage = new TailCoverage();
 
   constructor(context: PrefixContext, signal: AbortSignal) {
     this.#context = context;
@@ -130,7 +130,7 @@ export class Inspector {
     await this.#readSample(sample);
     await this.#indexTails(tails);
     await this.#findStored(listed, findings);
-    await this.#findFolded(absent, findings);
+    await this.#checkFolded(absent, findings);
     await this.#findGaps(point, findings);
     if (findings.gaps.length === 0) return findings;
     // List the tail objects again immediately. A long sweep keeps replacing them, so a second inspection would miss
@@ -171,7 +171,7 @@ export class Inspector {
         this.#signal.throwIfAborted();
         const id = parseSegmentObjectName(object.name),
           segment = id && segmentWith(metadata.state, id);
-        if (!segment || (segment.stored ?? own) !== prefix || !mayHold(object, segment)) return;
+        if (!segment || (segment.stored ?? own) !== prefix || !isUsable(object, segment)) return;
         listed.add(segment);
         sample.offer(object.name);
       });
@@ -203,14 +203,14 @@ export class Inspector {
     for (const segment of segments.all()) {
       const name = segmentObjectName(prefix, segmentIdOf(partition, segment));
       // Fall back to a HEAD request, because a listing may omit the newest objects.
-      if (mayHold(listed.get(name) ?? await store.head(name), segment)) sample.offer(name);
+      if (isUsable(listed.get(name) ?? await store.head(name), segment)) sample.offer(name);
       else absent.push(name);
     }
     return absent;
   }
 
   /** Reports the absent and corrupt objects that a folded range still references. */
-  async #findFolded(absent: readonly string[], { missing }: Findings): Promise<void> {
+  async #checkFolded(absent: readonly string[], { missing }: Findings): Promise<void> {
     const { state } = this.#context.metadata, logs = new FoldedLogs(this.#context, state);
     for (const name of new Set([...absent, ...this.#corrupt.keys()])) {
       if (missing.length >= CORRUPT_OBJECTS_MAX) return;
@@ -243,14 +243,14 @@ export class Inspector {
       const blocks = await this.#blocksOf(name), runs = Math.ceil(blocks.length / BLOCKS_PER_READ);
       at = from === "any" ? this.#context.random.below(runs || 1) * BLOCKS_PER_READ : from ?? 0;
       // Read a small object completely, because a shared tail object consists of many small blocks.
-      const isAll = from === null || lengthOf(blocks) <= SAMPLE_BYTES_MAX / 8;
-      const step = isAll && from !== null ? blocks.length : BLOCKS_PER_READ;
-      if (isAll) at = 0;
+      const readsAll = from === null || lengthOf(blocks) <= SAMPLE_BYTES_MAX / 8;
+      const step = readsAll && from !== null ? blocks.length : BLOCKS_PER_READ;
+      if (readsAll) at = 0;
       for (; at < blocks.length; at += step) {
         const run = blocks.slice(at, at + step);
         bytes += lengthOf(run);
         await readBlocks(this.#context, name, run);
-        if (!isAll) break;
+        if (!readsAll) break;
       }
       this.#corrupt.delete(name);
     } catch (error) {
@@ -280,12 +280,12 @@ export class Inspector {
     );
     if (isStale) {
       this.#indexed.clear();
-      this.#covered = new TailCoverage();
+      this.#coverage = new TailCoverage();
     }
     await this.#addTails(tails);
   }
 
-  /** Reads the indexes of the intact tail objects that are not in `#covered` yet. */
+  /** Reads the indexes of the intact tail objects that are not in `#coverage` yet. */
   async #addTails(tails: Map<string, string | null>): Promise<void> {
     await forEachConcurrently(tails, async ([name, version]) => {
       this.#signal.throwIfAborted();
@@ -294,7 +294,7 @@ export class Inspector {
       if (chunks === null) return void this.unlisted.delete(name);
       await this.#validateChunkName(name, chunks);
       const { state } = this.#context.metadata;
-      for (const chunk of chunks) if (!state.isGone(chunk)) this.#covered.add(chunkIdOf(chunk));
+      for (const chunk of chunks) if (!state.isGone(chunk)) this.#coverage.add(chunkIdOf(chunk));
       this.#indexed.set(name, version);
     }, SCAN_LIMIT);
   }
@@ -309,7 +309,7 @@ export class Inspector {
     const { from, partition, segment } = parsed.chunk, [first] = chunks;
     const isOwn = (chunk: Chunk) => chunk.partition === partition && chunk.segment === segment;
     if (first?.position === from && chunks.every(isOwn)) return;
-    const evidence = `${name} does not contain the records of segment ${segment} of ${partition}`;
+    const evidence = `${name} lacks the log records of segment ${segment} of ${partition}`;
     throw await reportConflict(this.#context, evidence);
   }
 
@@ -353,14 +353,14 @@ export class Inspector {
         const isLast = segment.number === second.segment;
         const to = Math.min(isLast ? second.position : Infinity, segment.length ?? Infinity);
         // Tail objects contain only generation 0.
-        const covered = segment.generation > 0 ? new TailCoverage() : this.#covered;
-        const ranges = covered.gapsIn({ ...id, from: 0, to });
+        const coverage = segment.generation > 0 ? new TailCoverage() : this.#coverage;
+        const ranges = coverage.gapsIn({ ...id, from: 0, to });
         if (ranges.length === 0) continue;
         if (segment.count !== null && await this.#hasObject(info, segment)) continue;
         if (segment.generation > 0) gaps.push(new Upload(info, segment, null));
         for (const [from, end] of segment.generation > 0 ? [] : ranges) {
-          const share = (isLast ? bytes : segment.bytes!) * (end - from) / to;
-          gaps.push(new Upload(info, segment, { from, to: end, bytes: share }));
+          const gapBytes = (isLast ? bytes : segment.bytes!) * (end - from) / to;
+          gaps.push(new Upload(info, segment, { from, to: end, bytes: gapBytes }));
         }
       }
     });
@@ -370,7 +370,7 @@ export class Inspector {
   async #hasObject(partition: PartitionInfo, segment: SegmentInfo): Promise<boolean> {
     this.#signal.throwIfAborted();
     const name = this.#objectOf(partition, segment);
-    return !this.#corrupt.has(name) && mayHold(await this.#context.store.head(name), segment);
+    return !this.#corrupt.has(name) && isUsable(await this.#context.store.head(name), segment);
   }
 
   #objectOf(partition: PartitionInfo, segment: SegmentInfo): string {
@@ -406,6 +406,6 @@ function lengthOf(blocks: readonly Block[]): number {
   return blocks.reduce((sum, { lengthBytes }) => sum + lengthBytes, 0);
 }
 
-function mayHold(object: ObjectInfo | null, { bytes }: SegmentInfo): boolean {
+function isUsable(object: ObjectInfo | null, { bytes }: SegmentInfo): boolean {
   return object !== null && !object.isArchived && object.lengthBytes > (bytes ?? 0);
 }

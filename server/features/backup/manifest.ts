@@ -162,10 +162,10 @@ export class Manifest {
   segmentsOf(range: FoldedRange): RangeSegments {
     const { baseOffset, count, manifest: { lastNumber, segmentCount }, number } = range;
     const last = this.#rows - 1, first = this.#rows - segmentCount;
-    const fits = first >= 0 && first <= last && this.#u32(first, AT.number) === number &&
+    const matchesRange = first >= 0 && first <= last && this.#u32(first, AT.number) === number &&
       this.#u32(last, AT.number) === lastNumber && this.#u64(first, AT.baseOffset) === baseOffset &&
       this.#endOf(last) === baseOffset + count!;
-    if (!fits) throw invalid("range of segments");
+    if (!matchesRange) throw invalid("range of segments");
     // ⛔ M8. A restore shifts the range's seal times in metadata but cannot modify the manifest, so apply the same shift
     // here. The shift is never negative: moving a future seal time back must not make the other segments older.
     const shiftMs = Math.max(
@@ -184,9 +184,9 @@ export class Manifest {
           return largestMs < 0 || largestMs >= timestampMs;
         }).map((at) => decode(first + at)),
       at: (offset) => decode(lastWhere((row) => this.#u64(row, AT.baseOffset) <= offset)),
-      withNumber: (wanted) => {
-        const row = lastWhere((row) => this.#u32(row, AT.number) <= wanted);
-        return this.#u32(row, AT.number) === wanted ? decode(row) : undefined;
+      withNumber: (segmentNumber) => {
+        const row = lastWhere((row) => this.#u32(row, AT.number) <= segmentNumber);
+        return this.#u32(row, AT.number) === segmentNumber ? decode(row) : undefined;
       },
       aborting: ({ end, start }) => {
         const found: FoldedSegment[] = [];

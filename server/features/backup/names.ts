@@ -221,8 +221,8 @@ function segmentPath(id: PartitionId & { segment: number }): string {
   const { index, topic } = parsePartitionName(id.partition);
   const name = isInternal(topic) ? `internal/${topic.slice(1)}` : topic;
   // Escape a leading dot, because an object store may reserve such names.
-  const shown = name.replace(/^\./, "=");
-  return `${shown}~${id.topicEpoch}/${index}/${`${id.segment}`.padStart(10, "0")}`;
+  const escapedName = name.replace(/^\./, "=");
+  return `${escapedName}~${id.topicEpoch}/${index}/${`${id.segment}`.padStart(10, "0")}`;
 }
 
 function parseSegmentPath(

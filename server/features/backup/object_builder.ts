@@ -62,7 +62,7 @@ export async function writeBody(
   body: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
   { fingerprint, store, target }: { store: Writer; target: ObjectTarget; fingerprint: Fingerprint },
 ): Promise<void> {
-  async function* fingerprinted() {
+  async function* withFingerprint() {
     let lengthBytes = 0, checksum = 0;
     for await (const bytes of body) {
       lengthBytes += bytes.length;
@@ -71,13 +71,13 @@ export async function writeBody(
     }
     Object.assign(fingerprint, { lengthBytes, checksum });
   }
-  if (target === null) { for await (const _ of fingerprinted()); }
-  else await store.put(target.name, fingerprinted(), { isCreateOnly: target.isCreateOnly });
+  if (target === null) { for await (const _ of withFingerprint()); }
+  else await store.put(target.name, withFingerprint(), { isCreateOnly: target.isCreateOnly });
 }
 
 async function* bodyOf(plan: ObjectPlan, reader: Reader): AsyncGenerator<Uint8Array> {
   const writer = new DataObjectWriter(plan.header, reader.crc32c, plan.blockBytes);
-  const parts = { ...reader, window: new Uint8Array(plan.blockBytes) };
+  const deps = { ...reader, window: new Uint8Array(plan.blockBytes) };
   yield writer.start;
   for await (const steps of plan.steps) {
     for (const step of steps) {
@@ -85,7 +85,7 @@ async function* bodyOf(plan: ObjectPlan, reader: Reader): AsyncGenerator<Uint8Ar
         writer.endChunk(step.chunkOf);
         continue;
       }
-      for await (const read of "frames" in step ? spreadReads(step, parts) : [step.records]) {
+      for await (const read of "frames" in step ? spreadReads(step, deps) : [step.records]) {
         writer.add(read);
         yield read.bytes;
       }
@@ -99,11 +99,11 @@ async function* bodyOf(plan: ObjectPlan, reader: Reader): AsyncGenerator<Uint8Ar
 /** Spreads the reads over time. Reading a whole extent in one burst would occupy a CPU for many milliseconds. */
 async function* spreadReads(
   { frames, spreadMs = 0 }: Extract<BuildStep, { frames: unknown }>,
-  parts: Reader & FrameReaderDeps,
+  deps: Reader & FrameReaderDeps,
 ): AsyncGenerator<ReadResult> {
-  const { clock } = parts;
+  const { clock } = deps;
   let dueMs = clock.nowMs(), leftBytes = frames.lengthBytes;
-  for await (const read of readFrames(frames, parts)) {
+  for await (const read of readFrames(frames, deps)) {
     const bytes = Math.min(read.bytes.length, leftBytes);
     leftBytes -= bytes;
     dueMs += spreadMs * bytes / frames.lengthBytes;

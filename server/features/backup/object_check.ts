@@ -30,7 +30,7 @@ export interface CheckSource extends ObjectSource {
   readonly store: Pick<ObjectStore, "get" | "head">;
 }
 
-/** Options of {@link checkedIndexOf}. */
+/** Options of {@link verifiedIndex}. */
 export interface CheckOptions {
   /** Reads all blocks. ⛔ Rule 13. Set it for a suspect object, because tampering can preserve the stored checksum. */
   readonly readsBlocks?: boolean;
@@ -42,7 +42,7 @@ export interface CheckOptions {
  *
  * @throws {ObjectStoreError | MalformedError} if the object is missing, archived or corrupt.
  */
-export async function checkedIndexOf(
+export async function verifiedIndex(
   source: CheckSource,
   object: SegmentObject,
   { readsBlocks = false }: CheckOptions = {},

@@ -50,9 +50,9 @@ const DEFERRED_DELETE_CYCLES = 5;
 /** Maximum number of names per list in the status, and of tail objects that a restore point references. */
 const SHOWN_MAX = 10;
 const TAILS_MAX = 1000;
-const WARNING_MS = 30_000;
+const WARNING_INTERVAL_MS = 30_000;
 /** Maximum plausible lead of the bucket's clock over cluster time, in milliseconds. */
-const AHEAD_MS_MAX = 86_400_000;
+const CLOCK_SKEW_MS_MAX = 86_400_000;
 
 /** Dependencies of {@link Planner}, in addition to its context. */
 export interface PlannerDeps {
@@ -70,7 +70,7 @@ interface SurveyResult
 }
 
 /** A summary of the latest restore point. */
-interface Newest extends Pick<RestorePoint, "indexBefore" | "timeMs"> {
+interface RestorePointSummary extends Pick<RestorePoint, "indexBefore" | "timeMs"> {
   readonly partitions: ReadonlyMap<string, RestorePointPartition>;
 }
 
@@ -90,16 +90,16 @@ export class Planner {
   /** ⛔ Rule 3. End of the contiguous chunks in the bucket for each segment, by {@link keyOf}. */
   #covered: Map<string, LogEnd> = new Map();
   /** The latest restore point. `undefined` until the bucket has been listed, and `null` if there is none. */
-  #newest: Newest | null | undefined;
+  #newest: RestorePointSummary | null | undefined;
   /** Local time before which all acknowledged messages are in the bucket. */
   #currentMs: number | null = null;
   /** Like `#currentMs`, but ignoring unresponsive partitions. */
   #plannedMs = -Infinity;
   /**
-   * `#currentMs` according to a previous planner's restore point. It is reported only from `shownFromMs`, because an
+   * `#currentMs` according to a previous planner's restore point. It is reported only from `reportFromMs`, because an
    * idle cluster has an old restore point but no backup lag.
    */
-  #inherited: { currentMs: number; shownFromMs: number } | null = null;
+  #inherited: { currentMs: number; reportFromMs: number } | null = null;
   /** Raft index of the last command other than a claim. A claim alone does not require a new restore point. */
   #changedIndex: number;
   #isIdle = true;
@@ -113,11 +113,11 @@ export class Planner {
   #running: readonly Upload[] = [];
   /** Bytes that the last cycle did not upload because it exceeded the limit on uploads. */
   #backlogBytes = 0;
-  #lost: string[] = [];
+  #lostObjects: string[] = [];
   #silent: string[] = [];
   #error: string | null = null;
   #bucketFailures = 0;
-  readonly #clockWarnings = new LogLimiter({ intervalMs: WARNING_MS });
+  readonly #clockWarnings = new LogLimiter({ intervalMs: WARNING_INTERVAL_MS });
 
   constructor(context: PrefixContext, deps: PlannerDeps) {
     this.#context = context;
@@ -172,7 +172,7 @@ export class Planner {
   /** The planner's status. `isNetworkIsolated` means that this node cannot reach the bucket. */
   get status(): PlannerStatus & { isNetworkIsolated: boolean } {
     const nowMs = this.#context.clock.nowMs(), old = this.#inherited;
-    const currentMs = this.#currentMs ?? (old && nowMs >= old.shownFromMs ? old.currentMs : null);
+    const currentMs = this.#currentMs ?? (old && nowMs >= old.reportFromMs ? old.currentMs : null);
     const { verifiedMs } = this.#verifier;
     return {
       unverifiedMs: verifiedMs === null ? null : nowMs - verifiedMs,
@@ -181,7 +181,7 @@ export class Planner {
       pendingBytes: this.#backlogBytes + bytesOf(this.#running.filter(({ isDone }) => !isDone)),
       error: this.#error,
       silent: this.#silent,
-      missing: this.#lost.slice(0, SHOWN_MAX),
+      missing: this.#lostObjects.slice(0, SHOWN_MAX),
       sweepError: this.#sweeper.error,
       isNetworkIsolated: this.#bucketFailures >= UNREACHABLE_CYCLES,
     };
@@ -191,7 +191,7 @@ export class Planner {
     const { clock, everyMs, random } = this.#context, { signal } = this.#stop;
     const backoff = new Backoff({ minMs: RETRY_MS_MIN, maxMs: everyMs / 4 });
     for (let failures = 0; !signal.aborted;) {
-      const beganMs = clock.nowMs();
+      const cycleStartMs = clock.nowMs();
       // Sealed segments are uploaded between cycles, or concurrently if a cycle exceeds its interval.
       const timer = clock.after(everyMs, () => this.#storeSegments());
       const cancel = () => timer.cancel();
@@ -199,8 +199,8 @@ export class Planner {
       try {
         await this.#job.track(this.#runCycle());
         const isRestorable = this.#context.metadata.state.backup.damage === null;
-        if (this.#failingSinceMs.size === 0 && isRestorable) this.#currentMs = beganMs;
-        [this.#plannedMs, this.#error, this.#bucketFailures, failures] = [beganMs, null, 0, 0];
+        if (this.#failingSinceMs.size === 0 && isRestorable) this.#currentMs = cycleStartMs;
+        [this.#plannedMs, this.#error, this.#bucketFailures, failures] = [cycleStartMs, null, 0, 0];
         this.#sweeper.maybeSweep();
       } catch (error) {
         if (error instanceof AssertionError) throw error;
@@ -212,7 +212,7 @@ export class Planner {
       cancel();
       this.#storeSegments();
       const delayMs = failures === 0
-        ? beganMs + everyMs - clock.nowMs()
+        ? cycleStartMs + everyMs - clock.nowMs()
         : backoff.delayMs(failures, random);
       await sleep(clock, Math.max(0, delayMs), signal).catch(() => {});
     }
@@ -237,11 +237,11 @@ export class Planner {
   }
 
   async #storeSegments(): Promise<void> {
-    const isWanted = this.#newest !== undefined && this.#bucketFailures === 0;
-    if (!isWanted || this.#isStoring || this.#stop.signal.aborted) return;
+    const canUpload = this.#newest !== undefined && this.#bucketFailures === 0;
+    if (!canUpload || this.#isStoring || this.#stop.signal.aborted) return;
     this.#isStoring = true;
     try {
-      this.#lost = await this.#uploads.storeSegments();
+      this.#lostObjects = await this.#uploads.storeSegments();
     } catch (error) {
       // The `segment-upload` job has recorded the error.
       if (error instanceof AssertionError) throw error;
@@ -303,8 +303,8 @@ export class Planner {
           isAhead ||= segment.length! < end.position;
         } else isAhead ||= segment.count === null && segment.number < second.segment;
         // Skip old segments. The segment object may have been lost after the sweep deleted the segment's chunks.
-        const isYoung = segment.count === null || clock.wallMs() - segment.sealedMs < cycleMsMax;
-        if (segment.stored === null && isYoung) {
+        const isRecent = segment.count === null || clock.wallMs() - segment.sealedMs < cycleMsMax;
+        if (segment.stored === null && isRecent) {
           this.#covered.set(keyOf(name, segment.number), end);
         }
       }
@@ -313,7 +313,7 @@ export class Planner {
       throw await reportConflict(this.#context, `${listed!.name} is ahead of this cluster`);
     }
     this.#plannedMs = currentMs;
-    if (listed!.isWhole) this.#inherited = { currentMs, shownFromMs: clock.nowMs() + everyMs };
+    if (listed!.isWhole) this.#inherited = { currentMs, reportFromMs: clock.nowMs() + everyMs };
     await this.#setNewest(restorePoint);
   }
 
@@ -332,7 +332,7 @@ export class Planner {
    */
   async #bucketMs(): Promise<number> {
     const { clock, logger, store } = this.#context;
-    const reportedMs = await store.nowMs(), limitMs = clock.wallMs() + AHEAD_MS_MAX;
+    const reportedMs = await store.nowMs(), limitMs = clock.wallMs() + CLOCK_SKEW_MS_MAX;
     if (reportedMs <= limitMs || (this.#newest?.timeMs ?? Infinity) > limitMs) {
       return Math.floor(reportedMs);
     }
@@ -440,23 +440,23 @@ export class Planner {
     };
     const isWhole = !partitions.some(({ isUnresponsive }) => isUnresponsive);
     const name = restorePointObjectName(prefix, { ...restorePoint, writer, isWhole });
-    if (await this.#isLate(surveyResult)) throw cycleTimeout();
+    if (await this.#hasTimedOut(surveyResult)) throw cycleTimeout();
     this.#stop.signal.throwIfAborted();
     await clock.scheduler.next("background");
     const object = encodeRestorePoint(restorePoint);
     const failure = await uploader.put(name, object, { checksFirst: false })
       .then(() => null, (error: Error) => error);
-    if (await this.#isLate(surveyResult)) {
+    if (await this.#hasTimedOut(surveyResult)) {
       await store.delete(name);
       throw cycleTimeout();
     }
     if (failure !== null) throw failure;
     snapshot.usedMs = surveyResult.startMs;
     // Keep the tail objects that a repair has added meanwhile.
-    const named = new Set(tails.map((name) => `${prefix}/${name}`));
-    for (const name of named) this.#verifier.inspector.unlisted.add(name);
-    const later = this.#uploads.tails.splice(0).filter((name) => !named.has(name));
-    this.#uploads.tails.push(...later);
+    const referenced = new Set(tails.map((name) => `${prefix}/${name}`));
+    for (const name of referenced) this.#verifier.inspector.unlisted.add(name);
+    const addedTails = this.#uploads.tails.splice(0).filter((name) => !referenced.has(name));
+    this.#uploads.tails.push(...addedTails);
     if (wasDue && snapshot.budgetBytes > 0) this.#isRestorePointDue = false;
     await this.#setNewest(restorePoint);
     this.#verifier.onRestorePoint({
@@ -471,7 +471,7 @@ export class Planner {
   }
 
   /** Whether the cycle has timed out. ⛔ M5. A planner paused for days could otherwise reference deleted segments. */
-  async #isLate({ startMs }: { startMs: number }): Promise<boolean> {
+  async #hasTimedOut({ startMs }: { startMs: number }): Promise<boolean> {
     return await this.#bucketMs() - startMs > this.#context.cycleMsMax;
   }
 
@@ -485,7 +485,7 @@ export class Planner {
     await clock.scheduler.forEach(surveyed, (partition) => {
       const uploads = this.#plan(partition, covered);
       if (uploads === null) {
-        const evidence = `the backup has more records of ${partition.info.name} than this cluster`;
+        const evidence = `the backup has more data for ${partition.info.name} than this cluster`;
         return reportConflict(this.#context, evidence).then((error) => Promise.reject(error));
       }
       const ownBytes = bytesOf(uploads);
@@ -538,8 +538,8 @@ export class Planner {
       // The segment object is needed eventually. Upload it now if a chunk would duplicate most of it.
       const isObject = segment.generation > 0 || (segment.count !== null &&
         bytes >= Math.max(this.#context.pieceBytes, segment.bytes! / 2));
-      const part = isObject ? null : { from: from.position, to: to.position, bytes };
-      uploads.push(new Upload(info, segment, part));
+      const chunk = isObject ? null : { from: from.position, to: to.position, bytes };
+      uploads.push(new Upload(info, segment, chunk));
     }
     return uploads;
   }
@@ -580,17 +580,17 @@ export class Planner {
       [isUnresponsive, second] = [true, this.#uploadedEnd(partition, failed.segment)];
     }
     const old = this.#newest?.partitions.get(name)?.first;
-    const isOldGood = old?.segment === second.segment && old.position <= second.position;
+    const canReuseOld = old?.segment === second.segment && old.position <= second.position;
     const { bytes } = second;
-    if (isUnresponsive) first = { ...(isOldGood ? old : second), bytes };
+    if (isUnresponsive) first = { ...(canReuseOld ? old : second), bytes };
     return { name, topicEpoch, first, second, bytes, firstSegment, isUnresponsive };
   }
 
   /** Returns the end of this segment's data in the bucket. */
   #uploadedEnd({ info }: Surveyed, segment: SegmentInfo): Surveyed["second"] {
     const covered = this.#coveredOf(info.name, segment);
-    const isCut = segment.count !== null && covered.position > segment.length!;
-    return { ...isCut ? endOf(segment) : covered, segment: segment.number };
+    const exceedsSeal = segment.count !== null && covered.position > segment.length!;
+    return { ...exceedsSeal ? endOf(segment) : covered, segment: segment.number };
   }
 
   #coveredOf(partition: string, { generation, number }: SegmentInfo): LogEnd {

@@ -93,7 +93,7 @@ export async function readRestorePoint(
   source: ObjectSource,
   objectName: string,
 ): Promise<RestorePoint> {
-  const reader = await readChecked(source, { name: objectName, bytesMax: RESTORE_POINT_BYTES_MAX });
+  const reader = await openPayload(source, { name: objectName, bytesMax: RESTORE_POINT_BYTES_MAX });
   let name = "", topicEpoch = 0;
   const restorePoint = {
     ...HEAD.read(reader),
@@ -149,7 +149,7 @@ export async function readStateBefore(
   { prefix, restorePoint }: { prefix: string; restorePoint: RestorePoint },
 ): Promise<MetadataState> {
   const name = snapshotObjectName(prefix, restorePoint.snapshotIndex);
-  const reader = await readChecked(source, { name, bytesMax: GET_BYTES_MAX });
+  const reader = await openPayload(source, { name, bytesMax: GET_BYTES_MAX });
   const state = source.clock === undefined
     ? decodeSnapshot(reader.rest())
     : await source.clock.scheduler.run(decodeSnapshotInSteps(reader.rest()));
@@ -169,7 +169,7 @@ export function checksumIn(object: Uint8Array): string {
 
 /** Reads a restore point or snapshot, and returns its verified checksum. @throws {ObjectStoreError | MalformedError} */
 export async function readChecksum(source: ObjectSource, name: string): Promise<string> {
-  return checksumIn(await readIntact(source, { name, bytesMax: GET_BYTES_MAX }));
+  return checksumIn(await readVerified(source, { name, bytesMax: GET_BYTES_MAX }));
 }
 
 /** Whether two ends have the same segment and position. */
@@ -182,14 +182,14 @@ function withDigest(writer: ByteWriter): Uint8Array {
   return writer.view;
 }
 
-async function readChecked(
+async function openPayload(
   source: ObjectSource,
   object: { name: string; bytesMax: number },
 ): Promise<ByteReader> {
-  return new ByteReader((await readIntact(source, object)).subarray(1, -SHA256_BYTES));
+  return new ByteReader((await readVerified(source, object)).subarray(1, -SHA256_BYTES));
 }
 
-async function readIntact(
+async function readVerified(
   { sha256, store }: ObjectSource,
   { bytesMax, name }: { name: string; bytesMax: number },
 ): Promise<Uint8Array> {

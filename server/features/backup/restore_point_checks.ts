@@ -88,6 +88,6 @@ function isValidEnd({ offset, position, segment }: SurveyedEnd): boolean {
 }
 
 function invalid(what: string, value: number | string): MalformedError {
-  const shown = JSON.stringify(typeof value === "string" ? value.slice(0, 200) : value);
-  return new MalformedError(`It has an invalid ${what}: ${shown}.`);
+  const quotedValue = JSON.stringify(typeof value === "string" ? value.slice(0, 200) : value);
+  return new MalformedError(`It has an invalid ${what}: ${quotedValue}.`);
 }

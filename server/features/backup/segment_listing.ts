@@ -55,9 +55,9 @@ export async function listUnfolded(
 ): Promise<void> {
   const topics = Map.groupBy(partitions, (each) => topicPrefixOf(source.prefix, each));
   const hasRanges = ({ segments }: Partition) => segments.some(isFolded);
-  const folded = new Map(topics.entries().filter(([, ofTopic]) => ofTopic.some(hasRanges)));
-  const plain = [...topics.keys()].filter((topic) => !folded.has(topic)).sort();
-  for (let after = plain[0]; after !== undefined;) {
+  const folded = new Map(topics.entries().filter(([, group]) => group.some(hasRanges)));
+  const unfoldedTopics = [...topics.keys()].filter((topic) => !folded.has(topic)).sort();
+  for (let after = unfoldedTopics[0]; after !== undefined;) {
     const objects = listObjects(source.store, `${source.prefix}/segments/`, after);
     after = undefined;
     let skipped = 0;
@@ -67,12 +67,12 @@ export async function listUnfolded(
       if (skipped === 0 && !folded.has(topic)) visit(object);
       // Skip ahead, because a deleted or excluded topic may also have millions of objects.
       else if (folded.has(topic) || skipped >= PAGE_OBJECTS_MAX) {
-        after = plain.find((next) => next > object.name);
+        after = unfoldedTopics.find((next) => next > object.name);
         break;
       }
     }
   }
-  await forEachConcurrently(folded.values().flatMap((ofTopic) => ofTopic), async (partition) => {
+  await forEachConcurrently(folded.values().flatMap((group) => group), async (partition) => {
     for (const run of unfoldedRunsOf(partition)) {
       const span = { partition, from: run[0]!.number, last: run.at(-1)! };
       (await listEntries(source, span)).forEach((object) => visit(object));

@@ -70,15 +70,15 @@ export class Survey {
 
   constructor(
     context: BackupContext,
-    own: { unresponsiveSinceMs: FailingSince; signal: AbortSignal },
+    options: { unresponsiveSinceMs: FailingSince; signal: AbortSignal },
   ) {
     this.#context = context;
-    this.#unresponsiveSinceMs = own.unresponsiveSinceMs;
-    this.#signal = own.signal;
+    this.#unresponsiveSinceMs = options.unresponsiveSinceMs;
+    this.#signal = options.signal;
     this.indexBefore = context.machine.index;
     for (const info of context.metadata.state.partitions.values()) this.#add(info);
-    for (const name of own.unresponsiveSinceMs.keys()) {
-      if (!this.partitions.has(name)) own.unresponsiveSinceMs.delete(name);
+    for (const name of options.unresponsiveSinceMs.keys()) {
+      if (!this.partitions.has(name)) options.unresponsiveSinceMs.delete(name);
     }
     this.close = context.machine.follow((applied) => this.#onApplied(applied));
   }
@@ -172,10 +172,10 @@ export class Survey {
   ): Promise<void> {
     const { clock, random, silentMs } = this.#context;
     const deadlineMs = clock.nowMs() + timeoutMs, sinceMs = this.#unresponsiveSinceMs;
-    let left = partitions.map((partition) => ({ partition, open: partition.segments.at(-1)! }));
-    for (let failures = 1; left.length > 0; failures++) {
-      const ends = await this.#queryLeaders(left);
-      left = left.filter(({ open, partition }) => {
+    let pending = partitions.map((partition) => ({ partition, open: partition.segments.at(-1)! }));
+    for (let failures = 1; pending.length > 0; failures++) {
+      const ends = await this.#queryLeaders(pending);
+      pending = pending.filter(({ open, partition }) => {
         const { name } = partition.info, { number } = partition.segments.at(-1)!;
         // If the segment has been sealed meanwhile, the start of the next segment is a valid result.
         const end = ends.get(open) ??
@@ -189,10 +189,10 @@ export class Survey {
         partition.isUnresponsive ||= clock.nowMs() - sinceMs.get(name)! >= silentMs;
         return !partition.isUnresponsive;
       });
-      if (left.length === 0) return;
+      if (pending.length === 0) return;
       if (this.#failure !== null || clock.nowMs() > deadlineMs) {
         throw new UnavailableError(
-          this.#failure ?? `${left[0]!.partition.info.name} has no leader`,
+          this.#failure ?? `${pending[0]!.partition.info.name} has no leader`,
         );
       }
       await sleep(clock, Math.min(BACKOFF.delayMs(failures, random), silentMs / 4), this.#signal);
@@ -206,16 +206,16 @@ export class Survey {
     const { call, clock, isLive } = this.#context;
     const ends = new Map<SegmentInfo, PartitionEnd>();
     const byLeader = Map.groupBy(requested, ({ open }) => open.leader);
-    await Promise.all([...byLeader].map(async ([node, led]) => {
-      for (let at = 0; at < led.length && isLive(node); at += QUERY_BATCH_SIZE) {
+    await Promise.all([...byLeader].map(async ([node, queries]) => {
+      for (let at = 0; at < queries.length && isLive(node); at += QUERY_BATCH_SIZE) {
         if (at > 0) await clock.scheduler.next("background");
-        const some = led.slice(at, at + QUERY_BATCH_SIZE);
-        const names = some.map(({ open, partition }) =>
+        const batch = queries.slice(at, at + QUERY_BATCH_SIZE);
+        const names = batch.map(({ open, partition }) =>
           [partition.info.name, open.number] as const
         );
         const response = await call(node, "ends", names).catch(() => null);
         if (response === null) return;
-        for (const [i, { open }] of some.entries()) {
+        for (const [i, { open }] of batch.entries()) {
           if (response[i]) ends.set(open, { ...response[i], segment: open.number });
         }
       }

@@ -58,9 +58,9 @@ import { reduceTail } from "./tail_erasure.ts";
 import { Upload, type Uploads } from "./uploads.ts";
 
 /** Delay before a failed or incomplete sweep is retried, as a fraction of the sweep interval. */
-const RETRY_SHARE = 1 / 24;
+const RETRY_RATIO = 1 / 24;
 /** Time over which the consolidation spreads its reads, as a fraction of the sweep interval. */
-const REWRITE_SHARE = 1 / 48;
+const SPREAD_RATIO = 1 / 48;
 /** Maximum number of segment object lengths that a sweep caches. */
 const LENGTHS_MAX = 100_000;
 const UNREADABLE_ADVICE =
@@ -111,7 +111,7 @@ export class Sweeper {
       impact: "expired and deleted data remains in the bucket",
       advice: "It is retried automatically. See docs/operating/buckets.md",
       // Report after two consecutive failures.
-      graceMs: RETRY_SHARE * context.sweepEveryMs / 2,
+      graceMs: RETRY_RATIO * context.sweepEveryMs / 2,
       stalledAfterMs: Math.max(context.sweepEveryMs, context.cycleMsMax),
     });
     deps.signal.addEventListener("abort", () => this.#job.stop());
@@ -121,7 +121,7 @@ export class Sweeper {
   async maybeSweep(): Promise<void> {
     const { clock, sweepEveryMs } = this.#context;
     if (this.#job.isRunning || clock.nowMs() < this.#dueMs) return;
-    let delayMs = RETRY_SHARE * sweepEveryMs;
+    let delayMs = RETRY_RATIO * sweepEveryMs;
     await this.#run(async () => delayMs = await this.#sweepIfDue() ?? delayMs);
     this.#dueMs = clock.nowMs() + delayMs;
   }
@@ -134,7 +134,7 @@ export class Sweeper {
       const nowMs = await this.#deps.nowMs();
       if (await this.#mayDelete()) await this.#deleteTails(await this.#deleteExpired(nowMs));
     });
-    this.#freeingDueMs = clock.nowMs() + RETRY_SHARE * sweepEveryMs;
+    this.#freeingDueMs = clock.nowMs() + RETRY_RATIO * sweepEveryMs;
   }
 
   async #run(work: () => Promise<unknown>): Promise<void> {
@@ -144,27 +144,27 @@ export class Sweeper {
     this.#lengths.clear();
   }
 
-  /** Sweeps if the bucket's marker shows that a sweep is due. Returns the delay until the next, or `null` to retry. */
+  /** Sweeps if the bucket's marker shows that a sweep is due. Returns the next delay, or `null` to retry. */
   async #sweepIfDue(): Promise<number | null> {
     const { prefix, store, sweepEveryMs } = this.#context;
     const nowMs = await this.#deps.nowMs();
-    const marks = await Array.fromAsync(listObjects(store, `${prefix}/sweeps/`));
-    const sinceMs = nowMs - timeInName(marks.at(-1)?.name ?? "");
+    const markers = await Array.fromAsync(listObjects(store, `${prefix}/sweeps/`));
+    const sinceMs = nowMs - timeInName(markers.at(-1)?.name ?? "");
     const isForced = this.#deps.sweepsAtOnce && !this.#hasSwept;
     if (!isForced && sinceMs >= 0 && sinceMs < sweepEveryMs) return sweepEveryMs - sinceMs;
     // Check this first, to avoid listing years of restore points in a bucket that denies deletes.
     const mayDelete = await this.#mayDelete();
     const oldest = mayDelete ? await this.#deleteExpired(nowMs) : null;
-    const isRewritten = await this.#rewrite(nowMs);
-    this.#hasSwept ||= isRewritten;
+    const isComplete = await this.#consolidate(nowMs);
+    this.#hasSwept ||= isComplete;
     this.#deps.renew();
     if (mayDelete) await this.#deleteTails(oldest);
     // Do this last, because it needs free space in the bucket.
     const isReduced = oldest === null || await this.#reduceTails(oldest);
-    if (!isRewritten || !isReduced) return null;
-    const mark = sweepObjectName(prefix, nowMs);
-    await store.put(mark, new Uint8Array(0));
-    for (const { name } of mayDelete ? marks : []) if (name !== mark) await store.delete(name);
+    if (!isComplete || !isReduced) return null;
+    const marker = sweepObjectName(prefix, nowMs);
+    await store.put(marker, new Uint8Array(0));
+    for (const { name } of mayDelete ? markers : []) if (name !== marker) await store.delete(name);
     return sweepEveryMs;
   }
 
@@ -193,21 +193,21 @@ export class Sweeper {
   }
 
   /** Uploads the ranges of open segments that no consolidated chunk covers. This also replaces lost tail objects. */
-  async #rewrite(timeMs: number): Promise<boolean> {
+  async #consolidate(timeMs: number): Promise<boolean> {
     const { clock, metadata, sweepEveryMs } = this.#context;
-    const larger = await this.#listLarger(), uploads: Upload[] = [];
+    const coverage = await this.#listConsolidated(), uploads: Upload[] = [];
     await clock.scheduler.forEach(metadata.state.partitions.values(), (partition) => {
       const open = openSegmentOf(partition);
       if (!isBackedUp(partition.topic)) return;
       const end = this.#deps.coveredOf(partition.name, open);
-      if (this.#sealsSoon(partition, { bytes: end.bytes, timeMs })) return;
+      if (this.#willSealSoon(partition, { bytes: end.bytes, timeMs })) return;
       const range = { partition: partition.name, segment: open.number, from: 0, to: end.position };
-      for (const [from, to] of larger.gapsIn(range)) {
+      for (const [from, to] of coverage.gapsIn(range)) {
         const bytes = end.bytes * (to - from) / end.position;
         uploads.push(new Upload(partition, open, { from, to, bytes }));
       }
     });
-    const spreadMs = REWRITE_SHARE * sweepEveryMs;
+    const spreadMs = SPREAD_RATIO * sweepEveryMs;
     if (uploads.length === 0) return true;
     await this.#deps.uploads.run(uploads, { kind: "days", timeMs, spreadMs });
     return uploads.every(({ isDone, range }) => isDone || metadata.state.isGone(range));
@@ -217,7 +217,7 @@ export class Sweeper {
    * Whether the partition is busy and has sealed a segment since the last sweep. A segment object will then probably
    * replace its chunks soon, so consolidating them would waste gigabytes. Otherwise the next sweep consolidates them.
    */
-  #sealsSoon(
+  #willSealSoon(
     { segments }: PartitionInfo,
     { bytes, timeMs }: { bytes: number; timeMs: number },
   ): boolean {
@@ -229,9 +229,9 @@ export class Sweeper {
   }
 
   /** Returns the ranges of open segments that `days` objects or large chunks cover. */
-  async #listLarger(): Promise<TailCoverage> {
-    const larger = new TailCoverage();
-    const add = (chunk: ChunkId) => this.#isOpen(chunk) && larger.add(chunk);
+  async #listConsolidated(): Promise<TailCoverage> {
+    const coverage = new TailCoverage();
+    const add = (chunk: ChunkId) => this.#isOpen(chunk) && coverage.add(chunk);
     for (const kind of ["days", "pieces"]) {
       await this.#forEach(`tail/${kind}/`, async ({ isArchived, name }) => {
         const parsed = isArchived || this.#deps.isCorrupt(name) ? null : parseTailName(name);
@@ -239,7 +239,7 @@ export class Sweeper {
         else if (parsed !== null) (await this.#chunksOf(name))?.map(chunkIdOf).forEach(add);
       });
     }
-    return larger;
+    return coverage;
   }
 
   /**
@@ -255,18 +255,18 @@ export class Sweeper {
     // Retain the restore point that `--at` selects for the oldest retained time.
     const first = restorePoints.findLastIndex(({ timeMs }) => timeMs <= limitMs);
     if (first < 0) return null;
-    const whole = restorePoints.findLast(({ isWhole }) => isWhole);
-    const isOffered = (restorePoint: ListedRestorePoint, at: number) =>
-      at >= first || restorePoint === whole;
-    const offered = restorePoints.filter(isOffered);
+    const lastComplete = restorePoints.findLast(({ isWhole }) => isWhole);
+    const isRetained = (restorePoint: ListedRestorePoint, at: number) =>
+      at >= first || restorePoint === lastComplete;
+    const retained = restorePoints.filter(isRetained);
     // ⛔ Delete restore points before any object that they reference.
-    const expired = restorePoints.filter((restorePoint, at) => !isOffered(restorePoint, at));
+    const expired = restorePoints.filter((restorePoint, at) => !isRetained(restorePoint, at));
     await this.#runConcurrently(expired, ({ name }) => this.#deletions.add(name));
-    const snapshotIndex = offered.reduce((min, m) => Math.min(min, m.snapshotIndex), Infinity);
+    const snapshotIndex = retained.reduce((min, m) => Math.min(min, m.snapshotIndex), Infinity);
     const kept = snapshotObjectName(prefix, snapshotIndex);
     await this.#forEach("meta/", ({ name }) => name < kept ? this.#deletions.add(name) : undefined);
     // ⛔ M5. Order by Raft index, not by time, because two planners may overlap. Skip unreadable restore points.
-    for (const { name } of offered.toSorted((a, b) => a.indexBefore - b.indexBefore)) {
+    for (const { name } of retained.toSorted((a, b) => a.indexBefore - b.indexBefore)) {
       const state = await unlessUnusable(
         readRestorePoint(this.#context, name).then((restorePoint) =>
           readStateBefore(this.#context, { prefix, restorePoint })
@@ -297,8 +297,8 @@ export class Sweeper {
 
   async #deleteTails(oldest: FoldedLogs | null): Promise<void> {
     // ⛔ Use a fresh listing, because a restore finds only listed objects.
-    const larger = await this.#listLarger();
-    const isInLarger = (chunk: Chunk) => larger.gapsIn(chunkIdOf(chunk)).length === 0;
+    const coverage = await this.#listConsolidated();
+    const isConsolidated = (chunk: Chunk) => coverage.gapsIn(chunkIdOf(chunk)).length === 0;
     await this.#forEach("tail/", async ({ name }) => {
       const parsed = parseTailName(name);
       if (parsed === null || (parsed.kind === "pieces" && this.#isOpen(parsed.chunk))) return;
@@ -306,7 +306,7 @@ export class Sweeper {
       const chunks = isGone ? [] : await this.#chunksOf(name);
       if (chunks === null) return;
       for (const chunk of chunks) {
-        if (await oldest?.isGone(chunk) || (parsed.kind === "minutes" && isInLarger(chunk))) {
+        if (await oldest?.isGone(chunk) || (parsed.kind === "minutes" && isConsolidated(chunk))) {
           continue;
         }
         if (this.#isOpen(chunk)) return;

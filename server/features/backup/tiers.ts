@@ -23,7 +23,7 @@ import {
   type Digest,
   firstRetainedLocally,
   isSameDigest,
-  openPartOf,
+  openSizeOf,
   targetOf,
 } from "../../replication/mod.ts";
 import type { BackupContext } from "./backup_calls.ts";
@@ -32,17 +32,17 @@ import { ReplacedObjectError } from "./data_object.ts";
 import { type Due, Folding } from "./folding.ts";
 import { manifestObjectOf, readRange } from "./manifest.ts";
 import { segmentIdOf, segmentObjectName } from "./names.ts";
-import { checkedIndexOf, isUnusable, requireReadable, unlessUnusable } from "./object_check.ts";
+import { isUnusable, requireReadable, unlessUnusable, verifiedIndex } from "./object_check.ts";
 
 /** Maximum number of segments that a job processes concurrently. */
-const RUNNING_MAX = 4;
+const CONCURRENCY_MAX = 4;
 /** Maximum number of times a failing segment's backoff doubles. Each attempt may read the entire segment. */
 const BACKOFF_FAILURES_MAX = 8;
 /** ⛔ Maximum age of the object check before an offload, in milliseconds. It guards against process pauses. */
 const CHECK_AGE_MS_MAX = 30_000;
 
 /** The command that marks a segment as not uploaded, so that the backup replaces its missing or unreadable object. */
-const MISSING = { kind: "storeSegments", prefix: null } as const;
+const MARK_MISSING = { kind: "storeSegments", prefix: null } as const;
 
 /** A periodic job that finds due segments and processes them. */
 interface Pass {
@@ -108,7 +108,7 @@ export class Tiers {
 
   start(): void {
     for (const pass of this.#passes) {
-      pass.job.every(this.#context.config.monitorCheckMs, () => this.#pass(pass));
+      pass.job.every(this.#context.config.monitorCheckMs, () => this.#runPass(pass));
     }
   }
 
@@ -117,7 +117,7 @@ export class Tiers {
     for (const { job } of this.#passes) job.stop();
   }
 
-  async #pass({ find, job, work }: Pass): Promise<void> {
+  async #runPass({ find, job, work }: Pass): Promise<void> {
     const backoff = {
       stepMs: this.#context.config.monitorCheckMs,
       doublingsMax: BACKOFF_FAILURES_MAX,
@@ -136,7 +136,7 @@ export class Tiers {
       if (job.isBackingOff(subject, backoff) && !isBucketDown(subject)) return;
       await job.run(() => work(due, job), subject);
       isDown ||= isBucketDown(subject);
-    }, { concurrency: RUNNING_MAX });
+    }, { concurrency: CONCURRENCY_MAX });
   }
 
   /** Returns the uploaded segments that exceed local retention, in the partitions that this node leads. */
@@ -147,14 +147,14 @@ export class Tiers {
     );
     const found: Due[] = [];
     await clock.scheduler.forEach(topics.flatMap(({ partitions }) => partitions), (partition) => {
-      const led = segments.led(partition.name);
+      const led = segments.leaderSegment(partition.name);
       if (led === undefined) return;
-      const view = { ...openPartOf(led), wallMs: clock.earliestWallMs() };
+      const view = { ...openSizeOf(led), wallMs: clock.earliestWallMs() };
       const first = firstRetainedLocally(partition, view);
       for (const segment of partition.segments) {
         if (segment.number >= first) break;
-        const mayGo = segment.stored === this.#prefix && !isPinned(partition, segment);
-        if (mayGo && !isOffloaded(segment)) found.push({ partition, segment });
+        const canOffload = segment.stored === this.#prefix && !isPinned(partition, segment);
+        if (canOffload && !isOffloaded(segment)) found.push({ partition, segment });
       }
     });
     return found.sort((a, b) => a.segment.sealedMs - b.segment.sealedMs);
@@ -174,9 +174,9 @@ export class Tiers {
     this.#requireOwnSharedPrefix();
     const name = segmentObjectName(prefix, segmentIdOf(partition, segment));
     const { sha256 } = segment;
-    const { digest } = await checkedIndexOf(this.#context, { name, sha256 }).catch(
+    const { digest } = await verifiedIndex(this.#context, { name, sha256 }).catch(
       async (error) => {
-        if (needsUpload(error)) await this.#propose(MISSING, due);
+        if (needsUpload(error)) await this.#propose(MARK_MISSING, due);
         throw error;
       },
     );
@@ -211,14 +211,14 @@ export class Tiers {
   async #verifyAgainstReplicas({ partition, segment }: Due, digest: Digest): Promise<void> {
     const { isLive, link } = this.#context;
     const live = segment.replicas.filter(isLive), needed = Math.max(1, Math.min(2, live.length));
-    let equal = 0;
+    let matchCount = 0;
     for (const node of live) {
-      const theirs = await link.digest(node, targetOf(partition.name, segment)).catch(() => null);
-      if (theirs?.length !== segment.length) continue;
-      if (!isSameDigest(theirs, digest)) {
+      const other = await link.digest(node, targetOf(partition.name, segment)).catch(() => null);
+      if (other?.length !== segment.length) continue;
+      if (!isSameDigest(other, digest)) {
         throw new Error(`an object in the bucket differs from the replica of node ${node}`);
       }
-      if (++equal === needed) return;
+      if (++matchCount === needed) return;
     }
     if (!isOffloaded(segment)) {
       throw new Error("too few replicas are available to verify the object in the bucket");
@@ -267,7 +267,7 @@ export class Tiers {
       await this.#copySegment(due, own);
     } catch (error) {
       if (!needsUpload(error) || isOffloaded(segment)) throw error;
-      return await this.#propose(MISSING, due);
+      return await this.#propose(MARK_MISSING, due);
     }
     await this.#propose({ kind: "storeSegments", prefix: own }, due);
   }
@@ -310,11 +310,11 @@ export class Tiers {
     const { sha256, stored } = segment;
     // The source may be missing if an earlier attempt has already copied it.
     await unlessUnusable(this.#context.store.copy(segmentObjectName(stored!, id), name));
-    validateObjectLength((await checkedIndexOf(this.#context, { name, sha256 })).digest, segment);
+    validateObjectLength((await verifiedIndex(this.#context, { name, sha256 })).digest, segment);
   }
 
   #propose(
-    command: typeof MISSING | { kind: "offloadSegments" | "storeSegments"; prefix: string },
+    command: typeof MARK_MISSING | { kind: "offloadSegments" | "storeSegments"; prefix: string },
     { partition, segment: { generation, number, sha256 } }: Due,
   ): Promise<void> {
     const segments = [{ partition: partition.name, segment: number, generation, sha256 }];

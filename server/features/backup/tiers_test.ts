@@ -39,7 +39,7 @@ Deno.test("Tiers yields to the event loop between attempts that fail without I/O
       refresh: () => Promise.resolve(),
       state: { backup: {}, isGone, partitions, topics: new Map() },
     },
-    segments: { led: () => undefined },
+    segments: { leaderSegment: () => undefined },
   }));
   tiers.start();
   await clock.runFor(1500);

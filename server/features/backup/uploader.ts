@@ -35,7 +35,7 @@ import {
   type ObjectTarget,
   writeBody,
 } from "./object_builder.ts";
-import { checkedIndexOf, type CheckOptions, isUnusable } from "./object_check.ts";
+import { type CheckOptions, isUnusable, verifiedIndex } from "./object_check.ts";
 
 /** Size of one read on the main thread, in bytes. Verifying and copying it takes about 0.1 ms. */
 const READ_BYTES = 256 * 1024;
@@ -49,7 +49,7 @@ type Write = (target: ObjectTarget, fingerprint: Fingerprint) => Promise<void>;
 interface Attempt {
   readonly failures: UploadResult["failures"];
   /** Whether the main thread reads all records through the log store, so that the store records any corruption. */
-  readonly readsHere: boolean;
+  readonly usesLogStore: boolean;
 }
 
 /** A range cannot be read from the local log store. */
@@ -74,7 +74,7 @@ export class Uploader {
   upload(job: UploadJob): Promise<UploadResult> {
     const name = this.#nameOf(job);
     const running = this.#running.get(name) ??
-      this.#upload(name, job, { failures: [], readsHere: false }).finally(() =>
+      this.#upload(name, job, { failures: [], usesLogStore: false }).finally(() =>
         this.#running.delete(name)
       );
     this.#running.set(name, running);
@@ -114,7 +114,7 @@ export class Uploader {
       if (!(error instanceof UnreadableFramesError)) throw error;
       const fields = { object: name, reason: error.message };
       this.#context.logger.log("info", "retrying an upload through the log store", fields);
-      return await this.#upload(name, job, { failures: [], readsHere: true });
+      return await this.#upload(name, job, { failures: [], usesLogStore: true });
     }
   }
 
@@ -169,7 +169,7 @@ export class Uploader {
         }
       }
       if (parseSegmentObjectName(name) === null) return found;
-      const { sha256 } = await checkedIndexOf(this.#context, { name, sha256: null }, options);
+      const { sha256 } = await verifiedIndex(this.#context, { name, sha256: null }, options);
       return { ...found, sha256 };
     } catch (error) {
       if (isObjectStoreError(error, "missing")) return null;
@@ -218,12 +218,12 @@ export class Uploader {
   async #stepAt(
     range: LogRange,
     position: number,
-    { readsHere }: Attempt,
+    { usesLogStore }: Attempt,
   ): Promise<{ frames: LocatedFrames } | { records: ReadResult }> {
     const name = logNameOf(range);
     const log = this.#context.logs.get(name);
     if (log === undefined || log.endPosition < range.to) {
-      throw new Error(`node ${this.#context.nodeId} is missing records of ${name}`);
+      throw new Error(`node ${this.#context.nodeId} is missing log records of ${name}`);
     }
     const bounded = new BoundedLog(log, range.to);
     // Fail fast on known corruption, so that retries do not reread everything before it.
@@ -231,7 +231,7 @@ export class Uploader {
       firstPosition < range.to && endPosition > position
     );
     if (damage) await bounded.readAt(Math.max(position, damage.firstPosition), { maxBytes: 1 });
-    const frames = readsHere ? null : await bounded.locateAt(position);
+    const frames = usesLogStore ? null : await bounded.locateAt(position);
     if (frames !== null) return { frames };
     const maxBytes = Math.min(READ_BYTES, this.#context.blockBytes);
     return { records: await bounded.readAt(position, { maxBytes }) };
@@ -240,11 +240,11 @@ export class Uploader {
   /** Charges bytes to the rate limit, and returns the time at which the next read may start. */
   #charge({ bytesPerSecond, key }: UploadJob["rateLimit"], lengthBytes: number): number {
     const nowMs = this.#context.clock.nowMs();
-    const beforeMs = this.#dueMs.get(key) ?? -Infinity;
+    const previousDueMs = this.#dueMs.get(key) ?? -Infinity;
     // A longer gap means that a new cycle has started, which has nothing to catch up on.
-    const fromMs = beforeMs < nowMs - 2 * CATCH_UP_MS
+    const fromMs = previousDueMs < nowMs - 2 * CATCH_UP_MS
       ? nowMs
-      : Math.max(beforeMs, nowMs - CATCH_UP_MS);
+      : Math.max(previousDueMs, nowMs - CATCH_UP_MS);
     const dueMs = fromMs + 1000 * lengthBytes / bytesPerSecond;
     this.#dueMs.set(key, dueMs);
     return dueMs;

@@ -29,7 +29,7 @@ import { segmentIdOf, segmentObjectName } from "./names.ts";
 /** Maximum number of concurrent uploads per node and purpose. Each is one request of some tens of milliseconds. */
 const JOBS_MAX = 4;
 /** Bytes that the object store buffers per upload. The uploads of one node and purpose buffer at most twice this. */
-const HELD_BYTES = 16 * 1024 * 1024;
+const BUFFER_BYTES = 16 * 1024 * 1024;
 /**
  * Size at which a chunk gets its own object in the daily consolidation, in bytes. This costs one request per day. A
  * shared `days` object is long-lived, and is copied whenever one of its chunks is deleted (`tail_erasure.ts`).
@@ -84,13 +84,13 @@ export class Upload {
   constructor(
     partition: PartitionInfo,
     segment: SegmentInfo,
-    part: { from: number; to: number; bytes: number } | null,
+    chunk: { from: number; to: number; bytes: number } | null,
   ) {
-    const { bytes, from, to } = part ?? { from: 0, to: segment.length!, bytes: segment.bytes! };
+    const { bytes, from, to } = chunk ?? { from: 0, to: segment.length!, bytes: segment.bytes! };
     this.range = { ...segmentIdOf(partition, segment), from, to };
     this.segment = segment;
     this.bytes = Math.max(0, bytes);
-    this.isObject = part === null;
+    this.isObject = chunk === null;
     this.isCompacted = isCompacted(partition.topic);
   }
 }
@@ -119,7 +119,7 @@ export class Uploads {
   readonly #failedMs: Map<number, number> = new Map();
   readonly #job: BackgroundJob;
   /** The result of the last pass of {@link storeSegments}. */
-  #lost: string[] = [];
+  #lostObjects: string[] = [];
   #unrecorded: Upload[] = [];
   #recordedMs = 0;
 
@@ -155,20 +155,20 @@ export class Uploads {
   async run(uploads: readonly Upload[], purpose: Purpose): Promise<void> {
     // ⛔ Rule 12. Every upload and every restore point passes through here, even a restore point without uploads.
     await this.#claims.claim();
-    for (let left = uploads, { spreadMs } = purpose; left.length > 0; spreadMs /= 8) {
+    for (let todo = uploads, { spreadMs } = purpose; todo.length > 0; spreadMs /= 8) {
       const byNode = new Map<number, Upload[]>();
       // ⛔ Skip nodes with a different bucket. Their objects would count as uploaded, but no restore would find them.
       const unseen = this.#context.unseenNodes();
-      await this.#context.clock.scheduler.forEach(left, (upload) => {
+      await this.#context.clock.scheduler.forEach(todo, (upload) => {
         const node = this.#replicaFor(upload.segment, [...upload.tried.keys(), ...unseen]);
         if (node === undefined) return;
         upload.tried.set(node, false);
         byNode.get(node)?.push(upload) ?? byNode.set(node, [upload]);
       });
       const wave = { ...purpose, spreadMs };
-      await Promise.all([...byNode].map(([node, own]) => this.#runAt(node, own, wave)));
+      await Promise.all([...byNode].map(([node, own]) => this.#runOnNode(node, own, wave)));
       this.#signal.throwIfAborted();
-      left = [...byNode.values()].flat().filter(({ isDone, isPostponed }) =>
+      todo = [...byNode.values()].flat().filter(({ isDone, isPostponed }) =>
         !isDone && !isPostponed
       );
     }
@@ -177,11 +177,11 @@ export class Uploads {
   /** Uploads the sealed segments that have no object, oldest first. Returns the object names of lost segments. */
   async storeSegments(): Promise<string[]> {
     const backoff = { stepMs: this.#context.everyMs, doublingsMax: DOUBLINGS_MAX.pass };
-    if (this.#job.isBackingOff("", backoff)) return this.#lost;
+    if (this.#job.isBackingOff("", backoff)) return this.#lostObjects;
     await this.#job.track(this.#storeDue()).catch((error) => {
       if (!(error instanceof UploadError)) throw error;
     });
-    return this.#lost;
+    return this.#lostObjects;
   }
 
   /** Runs one pass. @throws {UploadError} if uploads have failed and none has succeeded. */
@@ -199,12 +199,12 @@ export class Uploads {
     this.#recordedMs = clock.nowMs();
     const pending = new Set(uploads.map(({ range }) => segmentSubject(range)));
     this.#job.retain((subject) => subject === RECORDING ? pending.size > 0 : pending.has(subject));
-    const due = this.#dueOf(uploads);
+    const due = this.#selectDue(uploads);
     // Skip the claim if there is nothing to upload, so that an idle cluster writes nothing.
     if (due.length > 0) await this.run(due, { kind: "segments", timeMs: 0, spreadMs: everyMs / 2 });
     await this.#record();
     const failed = due.filter(({ isDone }) => !isDone);
-    this.#lost = failed.filter((upload) => this.isLost(upload))
+    this.#lostObjects = failed.filter((upload) => this.isLost(upload))
       .map(({ range }) => segmentObjectName(prefix, range));
     // Record rejected uploads first, because a status report shows the first failure.
     const rejected = failed.filter(({ error }) => error !== null);
@@ -222,7 +222,7 @@ export class Uploads {
    * Filters out the uploads in backoff, and ranks the rest. ⛔ Rejected segments come last, preceded by the other
    * segments of their topics. A node's pass stops at its first failure, so they would otherwise block newer segments.
    */
-  #dueOf(uploads: readonly Upload[]): Upload[] {
+  #selectDue(uploads: readonly Upload[]): Upload[] {
     const backoff = { stepMs: this.#context.everyMs, doublingsMax: DOUBLINGS_MAX.segment };
     const rejected = new Set(
       uploads.filter(({ range }) =>
@@ -250,19 +250,19 @@ export class Uploads {
   }
 
   /** Runs uploads on one node. Stops after the first failure of the node or of its bucket access. */
-  async #runAt(node: number, uploads: Upload[], purpose: Purpose): Promise<void> {
+  async #runOnNode(node: number, uploads: Upload[], purpose: Purpose): Promise<void> {
     const bytesPerSecond = Math.max(
       BYTES_PER_SECOND_MIN,
       1000 * costOf(uploads) / purpose.spreadMs,
     );
     const rateLimit = { key: `${purpose.kind} ${node}`, bytesPerSecond };
     const running = new Set<Promise<void>>();
-    let heldBytes = 0, failure: string | null = null;
+    let bufferedBytes = 0, failure: string | null = null;
     const { clock } = this.#context, endMs = clock.nowMs() + (purpose.timeoutMs ?? Infinity);
     const ranks = [...Map.groupBy(uploads, ({ rank }) => rank)].sort(([a], [b]) => a - b);
     for (const group of ranks.values().flatMap(([, ofRank]) => this.#grouped(ofRank, purpose))) {
-      const bytes = Math.min(bytesOf(group), HELD_BYTES);
-      while (running.size >= JOBS_MAX || heldBytes + bytes > 2 * HELD_BYTES) {
+      const bytes = Math.min(bytesOf(group), BUFFER_BYTES);
+      while (running.size >= JOBS_MAX || bufferedBytes + bytes > 2 * BUFFER_BYTES) {
         await Promise.race(running);
       }
       if (failure !== null || this.#signal.aborted) break;
@@ -270,14 +270,14 @@ export class Uploads {
         for (const upload of group) upload.isPostponed = true;
         continue;
       }
-      heldBytes += bytes;
+      bufferedBytes += bytes;
       const job = this.#runJob(node, group, { ...purpose, rateLimit }).catch((error) => {
         failure = `node ${node}: ${(error as Error).message}`;
         const rejection = new UploadError(failure);
         for (const upload of group) upload.error = rejection;
         this.#failedMs.set(node, clock.nowMs());
       }).finally(() => {
-        heldBytes -= bytes;
+        bufferedBytes -= bytes;
         running.delete(job);
       });
       running.add(job);

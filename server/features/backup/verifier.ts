@@ -25,7 +25,7 @@ const INTERVAL_CYCLES_MIN = 10;
 const REQUESTS_PER_CYCLE = 25;
 const BYTES_PER_CYCLE = 1024 * 1024;
 /** Maximum number of consecutive repairs that are verified immediately. */
-const PROMPT_REPAIRS_MAX = 3;
+const IMMEDIATE_REPAIRS_MAX = 3;
 /** Maximum number of segments per command, and of missing objects listed in metadata. */
 const COMMAND_SEGMENTS_MAX = 500;
 const MISSING_MAX = 10;
@@ -97,8 +97,8 @@ export class Verifier {
     this.#scan.begin();
     const isDone = await this.#job.run(() => this.#verify(point));
     const { bytes, requests } = this.#scan.cost;
-    const isPrompt = isDone && this.#repairs > 0 && this.#repairs <= PROMPT_REPAIRS_MAX;
-    const cycles = isPrompt ? 0 : Math.max(
+    const runsNow = isDone && this.#repairs > 0 && this.#repairs <= IMMEDIATE_REPAIRS_MAX;
+    const cycles = runsNow ? 0 : Math.max(
       isDone ? INTERVAL_CYCLES_MIN : 1,
       requests / REQUESTS_PER_CYCLE,
       bytes / BYTES_PER_CYCLE,
@@ -108,13 +108,13 @@ export class Verifier {
   }
 
   async #verify(point: VerificationTarget): Promise<void> {
-    const { clock, prefix, logger } = this.#context, beganMs = clock.nowMs();
+    const { clock, prefix, logger } = this.#context, startMs = clock.nowMs();
     let findings = await this.inspector.inspect(point);
     if (corruptionText(findings, prefix) !== null) findings = await this.inspector.inspect(point);
     const damage = corruptionText(findings, prefix),
       missing = findings.missing.slice(0, MISSING_MAX);
-    const before = historyOf(this.#context);
-    if (missing.some((name) => !before.missing.includes(name))) {
+    const previous = historyOf(this.#context);
+    if (missing.some((name) => !previous.missing.includes(name))) {
       logger.log("error", "objects without a local replica are missing from the bucket", {
         first: missing[0],
       });
@@ -128,8 +128,8 @@ export class Verifier {
     if (point.indexBefore < this.#indexMin) return;
     this.#repairs = 0;
     await this.#record(null, missing);
-    if (before.damage !== null) logger.log("info", "repaired the backup");
-    if (missing.length === 0) this.verifiedMs = beganMs;
+    if (previous.damage !== null) logger.log("info", "repaired the backup");
+    if (missing.length === 0) this.verifiedMs = startMs;
   }
 
   async #reportCorruptObjects(
@@ -190,6 +190,6 @@ function corruptionText(
   if (count === 0) return null;
   const range = gaps[0]?.range;
   const first = objects[0] ?? (stored[0] && segmentObjectName(prefix, stored[0])) ??
-    `records of segment ${range!.segment} of ${range!.partition}`;
+    `log records of segment ${range!.segment} of ${range!.partition}`;
   return `missing from the bucket: ${first}${count > 1 ? `, and ${count - 1} more` : ""}`;
 }

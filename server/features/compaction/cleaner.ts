@@ -27,7 +27,7 @@ import { KeyMap } from "./key_map.ts";
 /** Output size at which one `clean` call stops, in bytes. Recompression can make a batch larger than its input. */
 const CLEANED_BYTES_MAX = 512 * 1024;
 /** Target size of a merged batch, in bytes. A larger message gets its own batch. */
-const JOINED_BYTES_MAX = 16 * 1024;
+const MERGED_BYTES_MAX = 16 * 1024;
 const NO_BYTES = new Uint8Array(0);
 
 /** The state at the end of the compacted segment being written. */
@@ -52,16 +52,16 @@ export interface IndexResult {
 }
 
 /** The result of one call in the second pass. */
-export interface Cleaned {
+export interface CleanResult {
   /** The records to append to the compacted segment. */
   readonly records: RecordBatch;
   readonly end: LogEnd;
   /** The offset at which to continue. */
   readonly endOffset: number;
   /** Whether a message was removed. */
-  readonly hasLost: boolean;
+  readonly hasRemovals: boolean;
   /** Whether the input contained gap records, markers or transactional batches. */
-  readonly hasMarks: boolean;
+  readonly hasGapsOrTxns: boolean;
   /** Number of messages without a key. */
   readonly keyless: number;
 }
@@ -107,7 +107,7 @@ export class Cleaner {
       reader = new BatchReader(batch);
       while (reader.next()) {
         if (!reader.hasKey) continue;
-        const offset = baseOffset + reader.place;
+        const offset = baseOffset + reader.relativeOffset;
         found.push(reader.keyStart, reader.keyEnd, offset);
         if (!reader.hasValue) this.#firstTombstone = Math.min(this.#firstTombstone, offset);
       }
@@ -123,7 +123,7 @@ export class Cleaner {
 
   /**
    * The second pass. Removes superseded messages, and tombstones below `purgeBefore`. A transaction marker is kept only
-   * at `lastOffset`, where no record follows it. For `joinsBatches`, see {@link joined}.
+   * at `lastOffset`, where no record follows it. For `joinsBatches`, see {@link mergeBatches}.
    */
   clean(
     { bytes, end, firstOffset, joinsBatches, lastOffset, purgeBefore }: StoredRecords & {
@@ -132,52 +132,52 @@ export class Cleaner {
       lastOffset?: number;
       joinsBatches?: boolean;
     },
-  ): Cleaned {
+  ): CleanResult {
     const records = new RecordReader(bytes);
     const out = new RecordBatchBuilder();
     let { gap, timestampMs } = end;
-    let offset = firstOffset, keyless = 0, hasLost = false, hasMarks = false;
-    let lastMarker: Uint8Array | null = null;
+    let offset = firstOffset, keyless = 0, hasRemovals = false, hasGapsOrTxns = false;
+    let finalMarker: Uint8Array | null = null;
     const stays = (reader: BatchReader) => {
       if (!reader.hasKey) {
         // Keep messages without a key. They predate compaction, and a configuration change must not delete them all.
         keyless++;
         return true;
       }
-      const own = offset + reader.place;
-      if (this.#keys.get(reader.bytes, reader.keyStart, reader.keyEnd) > own) return false;
-      return reader.hasValue || own >= purgeBefore;
+      const keyOffset = offset + reader.relativeOffset;
+      if (this.#keys.get(reader.bytes, reader.keyStart, reader.keyEnd) > keyOffset) return false;
+      return reader.hasValue || keyOffset >= purgeBefore;
     };
     for (; out.lengthBytes < CLEANED_BYTES_MAX && records.next(); offset += records.offsets) {
       const { offsets } = records;
       if (records.isControl) continue;
-      hasMarks ||= records.isBlank || decodeBatchHeader(bytes, records.start).isTransactional;
+      hasGapsOrTxns ||= records.isBlank || decodeBatchHeader(bytes, records.start).isTransactional;
       if (offset === lastOffset && isMarker(records)) {
-        lastMarker = records.payload();
+        finalMarker = records.payload();
         continue;
       }
-      const left = records.isBlank ? null : filterOrKeep(records.payload(), { offsets, stays });
-      hasLost ||= !records.isBlank && !left?.isWhole;
-      gap += left?.start ?? offsets;
-      if (left === null) continue;
+      const kept = records.isBlank ? null : filterOrKeep(records.payload(), { offsets, stays });
+      hasRemovals ||= !records.isBlank && !kept?.isWhole;
+      gap += kept?.start ?? offsets;
+      if (kept === null) continue;
       addGap(out, { gap, timestampMs });
-      timestampMs = Math.max(timestampMs, maxTimestampOf(left.bytes));
-      out.addBatch(left.bytes, { messages: left.end - left.start, timestampMs });
-      gap = offsets - left.end;
+      timestampMs = Math.max(timestampMs, maxTimestampOf(kept.bytes));
+      out.addBatch(kept.bytes, { messages: kept.end - kept.start, timestampMs });
+      gap = offsets - kept.end;
     }
-    const left = joinsBatches ? joined(out, end.timestampMs) : out;
-    if (lastMarker !== null) {
-      addGap(left, { gap, timestampMs });
-      left.addBatch(lastMarker, { messages: 1, timestampMs, isBlank: true });
+    const kept = joinsBatches ? mergeBatches(out, end.timestampMs) : out;
+    if (finalMarker !== null) {
+      addGap(kept, { gap, timestampMs });
+      kept.addBatch(finalMarker, { messages: 1, timestampMs, isBlank: true });
       gap = 0;
     }
-    const cleaned = { bytes: left.bytes, count: left.count, entryCount: left.entryCount };
+    const cleaned = { bytes: kept.bytes, count: kept.count, entryCount: kept.entryCount };
     return {
       records: cleaned,
       end: { gap, timestampMs },
       endOffset: offset,
-      hasLost,
-      hasMarks,
+      hasRemovals,
+      hasGapsOrTxns,
       keyless,
     };
   }
@@ -187,7 +187,7 @@ export class Cleaner {
  * Merges the messages into a few uncompressed batches. In the offsets topic, usually one message per batch survives,
  * and its batch header and gap record would be larger than the message. `timestampMs` is the largest earlier timestamp.
  */
-function joined({ bytes }: RecordBatch, timestampMs: number): RecordBatchBuilder {
+function mergeBatches({ bytes }: RecordBatch, timestampMs: number): RecordBatchBuilder {
   const out = new RecordBatchBuilder();
   const messages = [...messagesOf({ bytes, firstOffset: 0 })];
   for (let i = 0; i < messages.length;) {
@@ -195,7 +195,7 @@ function joined({ bytes }: RecordBatch, timestampMs: number): RecordBatchBuilder
     addGap(out, { gap: first - out.count, timestampMs });
     const batch = new BatchWriter();
     const fits = ({ offset, value }: (typeof messages)[number]) =>
-      batch.lengthBytes + (value?.length ?? 0) <= JOINED_BYTES_MAX &&
+      batch.lengthBytes + (value?.length ?? 0) <= MERGED_BYTES_MAX &&
       offset - first < BATCH_MESSAGES_MAX;
     do batch.add(messages[i++]!); while (i < messages.length && fits(messages[i]!));
     const packed = batch.finish({ leaderEpoch: 0, crc32c: crc32cByTables });
@@ -225,8 +225,8 @@ function filterOrKeep(
 
 /** Adds gap records. ⛔ Every offset of a log must belong to a record. */
 export function addGap(records: RecordBatchBuilder, { gap, timestampMs }: LogEnd): void {
-  for (let left = gap; left > 0; left -= BATCH_MESSAGES_MAX) {
-    const messages = Math.min(left, BATCH_MESSAGES_MAX);
+  for (let kept = gap; kept > 0; kept -= BATCH_MESSAGES_MAX) {
+    const messages = Math.min(kept, BATCH_MESSAGES_MAX);
     records.addBatch(NO_BYTES, { messages, timestampMs, isBlank: true });
   }
 }

@@ -18,7 +18,7 @@ import {
 import { fetchPartition } from "../../partitions/mod.ts";
 import { counter, defineRowMetrics, gauge, type Metrics } from "../../metrics/mod.ts";
 import { addGap, type CleanerThread } from "./cleaner.ts";
-import { type CompactionContext, SWITCHED_OFF } from "./context.ts";
+import { type CompactionContext, DISABLED_REASON } from "./context.ts";
 import { otherReplicasFor } from "./new_log.ts";
 import { IDLE_PLAN, type Plan, planOf } from "./plan.ts";
 import { CompactionRun } from "./run.ts";
@@ -33,7 +33,7 @@ const CHARGED_BYTES_MIN = 16 * 1024;
 /** Interval at which a throttled run rereads the rate limit, in milliseconds. */
 const RATE_CHECK_MS = 1000;
 /** Maximum delay of the next check after a compacted topic seals a segment, in milliseconds. */
-const AFTER_CHANGE_MS = 1000;
+const CHECK_DELAY_MS = 1000;
 /** Maximum number of times a failing partition's backoff doubles. */
 const BACKOFF_FAILURES_MAX = 5;
 /** Idle time after which the cleaner thread stops, in milliseconds. */
@@ -41,7 +41,7 @@ const IDLE_MS = 30_000;
 /** Number of backup cycles after which a sealed segment that is not uploaded is reported. */
 const UPLOAD_CYCLES_MAX = 5;
 /** Maximum number of partitions per list in a report. */
-const NAMED_MAX = 20;
+const REPORTED_MAX = 20;
 
 /** Dependencies of {@link Compactor}. */
 export interface CompactorDeps extends CompactionContext {
@@ -117,7 +117,7 @@ export class Compactor {
   /** Handles a change to a partition's metadata, which may have sealed a segment. */
   partitionChanged(name: string): void {
     const partition = this.#deps.routes.partitionNow(name);
-    if (partition !== undefined && isCompacted(partition.topic)) this.#checkIn(AFTER_CHANGE_MS);
+    if (partition !== undefined && isCompacted(partition.topic)) this.#checkIn(CHECK_DELAY_MS);
   }
 
   /** Schedules a check, unless an earlier one is already scheduled. */
@@ -147,17 +147,17 @@ export class Compactor {
     const { partitions } = this.#deps.metadata.state;
     const waiting: CompactionReport["waiting"] = [], keyless: CompactionReport["keyless"] = [];
     for (const [partition, plan] of this.#plans) {
-      const reason = waiting.length < NAMED_MAX ? this.#reasonToWait(partition, plan) : null;
+      const reason = waiting.length < REPORTED_MAX ? this.#blockedReason(partition, plan) : null;
       if (reason !== null) waiting.push({ partition, reason });
       const messages = partitions.get(partition)?.compaction.keyless ?? 0;
-      if (messages > 0 && keyless.length < NAMED_MAX) keyless.push({ partition, messages });
+      if (messages > 0 && keyless.length < REPORTED_MAX) keyless.push({ partition, messages });
     }
     return { waiting, keyless };
   }
 
-  #reasonToWait(partition: string, plan: Plan): string | null {
+  #blockedReason(partition: string, plan: Plan): string | null {
     const { isDue, isHeldBack, isWaitingForBackup } = plan;
-    if (isDue && this.#deps.bytesPerSecond === 0) return SWITCHED_OFF;
+    if (isDue && this.#deps.bytesPerSecond === 0) return DISABLED_REASON;
     const failure = isDue ? this.#job.failureOf(partition) : undefined;
     if (failure !== undefined) return failure.error.message;
     if (isHeldBack) return "a transaction is open in a sealed segment";
@@ -168,7 +168,7 @@ export class Compactor {
     const { clock, partitions } = this.#deps;
     const plans = new Map<string, Plan>();
     await clock.scheduler.forEach(partitions(), (name) => {
-      this.#maybeWithdraw(name);
+      this.#endAbandonedRun(name);
       const plan = this.#planOf(name);
       if (plan !== null) plans.set(name, plan);
     });
@@ -180,10 +180,10 @@ export class Compactor {
   /** Returns `null` if this node is not the leader, or the topic is not compacted and has no obsolete queue state. */
   #planOf(name: string): Plan | null {
     const { clock, queues, routes } = this.#deps;
-    const partition = routes.partitionNow(name), led = routes.segments.led(name);
+    const partition = routes.partitionNow(name), led = routes.segments.leaderSegment(name);
     if (partition === undefined || led === undefined) return null;
-    const isKeyed = isCompacted(partition.topic);
-    if (!isKeyed && !partition.segments.some(({ stateBytes }) => stateBytes)) return null;
+    const compactsKeys = isCompacted(partition.topic);
+    if (!compactsKeys && !partition.segments.some(({ stateBytes }) => stateBytes)) return null;
     const backup = isBackedUp(partition.topic) ? this.#deps.backup : null;
     const view = {
       wallMs: clock.earliestWallMs(),
@@ -192,22 +192,23 @@ export class Compactor {
       uploadDelayMs: backup === null ? undefined : UPLOAD_CYCLES_MAX * backup.everyMs,
       liveBytes: () => queues.liveBytesOf(name),
     };
-    const plan = isKeyed ? planOf(partition, view) : null;
+    const plan = compactsKeys ? planOf(partition, view) : null;
     const statePlan = plan?.isDue ? null : statePlanOf(partition, view);
     return statePlan === null ? plan : { ...plan ?? IDLE_PLAN, ...statePlan, isDue: true };
   }
 
   /** Ends an abandoned run in metadata, so that the nodes delete its partial segment. */
-  #maybeWithdraw(name: string): void {
+  #endAbandonedRun(name: string): void {
     const { metadata, nodeEpoch, routes } = this.#deps;
     const partition = routes.partitionNow(name);
     if (!partition?.compaction.rewrite || name === this.#running) return;
     const { topicEpoch, compaction: { generation, rewrite } } = partition;
-    const isLeft = routes.segments.led(name) !== undefined && !this.#isRunOnOtherNode(partition);
-    if (rewrite.nodeEpoch !== nodeEpoch && !isLeft) return;
-    const names = { partition: name, topicEpoch, generation };
+    const isOrphan = routes.segments.leaderSegment(name) !== undefined &&
+      !this.#isRunOnOtherNode(partition);
+    if (rewrite.nodeEpoch !== nodeEpoch && !isOrphan) return;
+    const runId = { partition: name, topicEpoch, generation };
     // After a failure, the next check retries.
-    metadata.propose({ kind: "endCompaction", ...names, result: null }).catch(() => {});
+    metadata.propose({ kind: "endCompaction", ...runId, result: null }).catch(() => {});
   }
 
   /**
@@ -268,7 +269,7 @@ export class Compactor {
     this.#releaseRead();
     this.#running = null;
     this.#lastRunMs = clock.nowMs();
-    if (!this.#stop.signal.aborted) this.#maybeWithdraw(name);
+    if (!this.#stop.signal.aborted) this.#endAbandonedRun(name);
   }
 
   async #read(
@@ -283,7 +284,7 @@ export class Compactor {
     );
     if (from >= end) return gapOf(offset, end);
     this.#releaseRead();
-    const startMs = await this.#untilNextRead();
+    const startMs = await this.#throttle();
     for (let turn = 0; turn < TURNS_BETWEEN_READS; turn++) await this.#deps.clock.scheduler.rest();
     const { bytes, count, firstOffset, release } = await fetchPartition(routes, partition.name, {
       offset: from,
@@ -302,10 +303,10 @@ export class Compactor {
   }
 
   /** Waits for the rate limit, which may change meanwhile. Returns the time at which the read was due. */
-  async #untilNextRead(): Promise<number> {
+  async #throttle(): Promise<number> {
     for (const { bytes, startMs } = this.#lastRead;;) {
       const { bytesPerSecond, clock } = this.#deps;
-      if (bytesPerSecond === 0) throw new UnavailableError(SWITCHED_OFF);
+      if (bytesPerSecond === 0) throw new UnavailableError(DISABLED_REASON);
       this.#job.progressed();
       const nowMs = clock.nowMs();
       const leftMs = Math.max(0, startMs + bytes / bytesPerSecond * 1000 - nowMs);

@@ -9,7 +9,7 @@ import type { NewLogUpload } from "../backup/mod.ts";
 import type { NodeContext } from "../contract/mod.ts";
 
 /** The reason that is reported while the rate limit is 0. */
-export const SWITCHED_OFF = "log.cleaner.io.max.bytes.per.second is 0";
+export const DISABLED_REASON = "log.cleaner.io.max.bytes.per.second is 0";
 
 /** The node's components, and the operations of other features that compaction needs. */
 export interface CompactionContext extends NodeContext {

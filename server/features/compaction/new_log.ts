@@ -11,7 +11,7 @@ import { isSameDigest, openSegmentLog, type SegmentTarget } from "../../replicat
 import type { NodeContext } from "../contract/mod.ts";
 
 /** Number of bytes after which new data is replicated, so that replication follows the run's rate limit. */
-const COPIED_BYTES = 2 * 1024 * 1024;
+const REPLICATION_STEP_BYTES = 2 * 1024 * 1024;
 /** Minimum free disk space for compaction, in bytes. The remaining space is reserved for appends. */
 const FREE_SPACE_BYTES_MIN = 256 * 1024 * 1024;
 /** Minimum for the offsets topic. Its compacted segments are small, and without compaction it would fill the disk. */
@@ -26,7 +26,7 @@ export async function mustHaveCapacity(
   const neededBytes = isInternal(partition) ? INTERNAL_FREE_SPACE_BYTES_MIN : FREE_SPACE_BYTES_MIN;
   if (freeBytes >= neededBytes) return;
   throw new UnavailableError(
-    `the disk of node ${nodeId} has ${freeBytes} bytes free, and compaction needs ${neededBytes}`,
+    `the disk of node ${nodeId} has ${freeBytes} bytes free, and compaction needs ${neededBytes} bytes`,
   );
 }
 
@@ -81,7 +81,7 @@ export class NewLog {
     if (this.#uncopiedBytes === 0) await mustHaveCapacity(this.#context, this.#target.partition);
     await this.#log.append(records);
     this.#uncopiedBytes += records.bytes.length;
-    if (this.#uncopiedBytes >= COPIED_BYTES) await this.#copy();
+    if (this.#uncopiedBytes >= REPLICATION_STEP_BYTES) await this.#copy();
   }
 
   /** ⛔ Returns the nodes whose copy is complete, synced and equal to the local one. @throws if there are too few. */

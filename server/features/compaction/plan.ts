@@ -18,7 +18,7 @@ import {
 } from "../../metadata/mod.ts";
 
 /** Maximum number of segments merged into one. The metadata command lists each of them. */
-const JOINED_MAX = 1000;
+const MERGED_MAX = 1000;
 /** Maximum number of offsets in a merged or imported segment. Gap records for that many offsets use 64 KiB. */
 export const LOG_OFFSETS_MAX: number = 2 ** 31;
 
@@ -102,11 +102,11 @@ export function planOf(partition: PartitionInfo, view: PlanView): Plan {
   const dates = compaction.tombstones.filter(({ before }) => before <= cleanBefore)
     .map(({ before, ms }) => ({ before: Math.min(before, lastOffset), ms }));
   const purgeBefore = dates.findLast(({ ms }) => isOlder(ms, tombstoneMs))?.before ?? 0;
-  const isLate = (segment: SegmentInfo) =>
+  const isOverdue = (segment: SegmentInfo) =>
     isOlder(segment.sealedMs, lagMsMax) && endOf(segment) <= readBefore &&
     endOf(segment) >
       (endOf(segment) <= cleanBefore ? compaction.cleanedBefore : compaction.readBefore);
-  const isDue = (dirtyRatio > 0 && dirtyRatio >= dirtyRatioMin) || sealed.some(isLate) ||
+  const isDue = (dirtyRatio > 0 && dirtyRatio >= dirtyRatioMin) || sealed.some(isOverdue) ||
     // A run only for tombstones reads the whole partition, so wait twice as long to remove more of them at once.
     dates.some(({ before, ms }) =>
       before > compaction.purgedBefore && isOlder(ms, 2 * tombstoneMs)
@@ -169,7 +169,7 @@ export function mayJoin(
   next: SegmentInfo,
   { partition, segmentBytes }: { partition: PartitionInfo; segmentBytes: number },
 ): boolean {
-  if (segments.length >= JOINED_MAX || isHole(next)) return false;
+  if (segments.length >= MERGED_MAX || isHole(next)) return false;
   if (endOf(next) - segments[0]!.baseOffset > LOG_OFFSETS_MAX) return false;
   if (bytes >= segmentBytes / 2 && bytes + next.bytes! > segmentBytes) return false;
   // A merged segment has the seal time of its last input. If each run merged in newer segments, the old messages would

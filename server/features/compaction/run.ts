@@ -19,10 +19,10 @@ import {
   type SegmentInfo,
   type StoredObject,
 } from "../../metadata/mod.ts";
-import { type OpenSegment, wallStamp } from "../../replication/mod.ts";
+import { type OpenSegment, wallTimestampMs } from "../../replication/mod.ts";
 import { UnavailableError } from "../../common/mod.ts";
-import { addGap, type Cleaned, type CleanerThread, EMPTY_LOG, type LogEnd } from "./cleaner.ts";
-import { type CompactionContext, SWITCHED_OFF } from "./context.ts";
+import { addGap, type CleanerThread, type CleanResult, EMPTY_LOG, type LogEnd } from "./cleaner.ts";
+import { type CompactionContext, DISABLED_REASON } from "./context.ts";
 import { NewLog } from "./new_log.ts";
 import { endOf, mayJoin, type Plan } from "./plan.ts";
 
@@ -54,7 +54,7 @@ export class CompactionRun {
   /** The last generation assigned to this run. Initially the partition's generation. */
   #generation: number;
   /** The segment for which the current generation is reserved, or `null` if there is none. */
-  #begunFor: SegmentInfo | null = null;
+  #reservedFor: SegmentInfo | null = null;
   #carriedOver = 0;
   #keyless = 0;
 
@@ -66,7 +66,7 @@ export class CompactionRun {
     this.#plan = plan;
     this.#segments = partition.segments.slice(0, -1);
     this.#cleanedBefore = partition.compaction.cleanedBefore;
-    this.#firstOpen = context.segments.led(partition.name)!;
+    this.#firstOpen = context.segments.leaderSegment(partition.name)!;
     this.#generation = partition.compaction.generation;
   }
 
@@ -74,10 +74,10 @@ export class CompactionRun {
   async run(): Promise<void> {
     const { cleanBefore, purgeBefore, stateOnly } = this.#plan;
     await this.#carryLists();
-    await this.#carryOver();
+    await this.#copyState();
     if (stateOnly !== undefined) return await this.#removeState(stateOnly);
     // Reserve the partition, so that other nodes do not compact it even if they become its leader.
-    await this.#begin(this.#segments[0]!);
+    await this.#reserveGeneration(this.#segments[0]!);
     const { endOffset: readBefore, firstTombstone } = await this.#indexKeys();
     const cleanedBefore = Math.min(cleanBefore, readBefore);
     const end = Math.max(cleanedBefore, purgeBefore);
@@ -87,13 +87,13 @@ export class CompactionRun {
     while (left.length > 0) left.splice(0, await this.#cleanFirst(left));
     await this.#context.metadata.propose({
       kind: "endCompaction",
-      ...this.#names,
+      ...this.#runId,
       result: {
         cleanedBefore,
         readBefore,
         purgedBefore: purgeBefore,
         hasTombstones: firstTombstone < cleanedBefore,
-        ms: wallStamp(this.#context.clock),
+        ms: wallTimestampMs(this.#context.clock),
         keyless: this.#keyless,
       },
     });
@@ -107,7 +107,7 @@ export class CompactionRun {
       for (const left = [...group]; left.length > 0;) left.splice(0, await this.#cleanFirst(left));
     }
     if (this.#generation > generation) {
-      await this.#context.metadata.propose({ kind: "endCompaction", ...this.#names, result: null });
+      await this.#context.metadata.propose({ kind: "endCompaction", ...this.#runId, result: null });
     }
     if (mustSeal) await this.#openSegment.seal();
   }
@@ -118,9 +118,9 @@ export class CompactionRun {
     await this.#deps.cleaner.begin({ keyBytesMax, seed: random.nextU32() });
   }
 
-  /** Look it up on each use, because copying the delay lists may roll the segment over. */
+  /** Looked up on each use, because copying the delay lists may cause a segment roll. */
   get #openSegment(): OpenSegment {
-    return this.#context.segments.led(this.#partition.name) ?? this.#firstOpen;
+    return this.#context.segments.leaderSegment(this.#partition.name) ?? this.#firstOpen;
   }
 
   /** ⛔ Q13. Moves the delay lists first. They are stored in control records, which compaction removes. */
@@ -137,7 +137,7 @@ export class CompactionRun {
    * ⛔ Copies the producer and queue state first. It is stored in control records, which compaction removes. Without
    * the producer state, a retried batch would be stored twice.
    */
-  async #carryOver(): Promise<void> {
+  async #copyState(): Promise<void> {
     const { producersSegment, queuesSegment } = this.#partition;
     const lastWithState = this.#segments.findLast((segment) =>
       [producersSegment, queuesSegment].includes(segment.number) &&
@@ -173,40 +173,40 @@ export class CompactionRun {
     const partition = this.#partition;
     const segmentBytes = segmentBytesOf(partition.topic, this.#context.config.maxSegmentBytes);
     const limits = { partition, segmentBytes };
-    const isJoined = second !== undefined && first.count! > 0 &&
+    const canMerge = second !== undefined && first.count! > 0 &&
       mayJoin({ segments: [first], bytes: first.bytes! }, second, limits);
-    if (!isJoined && await this.#isUnchangedByCleaning(first)) return 1;
-    if (this.#begunFor !== first) await this.#begin(first);
-    this.#begunFor = null;
+    if (!canMerge && await this.#isUnchangedByCleaning(first)) return 1;
+    if (this.#reservedFor !== first) await this.#reserveGeneration(first);
+    this.#reservedFor = null;
     const target = {
       partition: partition.name,
       segment: first.number,
       generation: this.#generation,
     };
     const log = new NewLog(this.#context, partition, target);
-    const joined: SegmentInfo[] = [];
+    const merged: SegmentInfo[] = [];
     let end = EMPTY_LOG;
     for (const segment of segments) {
-      const written = { segments: joined, bytes: log.bytes };
-      if (joined.length > 0 && !mayJoin(written, segment, limits)) break;
-      for await (const cleaned of this.#cleaned(segment, end)) {
+      const written = { segments: merged, bytes: log.bytes };
+      if (merged.length > 0 && !mayJoin(written, segment, limits)) break;
+      for await (const cleaned of this.#cleanChunks(segment, end)) {
         await log.append(cleaned.records);
         this.#keyless += cleaned.keyless;
         end = cleaned.end;
       }
-      joined.push(segment);
+      merged.push(segment);
     }
-    await this.#swap(log, { joined, end });
-    return joined.length;
+    await this.#swap(log, { merged, end });
+    return merged.length;
   }
 
   /** Whether cleaning would leave the segment unchanged. Stops reading at the first removable record. */
   async #isUnchangedByCleaning(segment: SegmentInfo): Promise<boolean> {
     if (segment.stateBytes !== undefined && segment.count! > 0) return false;
     let keyless = 0;
-    for await (const cleaned of this.#cleaned(segment, EMPTY_LOG)) {
-      // In an already compacted segment, `hasMarks` only indicates gap records, which need no rewrite.
-      if (cleaned.hasLost || (cleaned.hasMarks && segment.generation === 0)) return false;
+    for await (const cleaned of this.#cleanChunks(segment, EMPTY_LOG)) {
+      // In an already compacted segment, `hasGapsOrTxns` only indicates gap records, which need no rewrite.
+      if (cleaned.hasRemovals || (cleaned.hasGapsOrTxns && segment.generation === 0)) return false;
       keyless += cleaned.keyless;
     }
     this.#keyless += keyless;
@@ -214,7 +214,7 @@ export class CompactionRun {
   }
 
   /** Runs the second pass over one segment, in chunks. */
-  async *#cleaned(segment: SegmentInfo, end: LogEnd): AsyncGenerator<Cleaned> {
+  async *#cleanChunks(segment: SegmentInfo, end: LogEnd): AsyncGenerator<CleanResult> {
     const { cleaner, read } = this.#deps;
     const { lastOffset, purgeBefore } = this.#plan;
     const joinsBatches = isInternal(this.#partition.name);
@@ -237,22 +237,22 @@ export class CompactionRun {
 
   async #swap(
     log: NewLog,
-    { end, joined }: { joined: readonly SegmentInfo[]; end: LogEnd },
+    { end, merged }: { merged: readonly SegmentInfo[]; end: LogEnd },
   ): Promise<void> {
     const gap = new RecordBatchBuilder(0);
     addGap(gap, end);
     await log.append(gap);
     const replicas = await log.finish();
-    const { baseOffset, number: segment } = joined[0]!;
+    const { baseOffset, number: segment } = merged[0]!;
     const { count } = log, timestampMsMax = end.timestampMs;
-    const header = { ...this.#names, segment, baseOffset, count, length: count, timestampMsMax };
+    const header = { ...this.#runId, segment, baseOffset, count, length: count, timestampMsMax };
     // ⛔ B2. Upload before the swap. Restore points reference only the latest generation of a segment, so without its
     // object they would have to end before this segment.
     const object = await this.#upload({ header, replicas });
     await this.#context.metadata.propose({
       kind: "replaceSegments",
-      ...this.#names,
-      segments: joined.map(({ generation, number }) => ({ number, generation })),
+      ...this.#runId,
+      segments: merged.map(({ generation, number }) => ({ number, generation })),
       count,
       bytes: log.bytes,
       timestampMsMax,
@@ -261,7 +261,7 @@ export class CompactionRun {
       keepsMessages: this.#plan.stateOnly !== undefined,
       object,
     });
-    const oldBytes = joined.reduce(
+    const oldBytes = merged.reduce(
       (sum, { bytes, stateBytes = 0 }) => sum + bytes! + stateBytes,
       0,
     );
@@ -271,21 +271,21 @@ export class CompactionRun {
   /** Uploads a compacted segment. Returns `null` if the partition's compaction does not wait for the backup. */
   async #upload(log: Omit<NewLogUpload, "bytesPerSecond">): Promise<StoredObject | null> {
     const { backup, bytesPerSecond } = this.#context;
-    if (bytesPerSecond === 0) throw new UnavailableError(SWITCHED_OFF);
+    if (bytesPerSecond === 0) throw new UnavailableError(DISABLED_REASON);
     if (backup === null || !isBackedUp(this.#partition.topic)) return null;
     return await backup.upload({ ...log, bytesPerSecond });
   }
 
   /** Reserves the next generation. ⛔ Fails, and thereby ends this run, if another run has reserved one meanwhile. */
-  async #begin(segment: SegmentInfo): Promise<void> {
+  async #reserveGeneration(segment: SegmentInfo): Promise<void> {
     const { nodeEpoch, nodeId: node } = this.#context;
     this.#generation++;
     const owner = { segment: segment.number, node, nodeEpoch };
-    await this.#context.metadata.propose({ kind: "beginRewrite", ...this.#names, ...owner });
-    this.#begunFor = segment;
+    await this.#context.metadata.propose({ kind: "beginRewrite", ...this.#runId, ...owner });
+    this.#reservedFor = segment;
   }
 
-  get #names(): { partition: string; topicEpoch: number; generation: number } {
+  get #runId(): { partition: string; topicEpoch: number; generation: number } {
     const { topicEpoch, name } = this.#partition;
     return { partition: name, topicEpoch, generation: this.#generation };
   }

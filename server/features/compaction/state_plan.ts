@@ -18,7 +18,7 @@ import {
 import { cleanableEndOf, endOf, type Plan, type PlanView } from "./plan.ts";
 
 /** Ratio of obsolete to live queue state at which a run is due. The run must first copy the live state. */
-const OLD_PER_LIVE = 3;
+const OBSOLETE_RATIO_MIN = 3;
 
 /** The partition leader's state that is not in metadata. */
 export interface StatePlanView extends PlanView {
@@ -39,11 +39,11 @@ export function statePlanOf(partition: PartitionInfo, view: StatePlanView): Stat
     segment.stateBytes !== undefined && !isHole(segment) &&
     (segment.count! > 0 ? endOf(segment) <= cleanableEnd : liveBytes !== null)
   );
-  const oldBytes = bloated.reduce((sum, { stateBytes }) => sum + stateBytes!, 0);
-  if (oldBytes === 0 || oldBytes < OLD_PER_LIVE * (liveBytes ?? 0)) return null;
+  const obsoleteBytes = bloated.reduce((sum, { stateBytes }) => sum + stateBytes!, 0);
+  if (obsoleteBytes === 0 || obsoleteBytes < OBSOLETE_RATIO_MIN * (liveBytes ?? 0)) return null;
   // ⛔ A merged segment has the seal time of its last input, which would delay time-based deletion of earlier messages.
-  const joins = !isCompacted(partition.topic) && retentionOf(partition.topic).ms === null;
-  const groups = groupsOf(partition, { bloated: new Set(bloated), joins });
+  const merges = !isCompacted(partition.topic) && retentionOf(partition.topic).ms === null;
+  const groups = groupsOf(partition, { bloated: new Set(bloated), merges });
   // Wait until the leader has unfolded the range.
   if (groups.flat().some(isFolded)) return null;
   return {
@@ -61,7 +61,7 @@ export function statePlanOf(partition: PartitionInfo, view: StatePlanView): Stat
 /** Returns the segments to rewrite, oldest first. Those in one group are adjacent and may be merged. */
 function groupsOf(
   { aborted, segments }: PartitionInfo,
-  { bloated, joins }: { bloated: ReadonlySet<SegmentInfo>; joins: boolean },
+  { bloated, merges }: { bloated: ReadonlySet<SegmentInfo>; merges: boolean },
 ): SegmentInfo[][] {
   const abortedFrom = new Map(aborted.map((each) => [each.segment, each.abortedFrom]));
   const groups: SegmentInfo[][] = [];
@@ -71,13 +71,13 @@ function groupsOf(
     // ⛔ QS3. A rewrite drops the list of aborted transactions, so first remove their messages from earlier segments.
     const isNeeded = (bloated.has(segment) && segment.count! > 0) || endOf(segment) > neededFrom;
     // Merge with an earlier small output. Otherwise each run would add another small segment to metadata.
-    const isJoined = joins && isAdjacent && segment.generation > 0 && next!.generation === 0 &&
+    const isMerged = merges && isAdjacent && segment.generation > 0 && next!.generation === 0 &&
       segment.replicas.length > 0 && segment.bytes! <= (next!.stateBytes ?? 0);
     if (
-      !isNeeded && !isJoined && !(joins && isAdjacent && segment.count === 0 && !isFolded(segment))
+      !isNeeded && !isMerged && !(merges && isAdjacent && segment.count === 0 && !isFolded(segment))
     ) continue;
     neededFrom = Math.min(neededFrom, abortedFrom.get(segment.number) ?? Infinity);
-    if (joins && isAdjacent) groups.at(-1)!.push(segment);
+    if (merges && isAdjacent) groups.at(-1)!.push(segment);
     else groups.push([segment]);
     next = segment;
   }

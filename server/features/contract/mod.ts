@@ -88,7 +88,7 @@ export interface NodeContext extends BaseContext {
   readonly watermarkWatcher: WatermarkWatcher;
   readonly takeovers: Takeovers;
   /** See broker/isolation_detector.ts. */
-  readonly isolation: { readonly assumedCoordinator: number | null };
+  readonly isolation: { readonly fallbackCoordinator: number | null };
   /** Whether to advertise the node to clients. See broker/usable_nodes.ts. */
   readonly isUsable: (node: number) => boolean;
   /** Returns the ACLs of a user, for background work that has no caller. */

@@ -72,13 +72,13 @@ export function assignPartitions(
   for (const { assignments } of pools) {
     for (const [id, { length }] of assignments) loads.set(id, loads.get(id)! + length);
   }
-  const isEven = assignor === "range" || pools.length === 1;
-  for (let pass = 0, isMoving = true; isMoving && pass < (isEven ? 1 : PASSES_MAX); pass++) {
+  const needsOnePass = assignor === "range" || pools.length === 1;
+  for (let pass = 0, isMoving = true; isMoving && pass < (needsOnePass ? 1 : PASSES_MAX); pass++) {
     isMoving = false;
     for (const pool of pools) {
-      const others = (id: string) =>
+      const otherLoad = (id: string) =>
         assignor === "range" ? 0 : loads.get(id)! - pool.assignments.get(id)!.length;
-      const assignments = rebalancePool(pool, quotasOf(pool, others));
+      const assignments = rebalancePool(pool, quotasOf(pool, otherLoad));
       if (assignments === null) continue;
       for (const [id, assigned] of assignments) {
         loads.set(id, loads.get(id)! + assigned.length - pool.assignments.get(id)!.length);
@@ -134,31 +134,31 @@ function withAssignments(
 
 /**
  * Returns each member's target number of partitions from the pool, filling up the least loaded members first.
- * `others` returns the number of partitions that a member has in other pools.
+ * `otherLoad` returns the number of partitions that a member has in other pools.
  */
 function quotasOf(
   { members, partitions, assignments }: Pool,
-  others: (id: string) => number,
+  otherLoad: (id: string) => number,
 ): Map<string, number> {
-  const sorted = [...members].sort((a, b) => others(a) - others(b));
-  let level = others(sorted[0]!);
-  let left = partitions.length;
+  const sorted = [...members].sort((a, b) => otherLoad(a) - otherLoad(b));
+  let level = otherLoad(sorted[0]!);
+  let remaining = partitions.length;
   let count = 1;
   for (; count < sorted.length; count++) {
-    const next = others(sorted[count]!);
-    if ((next - level) * count > left) break;
-    left -= (next - level) * count;
+    const next = otherLoad(sorted[count]!);
+    if ((next - level) * count > remaining) break;
+    remaining -= (next - level) * count;
     level = next;
   }
-  level += Math.floor(left / count);
+  level += Math.floor(remaining / count);
   const quotas = new Map(members.map((id) => [id, 0]));
-  const isAbove = (id: string) => assignments.get(id)!.length > level - others(id);
+  const isAbove = (id: string) => assignments.get(id)!.length > level - otherLoad(id);
   const filled = sorted.slice(0, count).sort();
   // The remainder goes first to members that already own an extra partition.
   const extra = new Set(
-    [...filled.filter(isAbove), ...filled.filter((id) => !isAbove(id))].slice(0, left % count),
+    [...filled.filter(isAbove), ...filled.filter((id) => !isAbove(id))].slice(0, remaining % count),
   );
-  for (const id of filled) quotas.set(id, level - others(id) + (extra.has(id) ? 1 : 0));
+  for (const id of filled) quotas.set(id, level - otherLoad(id) + (extra.has(id) ? 1 : 0));
   return quotas;
 }
 

@@ -37,7 +37,7 @@ import {
   mostFrequent,
   type Reply,
 } from "./group.ts";
-import { GroupError, unsaved } from "./group_error.ts";
+import { GroupError, toPersistError } from "./group_error.ts";
 
 /** Maximum number of assignment protocols per member. Real clients list only a few. */
 const PROTOCOLS_MAX = 100;
@@ -54,7 +54,7 @@ export interface Protocol {
 export interface HeldRequest {
   readonly bytes: number;
   /** Called once the bytes are charged to the memory quota of the group's owner. */
-  readonly onCounted: () => void;
+  readonly onCharged: () => void;
 }
 
 /** A JoinGroup request. */
@@ -266,7 +266,7 @@ export class ClassicGroup implements Group {
     if (this.#state === "joining") throw rebalancing();
     member.isSyncPending = false;
     member.expiresMs = nowMs + member.sessionTimeoutMs;
-    if (this.#state === "stable") return reply(this.#assignmentOf(member));
+    if (this.#state === "stable") return reply(this.#syncResponse(member));
     member.syncing?.(rebalancing());
     member.syncing = reply;
     if (member.id === this.#current.leader && this.#savingGeneration !== this.#current.generation) {
@@ -358,12 +358,12 @@ export class ClassicGroup implements Group {
     this.#members.add(member);
     const formerLeader = this.#current.leader;
     if (this.#current.leader === old.id) this.#current.leader = member.id;
-    if (this.#state !== "stable" || this.#chosenProtocol() !== this.#current.protocol) {
+    if (this.#state !== "stable" || this.#selectProtocol() !== this.#current.protocol) {
       return this.#joinNow(member, reply, nowMs);
     }
     this.#deps.save(this.record, (_, error) => {
-      if (error !== null) return reply(unsaved(error));
-      const joined = this.#joinedOf(member);
+      if (error !== null) return reply(toPersistError(error));
+      const joined = this.#joinResponse(member);
       // If an older client learned that it is the leader, it would compute an assignment, which a stable group ignores.
       // To prevent that, the response names the previous member id as the leader.
       reply(
@@ -381,7 +381,7 @@ export class ClassicGroup implements Group {
   ): void {
     this.#requireCapacity(request, member);
     const isSame = haveSameProtocols(member.protocols, request.protocols);
-    member.protocols = copied(request.protocols);
+    member.protocols = copyProtocols(request.protocols);
     member.sessionTimeoutMs = request.sessionTimeoutMs;
     member.rebalanceTimeoutMs = request.rebalanceTimeoutMs;
     member.expiresMs = nowMs + member.sessionTimeoutMs;
@@ -389,7 +389,7 @@ export class ClassicGroup implements Group {
     const isRetry = isSame &&
       (this.#state === "syncing" ||
         (this.#state === "stable" && member.id !== this.#current.leader));
-    if (isRetry) reply(this.#joinedOf(member));
+    if (isRetry) reply(this.#joinResponse(member));
     else this.#joinNow(member, reply, nowMs);
   }
 
@@ -431,7 +431,7 @@ export class ClassicGroup implements Group {
     this.#current.generation++;
     if (joined.length === 0) return this.#becomeEmpty();
     if (!joined.some(({ id }) => id === this.#current.leader)) this.#current.leader = joined[0]!.id;
-    this.#current.protocol = this.#chosenProtocol();
+    this.#current.protocol = this.#selectProtocol();
     this.#state = "syncing";
     this.#phaseEndsMs = nowMs + this.#rebalanceTimeoutMs;
     for (const member of joined) {
@@ -439,7 +439,7 @@ export class ClassicGroup implements Group {
       member.joining = null;
       member.isSyncPending = true;
       member.expiresMs = nowMs + member.sessionTimeoutMs;
-      reply(this.#joinedOf(member));
+      reply(this.#joinResponse(member));
     }
   }
 
@@ -474,9 +474,9 @@ export class ClassicGroup implements Group {
       this.#savingGeneration = -1;
       if (error === null) {
         this.#state = "stable";
-        return this.#respondToSyncs((member) => this.#assignmentOf(member), nowMs);
+        return this.#respondToSyncs((member) => this.#syncResponse(member), nowMs);
       }
-      this.#respondToSyncs(() => unsaved(error), nowMs);
+      this.#respondToSyncs(() => toPersistError(error), nowMs);
       this.#rebalance(nowMs);
     });
   }
@@ -516,19 +516,19 @@ export class ClassicGroup implements Group {
   /** Checks the group's size limits. `member` is the existing member, if any: its metadata may grow on a rejoin. */
   #requireCapacity({ protocols }: JoinRequest, member?: Member): void {
     const members = member === undefined ? this.#members.size + this.#issuedMemberIds.size : 0;
-    const others = this.#lengthBytes - (member === undefined ? 0 : lengthOf(member.protocols));
+    const otherBytes = this.#lengthBytes - (member === undefined ? 0 : lengthOf(member.protocols));
     const limit = members >= MEMBERS_MAX
       ? `${MEMBERS_MAX} members`
       : protocols.length > PROTOCOLS_MAX
       ? `${PROTOCOLS_MAX} assignment protocols per member`
-      : others + lengthOf(protocols) > GROUP_BYTES_MAX
+      : otherBytes + lengthOf(protocols) > GROUP_BYTES_MAX
       ? `${GROUP_BYTES_MAX} bytes of member metadata`
       : null;
     if (limit !== null) {
       throw new GroupError("full", `group ${this.id} would exceed its limit of ${limit}`);
     }
     const count = this.#members.size + this.#issuedMemberIds.size + 1;
-    this.#deps.onResize(others + lengthOf(protocols) + count * MEMBER_BYTES);
+    this.#deps.onResize(otherBytes + lengthOf(protocols) + count * MEMBER_BYTES);
   }
 
   get #lengthBytes(): number {
@@ -540,10 +540,10 @@ export class ClassicGroup implements Group {
   /** Checks that the joining member has the group's protocol type and a protocol that all members support. */
   #validateProtocols({ protocolType, protocols }: JoinRequest): void {
     const hasMembers = this.#members.size > 0;
-    const isOfType = protocolType !== "" &&
+    const hasValidType = protocolType !== "" &&
       (!hasMembers || protocolType === this.#current.protocolType);
     const common = this.#commonProtocols();
-    if (isOfType && protocols.some(({ name }) => !hasMembers || common.has(name))) {
+    if (hasValidType && protocols.some(({ name }) => !hasMembers || common.has(name))) {
       this.#current.protocolType = protocolType;
       return;
     }
@@ -563,7 +563,7 @@ export class ClassicGroup implements Group {
   }
 
   /** Selects a protocol by majority vote among those that all members support. */
-  #chosenProtocol(): string {
+  #selectProtocol(): string {
     const common = this.#commonProtocols();
     return mostFrequent(
       this.#members.values().map(({ protocols }) =>
@@ -576,7 +576,7 @@ export class ClassicGroup implements Group {
     return protocols.find(({ name }) => name === this.#current.protocol)?.metadata ?? EMPTY;
   }
 
-  #joinedOf(member: Member): Joined {
+  #joinResponse(member: Member): Joined {
     const isLeader = member.id === this.#current.leader;
     return {
       memberId: member.id,
@@ -590,7 +590,7 @@ export class ClassicGroup implements Group {
     };
   }
 
-  #assignmentOf({ assignment }: Member): Synced {
+  #syncResponse({ assignment }: Member): Synced {
     return {
       protocolType: this.#current.protocolType,
       protocol: this.#current.protocol,
@@ -615,7 +615,7 @@ function memberFrom(
   return {
     ...infoOf({ ...request, id }),
     sessionTimeoutMs,
-    protocols: copied(request.protocols),
+    protocols: copyProtocols(request.protocols),
     assignment: EMPTY,
     joining: null,
     syncing: null,
@@ -639,7 +639,7 @@ function rebalancing(): GroupError {
   return new GroupError("rebalancing", "the group is rebalancing: rejoin the group");
 }
 
-function copied(protocols: readonly Protocol[]): Protocol[] {
+function copyProtocols(protocols: readonly Protocol[]): Protocol[] {
   return protocols.map(({ metadata, name }) => ({ name, metadata: metadata.slice() }));
 }
 

@@ -45,7 +45,7 @@ import {
   mostFrequent,
   type Reply,
 } from "./group.ts";
-import { GroupError, unsaved } from "./group_error.ts";
+import { GroupError, toPersistError } from "./group_error.ts";
 
 /** Heartbeat interval of a member that waits for other members to revoke partitions, in milliseconds. */
 const WAITING_HEARTBEAT_MS = 500;
@@ -56,7 +56,7 @@ const WAITING_HEARTBEAT_MS = 500;
  */
 const ASSIGNMENT_DELAY = { fromMembers: 100, msPerMember: 0.5 };
 
-const ALL: TopicFilter = () => true;
+const ALL_TOPICS: TopicFilter = () => true;
 
 /** The member epoch of a request to join the group. */
 export const JOIN_EPOCH = 0;
@@ -213,7 +213,7 @@ export class ConsumerGroup implements Group {
   get state(): "empty" | "reconciling" | "stable" {
     if (this.#members.size === 0) return "empty";
     return !this.#isOutdated &&
-        [...this.#members.values()].every((member) => this.#isSettled(member))
+        [...this.#members.values()].every((member) => this.#isReconciled(member))
       ? "stable"
       : "reconciling";
   }
@@ -421,8 +421,8 @@ export class ConsumerGroup implements Group {
       throw this.#fencedEpochError(member, epoch);
     }
     if (epoch < member.epoch) {
-      const isLost = owned?.every((partition) => member.partitions.has(partition)) ?? false;
-      if (!isLost) throw this.#fencedEpochError(member, epoch);
+      const isRetry = owned?.every((partition) => member.partitions.has(partition)) ?? false;
+      if (!isRetry) throw this.#fencedEpochError(member, epoch);
       return false;
     }
     // Accept a newer epoch from the previous coordinator, which persisted epochs only when partition ownership changed.
@@ -448,11 +448,11 @@ export class ConsumerGroup implements Group {
       if (pattern !== "") this.#patterns.add(pattern);
       this.#isUnsaved = true;
     }
-    const { isVisible = ALL } = request;
+    const { isVisible = ALL_TOPICS } = request;
     const hasAclChange = pattern !== "" && isVisible !== member.isVisible;
     member.isVisible = isVisible;
-    const isOld = this.#topicsVersion !== this.#deps.topics.version;
-    if (isChanged || hasAclChange || member.epoch === JOIN_EPOCH || isOld) {
+    const topicsChanged = this.#topicsVersion !== this.#deps.topics.version;
+    if (isChanged || hasAclChange || member.epoch === JOIN_EPOCH || topicsChanged) {
       this.#isOutdated = true;
     }
   }
@@ -466,7 +466,7 @@ export class ConsumerGroup implements Group {
     for (const member of this.#members.values()) {
       const { pattern, topics } = member.subscription;
       if (pattern !== "") this.#patterns.add(pattern);
-      const isVisible = pattern === "" ? ALL : member.isVisible ?? this.#ownedBy(member);
+      const isVisible = pattern === "" ? ALL_TOPICS : member.isVisible ?? this.#ownedFilter(member);
       const bySubscription = found.getOrInsert(isVisible, new Map());
       member.topics = bySubscription.getOrInsertComputed(
         JSON.stringify(member.subscription),
@@ -483,7 +483,7 @@ export class ConsumerGroup implements Group {
    * Returns a filter that matches only the topics in which the member owns partitions. ⛔ After a coordinator failover,
    * a member's ACLs are unknown until its next heartbeat, so its pattern must not match any other topic.
    */
-  #ownedBy({ partitions }: Member): TopicFilter {
+  #ownedFilter({ partitions }: Member): TopicFilter {
     const ids = new Set([...partitions.keys()].map((id) => parsePartitionId(id).topicId));
     return (name) => ids.has(this.#deps.topics.find(name)?.id ?? "");
   }
@@ -495,8 +495,8 @@ export class ConsumerGroup implements Group {
     if ([...this.#patterns].some((pattern) => this.#deps.topics.matching(pattern) === null)) {
       return;
     }
-    const more = Math.max(0, this.#members.size - ASSIGNMENT_DELAY.fromMembers);
-    this.#nextAssignmentMs = nowMs + more * ASSIGNMENT_DELAY.msPerMember;
+    const extraMembers = Math.max(0, this.#members.size - ASSIGNMENT_DELAY.fromMembers);
+    this.#nextAssignmentMs = nowMs + extraMembers * ASSIGNMENT_DELAY.msPerMember;
     this.#isOutdated = false;
     this.#lookUpTopics();
     const members = [...this.#members.values()];
@@ -518,15 +518,15 @@ export class ConsumerGroup implements Group {
     { owned, nowMs }: { owned: ReadonlySet<PartitionId> | null; nowMs: number },
   ): void {
     if (member.epoch === this.#epoch && !member.isWaiting) return;
-    const surplus = [...member.partitions.keys()].filter((each) => !member.target.has(each));
-    const isRevoking = surplus.some((partition) => owned === null || owned.has(partition));
+    const toRevoke = [...member.partitions.keys()].filter((each) => !member.target.has(each));
+    const isRevoking = toRevoke.some((partition) => owned === null || owned.has(partition));
     if (isRevoking) {
       member.revokeByMs = Math.min(member.revokeByMs, nowMs + member.rebalanceTimeoutMs);
       this.#deadlineMs = Math.min(this.#deadlineMs, member.revokeByMs);
       return;
     }
     member.revokeByMs = Infinity;
-    for (const partition of surplus) this.#releasePartition(member, partition);
+    for (const partition of toRevoke) this.#releasePartition(member, partition);
     member.epoch = this.#epoch;
     member.isWaiting = false;
     for (const partition of member.target) {
@@ -558,7 +558,7 @@ export class ConsumerGroup implements Group {
     return { memberId, epoch, heartbeatMs, partitions: mustSend ? [...partitions] : null };
   }
 
-  #isSettled(member: Member): boolean {
+  #isReconciled(member: Member): boolean {
     return member.epoch === this.#epoch && !member.isWaiting &&
       member.partitions.size === member.target.size;
   }
@@ -597,8 +597,8 @@ export class ConsumerGroup implements Group {
    * Checks the group's size limits. `member` is the subscriber, if it is already in the group. ⛔ All subscriptions are
    * written as one record. A record that exceeds the RPC size limit would block the offsets topic for all groups.
    */
-  #requireCapacity(wanted: Subscription, member?: Member): void {
-    let lengthChars = lengthOf(wanted);
+  #requireCapacity(requested: Subscription, member?: Member): void {
+    let lengthChars = lengthOf(requested);
     let members = 1;
     for (const other of this.#members.values()) {
       if (other === member) continue;
@@ -644,7 +644,7 @@ export class ConsumerGroup implements Group {
     this.#deps.save(this.record, (_, error) => {
       this.#isSaving = false;
       if (error !== null) this.#isUnsaved = true;
-      const rejection = error === null ? null : unsaved(error);
+      const rejection = error === null ? null : toPersistError(error);
       for (const done of callbacks) done(rejection);
       if (this.#waiting.length === 0) return;
       if (this.#isUnsaved) this.#save();

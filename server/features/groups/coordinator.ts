@@ -52,7 +52,7 @@ import {
   type SaveCallback,
 } from "./group.ts";
 import { errorOf, GroupError, groupNotFound } from "./group_error.ts";
-import { findUnused, GROUP_BYTES, GroupShares, type OffsetsToDelete } from "./group_shares.ts";
+import { findUnused, GROUP_BYTES, GroupQuotas, type OffsetsToDelete } from "./group_shares.ts";
 import {
   type MembersReport,
   membersReport,
@@ -93,7 +93,7 @@ export interface GroupCoordinatorDeps
   readonly committedOffsets: CommittedOffsets;
   readonly clock: Clock;
   readonly initialDelayMs: () => number;
-  readonly takeovers: Pick<NodeContext["takeovers"], "awaitSuccessor">;
+  readonly takeovers: Pick<NodeContext["takeovers"], "awaitNewLeader">;
   /** Provides the topics for subscriptions, and the users for memory quotas. */
   readonly metadata: TopicSource & { readonly state: Pick<MetadataState, "queues" | "users"> };
   /** Creates the offsets topic if it doesn't exist. */
@@ -130,27 +130,27 @@ interface LoadedGroup {
  * `null` accepts any.
  */
 export class GroupCoordinator {
-  readonly #parts: GroupCoordinatorDeps;
+  readonly #deps: GroupCoordinatorDeps;
   readonly #groups: Map<string, LoadedGroup> = new Map();
   readonly #topics: TopicCatalog;
-  readonly #shares: GroupShares;
+  readonly #quotas: GroupQuotas;
   /** The transaction coordinator shares `log` and `writer`. */
   readonly log: SegmentOwner;
   readonly writer: OffsetWriter;
   readonly skipped: SkippedRecords;
   /** Time of the last full scan by {@link expire}. */
-  #expiredMs = -Infinity;
+  #lastExpiryMs = -Infinity;
 
-  constructor(parts: GroupCoordinatorDeps) {
-    this.#parts = parts;
-    const { clock, metadata: source, routes } = parts;
+  constructor(deps: GroupCoordinatorDeps) {
+    this.#deps = deps;
+    const { clock, metadata: source, routes } = deps;
     this.#topics = new TopicCatalog({ source, clock, idOf: (topic) => routes.topicIds.of(topic) });
-    this.skipped = new SkippedRecords(parts);
+    this.skipped = new SkippedRecords(deps);
     this.log = new SegmentOwner({ topic: INTERNAL_OFFSETS_TOPIC, clock, routes });
     this.log.addState({ load: () => this.#load(), release: () => this.#release() });
-    this.writer = new OffsetWriter(this.log, { ...parts, table: parts.committedOffsets.table });
-    this.#shares = new GroupShares({
-      ...parts,
+    this.writer = new OffsetWriter(this.log, { ...deps, table: deps.committedOffsets.table });
+    this.#quotas = new GroupQuotas({
+      ...deps,
       liveOwnerOf: (name) => this.#groups.get(name)?.owner,
       hasMembers: (name) => this.#groups.get(name)?.group.isUnused === false,
       deleteUnused: (groups, isIdle) => this.#expireUnused(groups, { isIdle }),
@@ -163,11 +163,11 @@ export class GroupCoordinator {
 
   /** Returns the id of the current coordinator node. */
   async coordinator(): Promise<number> {
-    const { ensureOffsetsTopic, isolation, isUsable, routes, takeovers } = this.#parts;
-    const assumed = isolation.assumedCoordinator;
+    const { ensureOffsetsTopic, isolation, isUsable, routes, takeovers } = this.#deps;
+    const assumed = isolation.fallbackCoordinator;
     if (assumed !== null) return assumed;
     await ensureOffsetsTopic();
-    await takeovers.awaitSuccessor(INTERNAL_OFFSETS_TOPIC);
+    await takeovers.awaitNewLeader(INTERNAL_OFFSETS_TOPIC);
     const { isSealing, leader } = openSegmentOf(
       await routes.mustFindPartition(INTERNAL_OFFSETS_TOPIC),
     );
@@ -234,11 +234,9 @@ export class GroupCoordinator {
   /** Removes members. Returns an error or `null` for each. */
   leave(groupId: string, members: readonly MemberIdentity[]): Promise<(unknown | null)[]> {
     return this.log.serve((nowMs) => {
-      const coordinated = this.#mustFind(groupId);
-      const results = members.map((member) =>
-        errorOf(() => coordinated.group.leave(member, nowMs))
-      );
-      this.#scheduleTick(coordinated);
+      const entry = this.#mustFind(groupId);
+      const results = members.map((member) => errorOf(() => entry.group.leave(member, nowMs)));
+      this.#scheduleTick(entry);
       return results;
     });
   }
@@ -258,7 +256,7 @@ export class GroupCoordinator {
     const found = await this.#commitsOf(groupId, offsets);
     const commits = found.filter((each): each is OffsetCommit => !(each instanceof Error));
     const errors = isNonMember(member) && this.log.isRemote
-      ? await this.#parts.forwardCommits(groupId, commits, caller).then(() => [])
+      ? await this.#deps.forwardCommits(groupId, commits, caller).then(() => [])
       : await this.#commit({ groupId, member, caller }, commits);
     return found.map((each) => each instanceof Error ? each : errors.shift() ?? null);
   }
@@ -275,7 +273,7 @@ export class GroupCoordinator {
     const found = await this.#commitsOf(groupId, offsets);
     const commits = found.filter((each): each is OffsetCommit => !(each instanceof Error));
     return await this.#serveWithEviction(groupId, caller, async (_, owner) => {
-      await this.#shares.write(owner, commits, () => Promise.resolve());
+      await this.#quotas.write(owner, commits, () => Promise.resolve());
       return { found, owner };
     });
   }
@@ -290,7 +288,7 @@ export class GroupCoordinator {
     commits: readonly OffsetCommit[],
   ): (unknown | null)[] {
     try {
-      return this.#commitErrorsOf({ groupId, member }, commits, this.#parts.clock.nowMs());
+      return this.#commitErrorsOf({ groupId, member }, commits, this.#deps.clock.nowMs());
     } catch (error) {
       // Accept a member of the current generation that awaits its assignment: producers treat this error as fatal.
       if (error instanceof GroupError && error.problem === "rebalancing") return [];
@@ -303,7 +301,7 @@ export class GroupCoordinator {
     offsets: readonly OffsetToCommit[],
   ): Promise<(OffsetCommit | Error)[]> {
     validateNames(groupId);
-    const context = { groupId, committedMs: this.#wallMs, routes: this.#parts.routes };
+    const context = { groupId, committedMs: this.#wallMs, routes: this.#deps.routes };
     return Promise.all(offsets.map((each) => commitOf(each, context).catch((error) => error)));
   }
 
@@ -334,7 +332,7 @@ export class GroupCoordinator {
       const errors = this.#commitErrorsOf({ groupId, member }, commits, nowMs);
       const allowed = commits.filter((_, i) => errors[i] === null);
       const countSkipped = this.skipped.prepare(allowed);
-      await this.#shares.write(
+      await this.#quotas.write(
         owner,
         allowed,
         () => this.writer.commit(allowed, { owner, quotaOwner: caller }),
@@ -358,7 +356,7 @@ export class GroupCoordinator {
     }
     group?.validateCommit(member, nowMs);
     return commits.map(({ partition }) => {
-      const info = this.#parts.routes.partitionNow(partition.name);
+      const info = this.#deps.routes.partitionNow(partition.name);
       return errorOf(() => info && group?.validateOwnership(member, this.#topics.idOf(info)));
     });
   }
@@ -375,8 +373,8 @@ export class GroupCoordinator {
     task: (nowMs: number, owner: string) => T | Promise<T>,
     segment: number | null = null,
   ): Promise<T> {
-    const owner = () => this.#shares.ownerOf(name, caller);
-    return this.#shares.withEviction(
+    const owner = () => this.#quotas.ownerOf(name, caller);
+    return this.#quotas.withEviction(
       owner,
       () => this.log.serve((nowMs) => task(nowMs, owner()), segment),
     );
@@ -419,13 +417,13 @@ export class GroupCoordinator {
     groupId: string,
     partitions: readonly string[] | null,
   ): Promise<Map<string, CommittedGroupOffset>> {
-    return this.#parts.committedOffsets.fetchOffsets(groupId, partitions);
+    return this.#deps.committedOffsets.fetchOffsets(groupId, partitions);
   }
 
   /** Lists all groups. Returns an empty list if this node is not the coordinator. */
   list(): Promise<ListedGroup[]> {
     return this.log.serve(async () => {
-      const { committedOffsets, metadata, routes } = this.#parts;
+      const { committedOffsets, metadata, routes } = this.#deps;
       await committedOffsets.refresh();
       // Ignore leftover offsets of deleted topics: they can't be described or deleted.
       const withOffsets = new Set(
@@ -488,10 +486,10 @@ export class GroupCoordinator {
       const group = this.#groups.get(groupId)?.group;
       if (group === undefined && committed.size === 0) throw groupNotFound(groupId);
       const topics = group?.topics ?? new Set();
-      const free = partitions.filter((name) =>
+      const deletable = partitions.filter((name) =>
         !topics.has(topicOfPartition(name)) && committed.has(name)
       );
-      await this.writer.appendCommits(this.#tombstonesOf(groupId, free), TOMBSTONES);
+      await this.writer.appendCommits(this.#tombstonesOf(groupId, deletable), TOMBSTONES);
       return [...topics];
     }, segment);
   }
@@ -501,26 +499,26 @@ export class GroupCoordinator {
    * offsets that Kafka clients committed. Offsets committed over HTTP don't expire. Called periodically.
    */
   async expire(): Promise<void> {
-    const { clock, committedOffsets, routes } = this.#parts;
-    if (routes.segments.led(INTERNAL_OFFSETS_TOPIC) === undefined) return;
+    const { clock, committedOffsets, routes } = this.#deps;
+    if (routes.segments.leaderSegment(INTERNAL_OFFSETS_TOPIC) === undefined) return;
     await this.log.serve(() => {}); // loads the table
-    await this.#dropDeleted();
-    if (clock.nowMs() - this.#expiredMs < EXPIRY_CHECK_MS) return;
-    this.#expiredMs = clock.nowMs();
+    await this.#deleteOrphanedOffsets();
+    if (clock.nowMs() - this.#lastExpiryMs < EXPIRY_CHECK_MS) return;
+    this.#lastExpiryMs = clock.nowMs();
     const beforeMs = earliestWallMs(clock) - IDLE_EXPIRY_MS;
     const isOld = (_: string, usedMs: number | null) => usedMs !== null && usedMs < beforeMs;
     await this.#expireUnused(await findUnused(clock, committedOffsets.table, isOld), { beforeMs });
   }
 
   /** Deletes the offsets of deleted topics. ⛔ A topic that is only missing from local metadata may be new. */
-  async #dropDeleted(): Promise<void> {
-    const { committedOffsets: { table }, routes } = this.#parts;
-    const left = table.partitions.values()
+  async #deleteOrphanedOffsets(): Promise<void> {
+    const { committedOffsets: { table }, routes } = this.#deps;
+    const orphaned = table.partitions.values()
       .filter(({ topicEpoch, name }) => routes.isDeleted({ partition: name, topicEpoch }))
       .flatMap((partition) =>
         table.committedOffsetsOf(partition).keys().map((groupId) => ({ partition, groupId }))
       );
-    await this.writer.appendEach(left, (append, key) => append.commit({ ...key, ...DELETED }));
+    await this.writer.appendEach(orphaned, (append, key) => append.commit({ ...key, ...DELETED }));
   }
 
   #removeGroup(groupId: string): void {
@@ -528,7 +526,7 @@ export class GroupCoordinator {
     if (loaded === undefined) return;
     loaded.timer?.cancel();
     this.#groups.delete(groupId);
-    this.#shares.add(loaded.owner, -loaded.bytes);
+    this.#quotas.add(loaded.owner, -loaded.bytes);
   }
 
   /**
@@ -539,13 +537,13 @@ export class GroupCoordinator {
     groups: OffsetsToDelete,
     { beforeMs = Infinity, isIdle = (_name: string): boolean => true },
   ): Promise<void> {
-    const parts = groups.entries().flatMap(function* ([name, all]) {
+    const chunks = groups.entries().flatMap(function* ([name, all]) {
       let start = 0;
       do yield [name, all.slice(start, start += APPEND_BATCH_MESSAGES)] as const; while (
         start < all.length
       );
     });
-    return this.writer.appendEach(parts, (append, [name, committed]) => {
+    return this.writer.appendEach(chunks, (append, [name, committed]) => {
       const loaded = this.#groups.get(name);
       if (loaded !== undefined && !(loaded.group.isUnused && loaded.savedMs < beforeMs)) return;
       if (!isIdle(name)) return;
@@ -568,7 +566,7 @@ export class GroupCoordinator {
 
   #tombstonesOf(groupId: string, partitions: Iterable<string>): OffsetCommit[] {
     return [...partitions].flatMap((name) => {
-      const partition = this.#parts.routes.partitionNow(name);
+      const partition = this.#deps.routes.partitionNow(name);
       return partition === undefined ? [] : [{ partition, groupId, ...DELETED }];
     });
   }
@@ -588,17 +586,17 @@ export class GroupCoordinator {
       groupId,
       caller,
       (nowMs, owner) =>
-        this.#shares.withRequestMemory(owner, held, () => {
-          const coordinated = mayCreate
+        this.#quotas.withRequestMemory(owner, held, () => {
+          const entry = mayCreate
             ? this.#findOrCreate(groupId, kind, owner)
             : this.#mustFind(groupId);
-          if (caller !== "") coordinated.quotaOwner = caller;
+          if (caller !== "") entry.quotaOwner = caller;
           const response = new Promise<T>((resolve, reject) => {
             const reply = (result: T | Error) =>
               result instanceof Error ? reject(result) : resolve(result);
-            request(requireKind(kind, coordinated.group), reply, nowMs);
+            request(requireKind(kind, entry.group), reply, nowMs);
           });
-          this.#scheduleTick(coordinated);
+          this.#scheduleTick(entry);
           return response;
         }),
     );
@@ -613,18 +611,18 @@ export class GroupCoordinator {
   /** Returns the group, creating it if necessary. An empty group is converted to the requested kind. */
   #findOrCreate(groupId: string, kind: GroupKind, owner: string): LoadedGroup {
     const loaded = this.#groups.get(groupId);
-    if (loaded !== undefined) this.#shares.transfer(loaded, owner);
+    if (loaded !== undefined) this.#quotas.transfer(loaded, owner);
     // A share group has no persisted state, so it can't replace a group that has persisted state.
-    const stays = loaded?.group.kind === kind || !loaded?.group.isUnused || kind === "share";
-    if (loaded !== undefined && stays) return loaded;
-    if (loaded === undefined) this.#shares.requireCapacity(owner, GROUP_BYTES);
+    const keepsKind = loaded?.group.kind === kind || !loaded?.group.isUnused || kind === "share";
+    if (loaded !== undefined && keepsKind) return loaded;
+    if (loaded === undefined) this.#quotas.requireCapacity(owner, GROUP_BYTES);
     const generation = loaded?.group.generation ?? 0;
-    const parts = this.#partsOf(groupId);
+    const deps = this.#groupDepsOf(groupId);
     const group = kind === "share"
-      ? new ShareGroup(parts)
+      ? new ShareGroup(deps)
       : kind === "consumer"
-      ? new ConsumerGroup(parts, generation)
-      : new ClassicGroup(parts, generation);
+      ? new ConsumerGroup(deps, generation)
+      : new ClassicGroup(deps, generation);
     return this.#addGroup(group, { owner, bytes: GROUP_BYTES, savedMs: this.#wallMs });
   }
 
@@ -633,26 +631,26 @@ export class GroupCoordinator {
     options: Pick<LoadedGroup, "bytes" | "owner" | "savedMs">,
   ): LoadedGroup {
     this.#removeGroup(group.id);
-    this.#shares.add(options.owner, options.bytes);
+    this.#quotas.add(options.owner, options.bytes);
     const quotaOwner = options.owner;
-    const coordinated = { group, ...options, quotaOwner, timer: null, timerMs: Infinity };
-    this.#groups.set(group.id, coordinated);
-    return coordinated;
+    const entry = { group, ...options, quotaOwner, timer: null, timerMs: Infinity };
+    this.#groups.set(group.id, entry);
+    return entry;
   }
 
-  /** Updates the memory charged for the group's members. @throws {GroupShareError} */
+  /** Updates the memory charged for the group's members. @throws {GroupQuotaError} */
   #resize(groupId: string, memberBytes: number): void {
     const loaded = this.#groups.get(groupId);
     const bytes = GROUP_BYTES + memberBytes;
     if (loaded === undefined || loaded.bytes === bytes) return;
-    this.#shares.requireCapacity(loaded.owner, bytes - loaded.bytes);
-    this.#shares.add(loaded.owner, bytes - loaded.bytes);
+    this.#quotas.requireCapacity(loaded.owner, bytes - loaded.bytes);
+    this.#quotas.add(loaded.owner, bytes - loaded.bytes);
     loaded.bytes = bytes;
   }
 
   /** Returns the dependencies for a group of any kind. */
-  #partsOf(groupId: string) {
-    const { initialDelayMs, metadata, random } = this.#parts;
+  #groupDepsOf(groupId: string) {
+    const { initialDelayMs, metadata, random } = this.#deps;
     return {
       groupId,
       initialDelayMs,
@@ -668,38 +666,38 @@ export class GroupCoordinator {
   /** Persists the state of a group, and calls `done` when the write is durable or has failed. */
   async #save(groupId: string, state: string, done: SaveCallback): Promise<void> {
     const error = await this.#saveNow(groupId, state).then(() => null, (reason) => reason);
-    done(this.#parts.clock.nowMs(), error);
-    const coordinated = this.#groups.get(groupId);
-    if (coordinated !== undefined) this.#scheduleTick(coordinated);
+    done(this.#deps.clock.nowMs(), error);
+    const entry = this.#groups.get(groupId);
+    if (entry !== undefined) this.#scheduleTick(entry);
   }
 
   /** ⛔ Writes only if the group is still the instance that this coordinator loaded or created. */
   async #saveNow(groupId: string, state: string): Promise<void> {
-    const coordinated = this.#mustFind(groupId);
-    const { group, quotaOwner } = coordinated;
+    const entry = this.#mustFind(groupId);
+    const { group, quotaOwner } = entry;
     // Heartbeats are never throttled, so throttle the writes that they cause. A consumer protocol group has at most one
     // write in flight, so the delay can't reorder its writes.
     const wait = group.kind === "consumer" &&
-      this.#parts.storageQuotas.admit(quotaOwner, "state", "finish");
+      this.#deps.storageQuotas.admit(quotaOwner, "state", "finish");
     if (wait) await wait;
-    const committedMs = coordinated.savedMs = this.#wallMs;
+    const committedMs = entry.savedMs = this.#wallMs;
     const commitMetadata = { leaderEpoch: -1, committedMs, metadata: state };
     const commit = { partition: GROUP_STATE, groupId, offset: 0, commitMetadata };
     await this.log.serve(() => {
-      if (this.#groups.get(groupId) !== coordinated) throw this.log.notOwnerError();
-      return this.writer.appendCommits([commit], { owner: coordinated.owner, quotaOwner });
+      if (this.#groups.get(groupId) !== entry) throw this.log.notOwnerError();
+      return this.writer.appendCommits([commit], { owner: entry.owner, quotaOwner });
     });
   }
 
   get #wallMs(): number {
-    return Math.max(0, Math.round(this.#parts.clock.wallMs()));
+    return Math.max(0, Math.round(this.#deps.clock.wallMs()));
   }
 
   /** Schedules the group's next tick. Heartbeats only postpone deadlines, so they don't need to call this. */
-  #scheduleTick(coordinated: LoadedGroup): void {
-    const { clock } = this.#parts;
-    const { group } = coordinated;
-    if (this.#groups.get(group.id) !== coordinated) return;
+  #scheduleTick(entry: LoadedGroup): void {
+    const { clock } = this.#deps;
+    const { group } = entry;
+    if (this.#groups.get(group.id) !== entry) return;
     if (group.isNew) return this.#removeGroup(group.id);
     if (group.isUnused) this.#resize(group.id, 0);
     const nowMs = clock.nowMs();
@@ -707,29 +705,29 @@ export class GroupCoordinator {
       group.deadlineMs,
       group.hasPendingRequests ? nowMs + CHECK_MS : Infinity,
     );
-    if (coordinated.timerMs <= dueMs) return;
-    coordinated.timer?.cancel();
-    coordinated.timerMs = dueMs;
-    coordinated.timer = clock.after(Math.max(0, dueMs - nowMs), () => {
-      coordinated.timerMs = Infinity;
+    if (entry.timerMs <= dueMs) return;
+    entry.timer?.cancel();
+    entry.timerMs = dueMs;
+    entry.timer = clock.after(Math.max(0, dueMs - nowMs), () => {
+      entry.timerMs = Infinity;
       this.log.check();
-      if (this.#groups.get(group.id) !== coordinated) return;
+      if (this.#groups.get(group.id) !== entry) return;
       group.tick(clock.nowMs());
-      this.#scheduleTick(coordinated);
+      this.#scheduleTick(entry);
     });
   }
 
   async #load(): Promise<void> {
-    const { clock, committedOffsets, committedOffsets: { table } } = this.#parts;
+    const { clock, committedOffsets, committedOffsets: { table } } = this.#deps;
     await committedOffsets.refresh();
     for (const [groupId, { commitMetadata }] of table.committedOffsetsOf(GROUP_STATE)) {
       if (commitMetadata === null) continue;
       const state: SavedClassic | SavedConsumers = JSON.parse(commitMetadata.metadata);
-      const parts = this.#partsOf(groupId);
+      const deps = this.#groupDepsOf(groupId);
       const group = state.kind === "consumer"
-        ? ConsumerGroup.restore(parts, state, clock.nowMs())
-        : ClassicGroup.restore(parts, state, clock.nowMs());
-      const owner = table.names.get(groupId)?.owner ?? "";
+        ? ConsumerGroup.restore(deps, state, clock.nowMs())
+        : ClassicGroup.restore(deps, state, clock.nowMs());
+      const owner = table.groups.get(groupId)?.owner ?? "";
       const bytes = GROUP_BYTES + commitMetadata.metadata.length;
       const savedMs = commitMetadata.committedMs;
       this.#scheduleTick(this.#addGroup(group, { owner, bytes, savedMs }));
@@ -744,9 +742,9 @@ export function isNonMember({ generation, instanceId, memberId }: MemberOfGenera
 
 /** Validates the length of the group id and of other client-supplied names. @throws {GroupError} */
 function validateNames(groupId: string, others: readonly string[] = []): void {
-  const long = [groupId, ...others].find(({ length }) => length > NAME_CHARS_MAX);
-  if (long === undefined && groupId !== "") return;
-  const text = `invalid id or name length ${long?.length ?? 0}: expected 1 to ${NAME_CHARS_MAX}`;
+  const tooLong = [groupId, ...others].find(({ length }) => length > NAME_CHARS_MAX);
+  if (tooLong === undefined && groupId !== "") return;
+  const text = `invalid id or name length ${tooLong?.length ?? 0}: expected 1 to ${NAME_CHARS_MAX}`;
   throw new GroupError("invalidGroup", text);
 }
 

@@ -111,7 +111,7 @@ class Pair {
         attempt(this.#open as SegmentInfo, 1000),
       peers: loopbackPeers((leader) => serveGroups(() => this.nodes[leader - 1]!.coordinator)),
       segments: {
-        led: () => {
+        leaderSegment: () => {
           if (this.#open.leader !== nodeId) return undefined;
           return this.#led(this.#open.number, node);
         },
@@ -127,7 +127,7 @@ class Pair {
       },
       fetchOffsets: async (groupId: string) => {
         await committedOffsets.refresh();
-        const living = [...table.positions(groupId)]
+        const living = [...table.committedOffsets(groupId)]
           .filter(({ partition }) => partition.topicEpoch === this.topicEpoch);
         return new Map(living.map((place) => [place.partition.name, place]));
       },
@@ -141,8 +141,8 @@ class Pair {
       storageQuotas: noStorageQuotas(this.clock),
       initialDelayMs: () => 0,
       isUsable: () => true,
-      isolation: { assumedCoordinator: null },
-      takeovers: { awaitSuccessor: () => Promise.resolve() },
+      isolation: { fallbackCoordinator: null },
+      takeovers: { awaitNewLeader: () => Promise.resolve() },
       ensureOffsetsTopic: () => Promise.resolve(),
       forwardCommits: (group, commits, owner) => calls.commitGroupOffsets(group, commits, owner),
       metadata: this.metadata,
@@ -291,7 +291,7 @@ Deno.test("GroupCoordinator deletes a large group in several appends", async () 
     await pair.clock.runFor(8 * DAY_MS);
     pair.appended.length = 0;
     await pair.clock.settle(deleteUnused());
-    assert.deepEqual([pair.appended, [...table.positions()]], [[1000, 1000, 500], []]);
+    assert.deepEqual([pair.appended, [...table.committedOffsets()]], [[1000, 1000, 500], []]);
   }
 });
 
@@ -505,7 +505,7 @@ Deno.test("GroupCoordinator evicts only the oldest groups of the user whose shar
     assert.deepEqual(await commit("used", "mallory"), [null]);
   }
   await pair.clock.settle(pair.committed(1));
-  const left = [...table.names.keys()];
+  const left = [...table.groups.keys()];
   assert.ok(left.length > 20 && left.length <= 50, `${left.length}`);
   for (const name of ["alice", "used", "m199", "m198"]) assert.ok(left.includes(name), name);
   assert.ok(!left.includes("m0"));
@@ -515,7 +515,7 @@ Deno.test("GroupCoordinator evicts only the oldest groups of the user whose shar
     pair.nodes[1]!.coordinator.commit("alice", NON_MEMBER, [OFFSET], "mallory"),
   );
   await pair.clock.settle(pair.committed(2));
-  assert.equal(pair.nodes[1]!.table.names.get("alice")!.owner, "alice");
+  assert.equal(pair.nodes[1]!.table.groups.get("alice")!.owner, "alice");
 });
 
 Deno.test("GroupCoordinator rejects new groups when the share is full of active ones, and serves those", async () => {
@@ -549,14 +549,14 @@ Deno.test("GroupCoordinator transfers a removed user's groups to the next user t
   };
   for (const group of ["g1", "g2"]) await commit(group, "old");
   await commit("g1", "alice");
-  assert.equal(table.names.get("g1")!.owner, "old");
+  assert.equal(table.groups.get("g1")!.owner, "old");
   pair.metadata.state.users.byName.delete("old");
   await commit("g1", "alice");
-  assert.equal(table.names.get("g1")!.owner, "alice");
+  assert.equal(table.groups.get("g1")!.owner, "alice");
   // The other group is unused, so it is evicted when memory is needed.
   for (let i = 0; i < 10; i++) await commit(`a${i}`, "alice");
-  assert.ok(!table.names.has("g2"));
-  assert.ok(table.names.has("g1") || table.names.has("a9"));
+  assert.ok(!table.groups.has("g2"));
+  assert.ok(table.groups.has("g1") || table.groups.has("a9"));
 });
 
 Deno.test("GroupCoordinator charges a group to the user that joins it after its owner was removed", async () => {
@@ -568,8 +568,8 @@ Deno.test("GroupCoordinator charges a group to the user that joins it after its 
   pair.metadata.state.users.byName.delete("old");
   await beat("m2", "alice");
   await pair.clock.settle(pair.committed(1));
-  assert.equal(table.names.get("g")!.owner, "alice");
-  assert.equal(table.shares.usedBy("old"), 0);
+  assert.equal(table.groups.get("g")!.owner, "alice");
+  assert.equal(table.quotas.usedBy("old"), 0);
 });
 
 Deno.test("GroupCalls calls a remote coordinator, and propagates its group errors", async () => {
@@ -617,7 +617,7 @@ Deno.test("GroupCoordinator charges a large pending request to its owner, and do
     coordinator.join(group, {
       ...JOIN,
       protocols: [{ name: "range", metadata: buffer.subarray(0, 3) }],
-      held: { bytes, onCounted: () => counted.push(id) },
+      held: { bytes, onCharged: () => counted.push(id) },
     }, "mallory");
   const first = await pair.clock.settle(coordinator.join("g", JOIN, "mallory"));
   // The request waits for the first member.
@@ -630,5 +630,5 @@ Deno.test("GroupCoordinator charges a large pending request to its owner, and do
   const { members } = await pair.clock.settle(coordinator.join("g", { ...JOIN, memberId }));
   assert.deepEqual(members[1]!.metadata, Uint8Array.of(7, 7, 7));
   await pair.clock.settle(waiting);
-  assert.ok(table.shares.usedBy("mallory") < bytes / 10);
+  assert.ok(table.quotas.usedBy("mallory") < bytes / 10);
 });

@@ -38,11 +38,11 @@ export function groupsFeature(context: NodeContext): GroupsFeature {
     await broker().register(INTERNAL_OFFSETS_TOPIC, spec);
   };
   const committedOffsets = new CommittedOffsets(routes);
-  const parts = { ...context, committedOffsets, ensureOffsetsTopic };
-  const calls: GroupCalls = new GroupCalls({ ...parts, coordinator: () => groups });
+  const deps = { ...context, committedOffsets, ensureOffsetsTopic };
+  const calls: GroupCalls = new GroupCalls({ ...deps, coordinator: () => groups });
   const groups = new GroupCoordinator({
-    ...parts,
-    clock: new GuardedClock(clock, { bugs, part: "groups", random }),
+    ...deps,
+    clock: new GuardedClock(clock, { bugs, name: "groups", random }),
     forwardCommits: (group, commits, owner) => calls.commitGroupOffsets(group, commits, owner),
     initialDelayMs: () => settings.get("groupInitialDelayMs"),
   });

@@ -153,10 +153,10 @@ export class GroupCalls {
       (each) => this.#findOffset(each, to),
       LOOKUP_LIMIT,
     );
-    const before = await committedOffsets.fetchOffsets(group, null);
+    const previousOffsets = await committedOffsets.fetchOffsets(group, null);
     // Offsets that Kafka clients committed expire once the group is empty. Offsets that replace them must expire too.
     const isKafka = members !== undefined ||
-      [...before.values()].some(({ commitMetadata }) => commitMetadata !== null);
+      [...previousOffsets.values()].some(({ commitMetadata }) => commitMetadata !== null);
     const committedMs = Math.max(0, Math.round(clock.wallMs()));
     const commitMetadata = isKafka ? { leaderEpoch: -1, committedMs, metadata: "" } : null;
     const commits = requested.map(({ name, topicEpoch }, i) => (
@@ -164,7 +164,7 @@ export class GroupCalls {
     ));
     if (!isDryRun) await this.commitGroupOffsets(group, commits, owner);
     return requested.map(({ index, name }, i) => (
-      { topic, partition: index, from: before.get(name)?.offset ?? null, to: found[i]! }
+      { topic, partition: index, from: previousOffsets.get(name)?.offset ?? null, to: found[i]! }
     ));
   }
 
@@ -181,9 +181,9 @@ export class GroupCalls {
   }
 }
 
-function ifUnknown<T>(none: T): (error: unknown) => T {
+function ifUnknown<T>(fallback: T): (error: unknown) => T {
   return (error) => {
-    if (error instanceof GroupError && error.problem === "unknownGroup") return none;
+    if (error instanceof GroupError && error.problem === "unknownGroup") return fallback;
     throw error;
   };
 }

@@ -59,7 +59,7 @@ export function groupNotFound(groupId: string): GroupError {
 }
 
 /** Converts a failure to persist a group into the error for its members. */
-export function unsaved(error: unknown): Error {
+export function toPersistError(error: unknown): Error {
   if (error instanceof GroupError || error instanceof NotLeaderError) return error;
   return new GroupError("unavailable", `failed to persist the group: ${(error as Error).message}`);
 }

@@ -30,15 +30,15 @@ import { GroupError } from "./group_error.ts";
  */
 export const GROUP_BYTES = 9000;
 /** Request buffers up to this many bytes are not charged, so that an exhausted quota doesn't block rebalances. */
-const HELD_BYTES_FREE = 64 * 1024;
+const UNCHARGED_BYTES_MAX = 64 * 1024;
 /** Minimum fraction of an owner's usage to evict at once, because finding the oldest groups is expensive. */
 const EVICTED_FRACTION = 1 / 8;
 /** After an eviction finds nothing, the owner's requests are rejected without a new scan for this many milliseconds. */
-const FULL_MS = 1000;
+const BACKOFF_MS = 1000;
 /** Maximum number of attempts per request. Concurrent requests may use up the memory that an eviction freed. */
-const ATTEMPTS = 10;
+const ATTEMPTS_MAX = 10;
 /** Estimated CPU time of a retry, in milliseconds. */
-const RETRY_MS = 0.25;
+const RETRY_COST_MS = 0.25;
 /** Minimum interval between log lines about evictions, in milliseconds. */
 const LOG_INTERVAL_MS = 60_000;
 
@@ -65,15 +65,15 @@ export async function findUnused(
 }
 
 /** The group's owner has reached its memory quota. */
-export class GroupShareError extends GroupError {
+export class GroupQuotaError extends GroupError {
   /** @param bytes The additional memory that the request needs. */
   constructor(readonly bytes: number, message: string) {
     super("full", message);
   }
 }
 
-/** Dependencies of {@link GroupShares}. */
-export interface GroupSharesDeps {
+/** Dependencies of {@link GroupQuotas}. */
+export interface GroupQuotasDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly committedOffsets: Pick<CommittedOffsets, "table">;
@@ -90,13 +90,13 @@ export interface GroupSharesDeps {
 }
 
 /** Charges group memory to its owners and evicts inactive groups. The group coordinator owns and calls it. */
-export class GroupShares {
-  readonly #deps: GroupSharesDeps;
-  /** Evictions in progress, by owner. An eviction that freed nothing stays in the map for {@link FULL_MS}. */
+export class GroupQuotas {
+  readonly #deps: GroupQuotasDeps;
+  /** Evictions in progress, by owner. An eviction that freed nothing stays in the map for {@link BACKOFF_MS}. */
   readonly #evictions: Map<string, Promise<boolean>> = new Map();
   readonly #evictionLog = new LogLimiter({ intervalMs: LOG_INTERVAL_MS });
 
-  constructor(deps: GroupSharesDeps) {
+  constructor(deps: GroupQuotasDeps) {
     this.#deps = deps;
   }
 
@@ -106,9 +106,9 @@ export class GroupShares {
    */
   ownerOf(name: string, caller: string): string {
     const { committedOffsets, liveOwnerOf } = this.#deps;
-    const owner = liveOwnerOf(name) ?? committedOffsets.table.names.get(name)?.owner ?? "";
-    const isFree = owner === "" || owner === ANONYMOUS || this.#isRemoved(owner);
-    return isFree && caller !== "" ? caller : owner;
+    const owner = liveOwnerOf(name) ?? committedOffsets.table.groups.get(name)?.owner ?? "";
+    const isUnowned = owner === "" || owner === ANONYMOUS || this.#isRemoved(owner);
+    return isUnowned && caller !== "" ? caller : owner;
   }
 
   /** Whether the owner is a user that no longer exists. Principals that start with `@` are not users. */
@@ -121,12 +121,12 @@ export class GroupShares {
   #capacityFor(owner: string): number {
     const { committedOffsets, metadata } = this.#deps;
     const quota = metadata.state.users.byName.get(owner)?.quota.groupBytes ?? null;
-    return committedOffsets.table.shares.capacityFor(owner, quota);
+    return committedOffsets.table.quotas.capacityFor(owner, quota);
   }
 
   /** Adds `bytes` to the owner's usage. A negative value releases memory. */
   add(owner: string, bytes: number): void {
-    this.#deps.committedOffsets.table.shares.add(owner, bytes);
+    this.#deps.committedOffsets.table.quotas.add(owner, bytes);
   }
 
   /** Transfers a loaded group to another owner's share. */
@@ -136,17 +136,17 @@ export class GroupShares {
     group.owner = owner;
   }
 
-  /** @throws {GroupShareError} if the owner's share has no capacity for `bytes` more. */
+  /** @throws {GroupQuotaError} if the owner's share has no capacity for `bytes` more. */
   requireCapacity(owner: string, bytes: number): void {
-    const { shares } = this.#deps.committedOffsets.table;
+    const { quotas } = this.#deps.committedOffsets.table;
     // A call without a principal, such as an internal one, has no quota.
     if (bytes <= 0 || owner === "" || this.#capacityFor(owner) >= bytes) return;
     const mib = (count: number) => `${Math.ceil(count / 1024 / 1024)} MiB`;
-    throw new GroupShareError(
+    throw new GroupQuotaError(
       bytes,
       `user ${owner} has reached its memory limit for groups and committed offsets ` +
-        `(${mib(shares.usedBy(owner))} used; all users: ${mib(shares.total)} ` +
-        `of ${mib(shares.max)}): delete unused groups, raise the user's quota ` +
+        `(${mib(quotas.usedBy(owner))} used; all users: ${mib(quotas.total)} ` +
+        `of ${mib(quotas.max)}): delete unused groups, raise the user's quota ` +
         `(walrus cli users quota <user> --group-bytes <bytes>), or increase --memory`,
     );
   }
@@ -155,14 +155,14 @@ export class GroupShares {
    * Charges a request's buffer to the owner until `handle` settles. ⛔ A rebalance may take half an hour. The request
    * must not occupy the pool that all clients share for large requests during that time.
    *
-   * @throws {GroupShareError}
+   * @throws {GroupQuotaError}
    */
   withRequestMemory<T>(
     owner: string,
     held: HeldRequest | undefined,
     handle: () => Promise<T>,
   ): Promise<T> {
-    if (held === undefined || held.bytes <= HELD_BYTES_FREE) return handle();
+    if (held === undefined || held.bytes <= UNCHARGED_BYTES_MAX) return handle();
     this.requireCapacity(owner, held.bytes);
     this.add(owner, held.bytes);
     let isSettled = false;
@@ -170,12 +170,12 @@ export class GroupShares {
       isSettled = true;
       this.add(owner, -held.bytes);
     });
-    // Skip `onCounted` if the request is rejected immediately, because the request may be retried after an eviction.
-    this.#deps.clock.soon(() => isSettled || held.onCounted());
+    // Skip `onCharged` if the request is rejected immediately, because the request may be retried after an eviction.
+    this.#deps.clock.soon(() => isSettled || held.onCharged());
     return response;
   }
 
-  /** Charges the commits to the owner while `write` runs. @throws {GroupShareError} if the owner's share is full. */
+  /** Charges the commits to the owner while `write` runs. @throws {GroupQuotaError} if the owner's share is full. */
   async write(
     owner: string,
     commits: readonly OffsetCommit[],
@@ -201,10 +201,10 @@ export class GroupShares {
       try {
         return await task();
       } catch (error) {
-        if (!(error instanceof GroupShareError) || attempt === ATTEMPTS) throw error;
+        if (!(error instanceof GroupQuotaError) || attempt === ATTEMPTS_MAX) throw error;
         if (!await this.#evictOnce(owner(), error.bytes)) throw error;
         // Hundreds of requests may have waited for the same eviction, so yield to the event loop between their retries.
-        await this.#deps.clock.scheduler.admit("request", RETRY_MS);
+        await this.#deps.clock.scheduler.admit("request", RETRY_COST_MS);
       }
     }
   }
@@ -212,22 +212,22 @@ export class GroupShares {
   /** Evicts groups, and returns whether the share may have capacity now. Concurrent requests share one eviction. */
   #evictOnce(owner: string, bytes: number): Promise<boolean> {
     return this.#evictions.getOrInsertComputed(owner, () => {
-      const search = this.#freeCapacity(owner, bytes);
+      const eviction = this.#freeCapacity(owner, bytes);
       const end = () => void this.#evictions.delete(owner);
-      search.then((isFound) => isFound ? end() : this.#deps.clock.after(FULL_MS, end), end);
-      return search;
+      eviction.then((isFound) => isFound ? end() : this.#deps.clock.after(BACKOFF_MS, end), end);
+      return eviction;
     });
   }
 
   async #freeCapacity(owner: string, bytes: number): Promise<boolean> {
     const { clock, committedOffsets: { table }, deleteUnused, logger } = this.#deps;
-    const missing = bytes - this.#capacityFor(owner);
-    if (missing <= 0) return true;
+    const missingBytes = bytes - this.#capacityFor(owner);
+    if (missingBytes <= 0) return true;
     // ⛔ Y4: the total exceeds the budget if this node has less memory than an earlier coordinator had. That must not
     // cause committed offsets to be deleted.
-    if (table.shares.total > table.shares.max) return false;
-    const wanted = Math.max(missing, table.shares.usedBy(owner) * EVICTED_FRACTION);
-    const oldest = await this.#oldest(owner, wanted);
+    if (table.quotas.total > table.quotas.max) return false;
+    const targetBytes = Math.max(missingBytes, table.quotas.usedBy(owner) * EVICTED_FRACTION);
+    const oldest = await this.#selectOldest(owner, targetBytes);
     if (oldest.size === 0) return false;
     if (this.#evictionLog.admit(clock.nowMs())) {
       const text = "evicted inactive groups and their offsets; the user reached its memory quota";
@@ -235,16 +235,16 @@ export class GroupShares {
       logger.log("warn", text, { user: owner, groups: oldest.size, first });
     }
     // ⛔ The scans and appends are asynchronous. A group that commits in the meantime is active, and is not evicted.
-    const isIdle = (name: string) => table.names.get(name)?.usedAt === oldest.get(name);
+    const isIdle = (name: string) => table.groups.get(name)?.usedAt === oldest.get(name);
     await deleteUnused(await findUnused(clock, table, (name) => oldest.has(name)), isIdle);
     return true;
   }
 
   /** Selects least recently used groups of the owner and of removed users, up to `bytes`. Returns their `usedAt`. */
-  async #oldest(owner: string, bytes: number): Promise<Map<string, number>> {
+  async #selectOldest(owner: string, bytes: number): Promise<Map<string, number>> {
     const { clock, committedOffsets: { table }, hasMembers } = this.#deps;
     const unused: { name: string; bytes: number; usedAt: number }[] = [];
-    await clock.scheduler.forEach(table.names, ([name, { bytes, owner: other, usedAt }]) => {
+    await clock.scheduler.forEach(table.groups, ([name, { bytes, owner: other, usedAt }]) => {
       const predicate = other === owner || this.#isRemoved(other);
       if (predicate && !hasMembers(name)) unused.push({ name, bytes, usedAt });
     });

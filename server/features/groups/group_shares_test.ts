@@ -4,7 +4,7 @@ import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { silentLogger } from "../../../world/mod.ts";
 import type { OffsetTable } from "./offsets/mod.ts";
 import { Shares } from "../../quotas/mod.ts";
-import { GroupShareError, GroupShares } from "./group_shares.ts";
+import { GroupQuotaError, GroupQuotas } from "./group_shares.ts";
 import { UserTable } from "../../metadata/mod.ts";
 
 /** Requests more memory while one owner has an idle group of 1,000 bytes. Returns whether that group is evicted. */
@@ -12,9 +12,9 @@ async function isEvicted(bytesMax: number): Promise<boolean> {
   const clock = new SimClock(), shares = new Shares(bytesMax);
   shares.add("carol", 1000);
   const names = new Map([["idle", { owner: "carol", bytes: 1000, usedAt: 0 }]]);
-  const table = fake<OffsetTable>({ shares, names, entries: () => [].values() });
+  const table = fake<OffsetTable>({ quotas: shares, groups: names, entries: () => [].values() });
   let isForgotten = false;
-  const groups = new GroupShares({
+  const groups = new GroupQuotas({
     clock,
     logger: silentLogger,
     committedOffsets: { table },
@@ -24,16 +24,16 @@ async function isEvicted(bytesMax: number): Promise<boolean> {
     deleteUnused: () => Promise.resolve(void (isForgotten = true)),
   });
   const grow = () => Promise.try(() => groups.requireCapacity("carol", 100));
-  await clock.settle(assert.rejects(groups.withEviction(() => "carol", grow), GroupShareError));
+  await clock.settle(assert.rejects(groups.withEviction(() => "carol", grow), GroupQuotaError));
   return isForgotten;
 }
 
-Deno.test("GroupShares doesn't evict offsets just because this node has less memory", async () => {
+Deno.test("GroupQuotas doesn't evict offsets just because this node has less memory", async () => {
   assert.equal(await isEvicted(1500), true, "the share is full");
   assert.equal(await isEvicted(500), false);
 });
 
-Deno.test("GroupShares doesn't evict a group that commits during the scan", async () => {
+Deno.test("GroupQuotas doesn't evict a group that commits during the scan", async () => {
   const clock = new SimClock(), shares = new Shares(1500), count = 5000;
   shares.add("carol", 1000);
   const names = new Map(
@@ -43,9 +43,14 @@ Deno.test("GroupShares doesn't evict a group that commits during the scan", asyn
     ),
   );
   const entries = () => names.keys().map((groupId) => ({ groupId, commitMetadata: null }));
-  const table = fake<OffsetTable>({ shares, names, entries, offsetOf: () => undefined });
+  const table = fake<OffsetTable>({
+    quotas: shares,
+    groups: names,
+    entries,
+    offsetOf: () => void 0,
+  });
   const evicted: string[] = [];
-  const groups = new GroupShares({
+  const groups = new GroupQuotas({
     clock,
     logger: silentLogger,
     committedOffsets: { table },

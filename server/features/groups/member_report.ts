@@ -15,7 +15,7 @@ import type { DescribedGroup, TopicPartitions } from "./described_group.ts";
 const MEMBERS_CHARS_MAX = 4 * 1024 * 1024;
 
 /** Maximum number of members listed in an error message. */
-const NAMED_MAX = 5;
+const LISTED_MAX = 5;
 
 /** A group's state and members, without committed offsets. The member list of a very large group may be truncated. */
 export interface MembersReport extends Pick<GroupReport, "group" | "kind" | "state"> {
@@ -62,9 +62,9 @@ export function truncateReport(report: MembersReport): { report: MembersReport; 
 
 /** Returns the error message for an operation that requires an empty group. It lists the active members. */
 export function notEmptyMessage({ group, members }: MembersReport): string {
-  const named = members.slice(0, NAMED_MAX).map(({ client, host }) => `${client} at ${host}`);
-  const more = members.length - named.length;
-  if (more > 0) named.push(`${more} more`);
+  const labels = members.slice(0, LISTED_MAX).map(({ client, host }) => `${client} at ${host}`);
+  const omitted = members.length - labels.length;
+  if (omitted > 0) labels.push(`${omitted} more`);
   const count = members.length === 1 ? "1 member" : `${members.length} members`;
-  return `group ${group} is not empty (${count}): stop ${named.join(", ")} first`;
+  return `group ${group} is not empty (${count}): stop ${labels.join(", ")} first`;
 }

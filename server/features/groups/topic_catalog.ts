@@ -42,7 +42,7 @@ const CLASS_CHARS = 100;
 /** Maximum number of expressions per node. Each counts toward the quota of the user that first used it. */
 const PATTERNS_MAX = 1000;
 /** An expression can be evicted after it has been unused for this many milliseconds. */
-const UNUSED_MS = 10 * 60_000;
+const PATTERN_IDLE_MS = 10 * 60_000;
 
 /** Provides the cluster's topics. */
 export interface TopicSource {
@@ -68,7 +68,7 @@ export class TopicCatalog implements GroupTopics {
   readonly #idOf: (topic: TopicInfo) => string;
   readonly #clock: Clock;
   readonly #patterns: Map<string, Pattern> = new Map();
-  readonly #shares = new Shares(PATTERNS_MAX);
+  readonly #quotas = new Shares(PATTERNS_MAX);
   /** Topic names by topic id. */
   #names: { version: number; names: ReadonlyMap<string, string> } = {
     version: -1,
@@ -88,7 +88,7 @@ export class TopicCatalog implements GroupTopics {
         "At the limit, consumers can't subscribe with a new pattern. Subscribe by topic name, or reuse a pattern",
       max: PATTERNS_MAX,
       use: () => {
-        const sinceMs = this.#clock.nowMs() - UNUSED_MS;
+        const sinceMs = this.#clock.nowMs() - PATTERN_IDLE_MS;
         return {
           used: [...this.#patterns.values()].filter(({ usedMs }) => usedMs >= sinceMs).length,
         };
@@ -159,12 +159,12 @@ export class TopicCatalog implements GroupTopics {
   }
 
   #add(text: string, owner: string): Pattern {
-    const shares = this.#shares;
-    if (shares.capacityFor(owner) < 1) this.#dropUnused();
-    if (shares.capacityFor(owner) < 1) {
+    const quotas = this.#quotas;
+    if (quotas.capacityFor(owner) < 1) this.#dropUnused();
+    if (quotas.capacityFor(owner) < 1) {
       throw new GroupError(
         "full",
-        `too many subscription patterns (${shares.usedBy(owner)} by this user, ${shares.total} ` +
+        `too many subscription patterns (${quotas.usedBy(owner)} by this user, ${quotas.total} ` +
           `of ${PATTERNS_MAX} in total): subscribe by topic name, or reuse a pattern`,
       );
     }
@@ -177,16 +177,16 @@ export class TopicCatalog implements GroupTopics {
       usedMs: this.#clock.nowMs(),
     };
     this.#patterns.set(text, pattern);
-    shares.add(owner, 1);
+    quotas.add(owner, 1);
     return pattern;
   }
 
   #dropUnused(): void {
-    const beforeMs = this.#clock.nowMs() - UNUSED_MS;
+    const beforeMs = this.#clock.nowMs() - PATTERN_IDLE_MS;
     for (const [text, { owner, usedMs }] of this.#patterns) {
       if (usedMs >= beforeMs) continue;
       this.#patterns.delete(text);
-      this.#shares.add(owner, -1);
+      this.#quotas.add(owner, -1);
     }
   }
 
@@ -197,8 +197,8 @@ export class TopicCatalog implements GroupTopics {
       const { topicsVersion: version } = this.#source;
       const [first, last] = [pattern.lastNumber, this.#lastNumber];
       // A re-created topic has a new sequence number.
-      const isOld = (name: string) => (this.#numbers.get(name) ?? Infinity) <= first;
-      const matching = (pattern.matching ?? []).filter(isOld);
+      const wasMatched = (name: string) => (this.#numbers.get(name) ?? Infinity) <= first;
+      const matching = (pattern.matching ?? []).filter(wasMatched);
       for (const [name, number] of this.#numbers) {
         if (number > last) break; // the topic was added while this loop yielded
         if (number > first && pattern.regex.testExact(name)) matching.push(name);

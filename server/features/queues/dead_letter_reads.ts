@@ -15,7 +15,7 @@ const STEP_BYTES = 1024 * 1024;
 /** Initial memory reservation of a step, in bytes. */
 const FIRST_RESERVATION_BYTES = 1024 * 1024;
 /** Number of in-memory copies of a message: in the read buffer, in its new batch, and in the append. */
-const COPIES = 3;
+const COPIES_PER_MESSAGE = 3;
 
 /** Aborts a step that has exceeded its memory reservation. */
 class StepTooLargeError extends Error {
@@ -39,7 +39,7 @@ export async function withDeadLetterMemory<T>(
   for (let bytes = FIRST_RESERVATION_BYTES;;) {
     const reservation = await pool.reserve(bytes, { owner: quotaOwner });
     const grow = (readBytes: number) => {
-      const neededBytes = COPIES * readBytes;
+      const neededBytes = COPIES_PER_MESSAGE * readBytes;
       if (neededBytes <= reservation.bytes) return;
       if (pool.usedBytes > reservation.bytes || pool.waiting > 0) {
         const more = pool.tryReserve(neededBytes - reservation.bytes, quotaOwner);
@@ -91,15 +91,15 @@ export class DeadLetterReads {
     offsets: readonly number[],
   ): Promise<{ messages: Message[]; end: number }> {
     const { decompression } = this.#routes;
-    const offset = offsets[0]!, wantedEnd = offsets.at(-1)! + 1;
-    const count = wantedEnd - offset;
+    const offset = offsets[0]!, endOffset = offsets.at(-1)! + 1;
+    const count = endOffset - offset;
     const { bytes, firstOffset } = await readRecords(this.#routes, partition, { offset, count });
     this.#readBytes += bytes.length;
     this.#onGrowth(this.#readBytes + this.#decompressedBytes);
     const messages: Message[] = [];
     const records = new RecordReader(bytes);
     let end = firstOffset, next = 0;
-    while (end < wantedEnd && this.#decompressedBytes < STEP_BYTES && records.next()) {
+    while (end < endOffset && this.#decompressedBytes < STEP_BYTES && records.next()) {
       const record = { bytes: bytes.subarray(records.recordStart, records.end), firstOffset: end };
       end += records.offsets;
       if (offsets[next]! >= end) continue;
@@ -111,12 +111,12 @@ export class DeadLetterReads {
         messages.push(reader.message());
         next++;
       }
-      if (reader.isCut) return { messages, end: offsets[next]! };
+      if (reader.isThrottled) return { messages, end: offsets[next]! };
       while (offsets[next]! < end) next++;
       if (reader.bytes.buffer === bytes.buffer) continue;
       this.#decompressedBytes += reader.bytes.length;
       this.#onGrowth(this.#readBytes + this.#decompressedBytes);
     }
-    return { messages, end: Math.max(offset, Math.min(end, wantedEnd)) };
+    return { messages, end: Math.max(offset, Math.min(end, endOffset)) };
   }
 }

@@ -37,7 +37,7 @@ import type { Run } from "./queue_types.ts";
 import { DELIVER_AFTER, TARGET_QUEUE_HEADER } from "./control_headers.ts";
 import type { NodeContext } from "../contract/mod.ts";
 
-const HEADER = "__dlq.errors.";
+const HEADER_PREFIX = "__dlq.errors.";
 /** Maximum number of bytes that are decoded from a dead-letter header. */
 const HEADER_BYTES_MAX = 1024;
 /** Maximum number of dead letters that one read returns. */
@@ -47,11 +47,11 @@ const STEP_DEAD_LETTERS_MAX = 512;
 /** Maximum number of reads from the source partition in one step. */
 const STEP_READS_MAX = 32;
 /** Messages at most this many offsets apart are fetched in one read. */
-const NEAR_OFFSETS = 256;
+const READ_GAP_OFFSETS_MAX = 256;
 /** Minimum retention that a dead-letter topic inherits, in milliseconds. Operators need time to notice a failure. */
 const RETENTION_MS_MIN = 14 * 86_400_000;
 /** Value of the `omitted` header, for a dead letter that must not contain a copy of its message. */
-const OMITTED = "the source topic has remote.storage.enable=false, and this topic is backed up";
+const OMIT_REASON = "the source topic has remote.storage.enable=false, and this topic is backed up";
 const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder();
 
@@ -111,25 +111,25 @@ interface EncodedDeadLetter extends Omit<DeadMessage, "message"> {
  * committed. The result is empty if the quota owner has exceeded its quota in the meantime.
  */
 export async function sendDeadLetters(
-  parts: DeadLetterDeps,
+  deps: DeadLetterDeps,
   source: DeadLetterSource & { settings: QueueSettings },
   runs: readonly Run[],
 ): Promise<{ topic: string; deadLetters: SentDeadLetter[] }> {
   const { index, quotaOwner, queue, settings } = source;
   const topic = settings.valueOf(GROUP_SETTINGS.deadLetterTopic);
-  authorizeDeadLetters(parts, source);
-  const info = await parts.routes.mustFindPartition(partitionName(queue.topic, index));
-  const target = await ensureDeadLetterTopic(parts, topic, { queue, source: info.topic });
+  authorizeDeadLetters(deps, source);
+  const info = await deps.routes.mustFindPartition(partitionName(queue.topic, index));
+  const target = await ensureDeadLetterTopic(deps, topic, { queue, source: info.topic });
   const wantsCopy = settings.valueOf(GROUP_SETTINGS.copiesMessage);
   // ⛔ Don't copy a message from a topic that is excluded from backup into a topic that is backed up. Otherwise any
   // worker could cause the message to be uploaded by rejecting it.
   const isOmitted = wantsCopy && !isBackedUp(info.topic) && isBackedUp(target);
   const isCopied = wantsCopy && !isOmitted;
-  const appends = parts.broker().openAppends();
-  const { decompression } = parts.routes;
+  const appends = deps.broker().openAppends();
+  const { decompression } = deps.routes;
   const encode = ({ message, offset, run }: DeadMessage): EncodedDeadLetter => {
-    const batch = deadLetterOf(parts, { ...source, run, offset, isOmitted }, message);
-    charge(parts, quotaOwner, batch);
+    const batch = deadLetterOf(deps, { ...source, run, offset, isOmitted }, message);
+    charge(deps, quotaOwner, batch);
     return { batch, isCopy: message !== null, offset, run };
   };
   const send = ({ batch, isCopy, offset, run }: EncodedDeadLetter): Promise<SentDeadLetter> => {
@@ -143,23 +143,23 @@ export async function sendDeadLetters(
     );
   };
   const step = async (reads: DeadLetterReads) => {
-    if (copyDelayMs(parts, quotaOwner) > 0) return [];
+    if (copyDelayMs(deps, quotaOwner) > 0) return [];
     const first = firstMessagesOf(runs);
-    const dead = isCopied ? await withMessages(reads, info, first) : first;
+    const dead = isCopied ? await loadMessages(reads, info, first) : first;
     if (dead.length === 0) {
       throw new UnavailableError(`partition ${info.name} is temporarily unreadable`);
     }
     const afterRead = decompression.maybeYieldAfterCopy(reads.decompressedBytes);
     if (afterRead !== undefined) await afterRead;
     // ⛔ Check and charge the quota without an `await` in between. Otherwise all partitions could pass at once.
-    if (copyDelayMs(parts, quotaOwner) > 0) return [];
+    if (copyDelayMs(deps, quotaOwner) > 0) return [];
     const deadLetters = dead.map(encode);
     const encodedBytes = deadLetters.reduce((sum, { batch }) => sum + batch.length, 0);
     const afterEncoding = decompression.maybeYieldAfterCopy(encodedBytes);
     if (afterEncoding !== undefined) await afterEncoding;
     return await allOf(deadLetters.map(send));
   };
-  return { topic, deadLetters: await withDeadLetterMemory(parts.routes, { quotaOwner, step }) };
+  return { topic, deadLetters: await withDeadLetterMemory(deps.routes, { quotaOwner, step }) };
 }
 
 /** Returns how long the user's quota delays further dead letters and redriven copies, in milliseconds. */
@@ -182,7 +182,7 @@ function firstMessagesOf(runs: readonly Run[]): DeadMessage[] {
 }
 
 /** Reads the messages for as many leading elements of `dead` as fit into one step, and returns those elements. */
-async function withMessages(
+async function loadMessages(
   reads: DeadLetterReads,
   partition: PartitionInfo,
   dead: readonly DeadMessage[],
@@ -193,7 +193,7 @@ async function withMessages(
   for (let left = STEP_READS_MAX; left > 0 && !reads.isFull && found.length < dead.length; left--) {
     const offsets = [dead[found.length]!.offset];
     for (const { offset } of dead.slice(found.length + 1)) {
-      if (offset - offsets.at(-1)! > NEAR_OFFSETS) break;
+      if (offset - offsets.at(-1)! > READ_GAP_OFFSETS_MAX) break;
       offsets.push(offset);
     }
     const { end, messages } = await reads.read(partition.name, offsets);
@@ -236,7 +236,7 @@ async function ensureDeadLetterTopic(
 }
 
 function deadLetterOf(
-  parts: DeadLetterDeps,
+  deps: DeadLetterDeps,
   { index, isOmitted, offset, queue, run }: DeadLetterSource & {
     run: Run;
     offset: number;
@@ -244,7 +244,7 @@ function deadLetterOf(
   },
   copied: Message | null,
 ): Uint8Array {
-  const own = Object.entries({
+  const dlqHeaders = Object.entries({
     topic: queue.topic,
     partition: index,
     offset,
@@ -252,12 +252,12 @@ function deadLetterOf(
     "delivery.count": run.attempts,
     message: run.cause,
     "queue.id": queue.id,
-    ...isOmitted && { omitted: OMITTED },
-  }).map(([name, value]) => ({ name: HEADER + name, value: ENCODER.encode(`${value}`) }));
+    ...isOmitted && { omitted: OMIT_REASON },
+  }).map(([name, value]) => ({ name: HEADER_PREFIX + name, value: ENCODER.encode(`${value}`) }));
   const { headers = [], key = null, value = null } = copied ?? {};
   // ⛔ The id includes the time of the failure. A redriven message may fail again, and that must not be deduplicated.
   const id = `letter ${queue.id} ${index} ${offset} ${run.dateMs}`;
-  return idempotentBatchOf(parts, id, { key, value, headers: [...own, ...headers] });
+  return idempotentBatchOf(deps, id, { key, value, headers: [...dlqHeaders, ...headers] });
 }
 
 /**
@@ -265,7 +265,7 @@ function deadLetterOf(
  * or with false if the topic permanently rejects it.
  */
 export async function appendRedrivenCopy(
-  parts: DeadLetterDeps,
+  deps: DeadLetterDeps,
   { index, quotaOwner, queue }: DeadLetterSource,
   { copy, deadLetterOffset, offset }: FoundDeadLetter,
 ): Promise<boolean> {
@@ -274,10 +274,10 @@ export async function appendRedrivenCopy(
     ...copy!.headers.filter(({ name }) => name !== TARGET_QUEUE_HEADER && name !== DELIVER_AFTER),
   ];
   const id = `again ${queue.id} ${index} ${offset} ${deadLetterOffset}`;
-  const batch = idempotentBatchOf(parts, id, { ...copy!, headers });
-  charge(parts, quotaOwner, batch);
+  const batch = idempotentBatchOf(deps, id, { ...copy!, headers });
+  charge(deps, quotaOwner, batch);
   try {
-    await parts.broker().openAppends().append(partitionName(queue.topic, index), batch);
+    await deps.broker().openAppends().append(partitionName(queue.topic, index), batch);
     return true;
   } catch (error) {
     if (isPermanentRejection(error)) return false;
@@ -317,15 +317,15 @@ export async function findDeadLetters(
   const deadLetters = messages.flatMap(
     ({ headers, key, offset: deadLetterOffset, timestampMs, value }) => {
       const textOf = (name: string) => {
-        const value = headers.find((header) => header.name === HEADER + name)?.value;
+        const value = headers.find((header) => header.name === HEADER_PREFIX + name)?.value;
         return value ? DECODER.decode(value.subarray(0, HEADER_BYTES_MAX)) : "";
       };
       const numberOf = (name: string) =>
         /^\d{1,15}$/.test(textOf(name)) ? Number(textOf(name)) : null;
       const offset = numberOf("offset"), partition = numberOf("partition");
-      const isOwn = numberOf("queue.id") === queue.id && partition === (index ?? partition);
-      if (!isOwn || offset === null || partition === null) return [];
-      const copied = headers.filter(({ name }) => !name.startsWith(HEADER));
+      const isFromQueue = numberOf("queue.id") === queue.id && partition === (index ?? partition);
+      if (!isFromQueue || offset === null || partition === null) return [];
+      const copied = headers.filter(({ name }) => !name.startsWith(HEADER_PREFIX));
       const copy = key || value || copied.length > 0 ? { key, value, headers: copied } : null;
       const attempts = numberOf("delivery.count") ?? 0, reason = textOf("message");
       return [{ deadLetterOffset, partition, offset, attempts, reason, timestampMs, copy }];

@@ -37,23 +37,23 @@ export class DelayListCache {
   readonly bounds: ListBounds;
   /** Runs one merge at a time. */
   readonly merges = new SerialTasks();
-  readonly #held: BoundedMap<StoredList, CachedPart>;
+  readonly #cache: BoundedMap<StoredList, CachedPart>;
 
   /** @param bytesMax Size of the part cache, in bytes. A merge uses up to 13 MB more. */
   constructor(bytesMax: number, bounds: ListBounds = LIST_BOUNDS) {
-    this.#held = new BoundedMap(Math.floor(bytesMax / bounds.partBytes));
+    this.#cache = new BoundedMap(Math.floor(bytesMax / bounds.partBytes));
     this.bounds = bounds;
   }
 
   /** Returns the list's current part, if it is cached. */
-  held(list: StoredList): CachedPart | undefined {
-    const held = this.#held.get(list);
-    return held?.part === list.part ? held : undefined;
+  cached(list: StoredList): CachedPart | undefined {
+    const cached = this.#cache.get(list);
+    return cached?.part === list.part ? cached : undefined;
   }
 
   /** Caches a part. If the cache is full, evicts the part that was read first. */
-  hold(list: StoredList, held: CachedPart): void {
-    this.#held.renew(list, held);
+  put(list: StoredList, cached: CachedPart): void {
+    this.#cache.renew(list, cached);
   }
 }
 
@@ -69,29 +69,29 @@ export class DelayListReader {
   readonly #onChange: () => void;
   #isReading = false;
   #isMerging = false;
-  #isListWanted = false;
+  #isListPending = false;
   #busyUntilMs = 0;
-  #hasEnded = false;
+  #isClosed = false;
 
-  /** @param own `onChange` is called when {@link advance} has more work, or when the runs have capacity again. */
+  /** @param options `onChange` is called when {@link advance} has more work, or when the runs have capacity again. */
   constructor(
     partition: PartitionQueues,
-    own: { queue: string; state: QueueState; onChange: () => void },
+    options: { queue: string; state: QueueState; onChange: () => void },
   ) {
     this.#partition = partition;
-    this.#subject = `${partition.name}, queue ${own.queue}`;
-    this.#state = own.state;
-    this.#lists = new DelayLists(own.state, partition.parts.lists.bounds);
-    this.#onChange = own.onChange;
+    this.#subject = `${partition.name}, queue ${options.queue}`;
+    this.#state = options.state;
+    this.#lists = new DelayLists(options.state, partition.deps.lists.bounds);
+    this.#onChange = options.onChange;
   }
 
   end(): void {
-    this.#hasEnded = true;
+    this.#isClosed = true;
   }
 
   /** Whether a read or write in progress may make messages available shortly. */
   isBusy({ nowMs }: CurrentTime): boolean {
-    const isAwaited = this.#isReading || (this.#isListWanted && this.#state.capacity === 0);
+    const isAwaited = this.#isReading || (this.#isListPending && this.#state.capacity === 0);
     return isAwaited && nowMs < this.#busyUntilMs;
   }
 
@@ -106,17 +106,17 @@ export class DelayListReader {
 
   /** Moves delayed runs to a new list if necessary. Call it before a state record is encoded. */
   beforeRecord(at: CurrentTime): void {
-    this.#isListWanted = false;
+    this.#isListPending = false;
     if (!this.needsList(at)) return;
     this.#lists.addList(at);
-    this.#partition.parts.clock.soon(this.#onChange);
+    this.#partition.deps.clock.soon(this.#onChange);
   }
 
   /** Moves due messages into runs and starts merges. Returns the maximum time until the next call, in milliseconds. */
   advance(at: CurrentTime): number {
     const lists = this.#lists, { stored } = this.#state;
-    if (!this.#isListWanted && this.needsList(at)) {
-      this.#isListWanted = true;
+    if (!this.#isListPending && this.needsList(at)) {
+      this.#isListPending = true;
       this.#busyUntilMs = at.nowMs + BUSY_MS_MAX;
       this.#partition.changed();
     }
@@ -126,7 +126,7 @@ export class DelayListReader {
     const { firstSegment } = this.#partition;
     for (const list of before) if (!list.unsaved && list.segment < firstSegment) lists.drop(list);
     const ms = this.#pull(at);
-    if (stored.lost > lost) this.#partition.parts.onLost(stored.lost - lost);
+    if (stored.lost > lost) this.#partition.deps.onLost(stored.lost - lost);
     // Persist a dropped list. Otherwise the next leader would count its messages as lost again.
     if (stored.lists !== before) this.#partition.changed();
     if (!this.#isMerging && lists.toMerge().length > 0) this.#mergeAll();
@@ -135,28 +135,28 @@ export class DelayListReader {
 
   #pull(at: CurrentTime): number {
     const lists = this.#lists;
-    for (let wanted: number | undefined, list; (list = lists.next) !== undefined;) {
+    for (let pullCount: number | undefined, list; (list = lists.next) !== undefined;) {
       if (list.head.dateMs > at.dateMs) return list.head.dateMs - at.dateMs;
-      if ((wanted ??= lists.wanted) === 0) break;
-      const held = this.#partition.parts.lists.held(list);
-      if (held === undefined) {
+      if ((pullCount ??= lists.pullCount) === 0) break;
+      const cached = this.#partition.deps.lists.cached(list);
+      if (cached === undefined) {
         if (!this.#isReading) this.#readNext(list, at);
         break;
       }
-      wanted -= lists.pull(list, held.reader, wanted);
+      pullCount -= lists.pull(list, cached.reader, pullCount);
     }
     return Infinity;
   }
 
   /** Reads the list's current part into the cache, retrying indefinitely. */
   async #readNext(list: StoredList, { nowMs }: CurrentTime): Promise<void> {
-    const { clock, delayJob, lists, random } = this.#partition.parts;
+    const { clock, delayJob, lists, random } = this.#partition.deps;
     const { part } = list;
     this.#isReading = true;
     this.#busyUntilMs = nowMs + BUSY_MS_MAX;
-    for (let failures = 0; !this.#hasEnded && this.#state.stored.lists.includes(list);) {
+    for (let failures = 0; !this.#isClosed && this.#state.stored.lists.includes(list);) {
       try {
-        lists.hold(list, {
+        lists.put(list, {
           part,
           reader: await delayJob.track(this.#read(list, part), this.#subject),
         });
@@ -182,10 +182,10 @@ export class DelayListReader {
   }
 
   async #mergeAll(): Promise<void> {
-    const partition = this.#partition, { clock, delayJob, lists, random } = partition.parts;
+    const partition = this.#partition, { clock, delayJob, lists, random } = partition.deps;
     const subject = `${this.#subject}, merge`;
     this.#isMerging = true;
-    for (let failures = 0; !this.#hasEnded && this.#lists.toMerge().length > 0;) {
+    for (let failures = 0; !this.#isClosed && this.#lists.toMerge().length > 0;) {
       const merge = () => delayJob.track(this.#merge(() => this.#lists.toMerge()), subject);
       const isDone = partition.hasDiskSpace() &&
         await lists.merges.run(merge).then(() => true, () => false);
@@ -208,7 +208,7 @@ export class DelayListReader {
           `not enough disk space to rewrite the delayed-message index of partition ${this.#subject}`,
         );
       }
-      await partition.parts.lists.merges.run(() => this.#merge(oldest));
+      await partition.deps.lists.merges.run(() => this.#merge(oldest));
     }
   }
 
@@ -219,11 +219,11 @@ export class DelayListReader {
     if (partition.hasUnsavedLists) await partition.commit();
     const sources = choose(), writer = lists.newWriter();
     const read = (list: StoredList, part: number) =>
-      partition.parts.clock.scheduler.next("background").then(() => this.#read(list, part));
+      partition.deps.clock.scheduler.next("background").then(() => this.#read(list, part));
     await mergeLists(sources, { mark: this.#state.stored.mark, read, writer });
     const { lost } = this.#state.stored;
     lists.replace(sources, writer);
-    partition.parts.onLost(this.#state.stored.lost - lost);
+    partition.deps.onLost(this.#state.stored.lost - lost);
     this.#onChange();
     await partition.commit();
   }

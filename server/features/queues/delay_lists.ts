@@ -28,7 +28,7 @@ export const DELAYED_MAX = 16_000_000;
 export const LISTS_MAX = 128;
 /**
  * Maximum number of remaining parts in a list that is merged. The merged list must fit into one append, because
- * frequent segment rollovers could keep interrupting a longer write.
+ * frequent segment rolls could keep interrupting a longer write.
  */
 const MERGED_PARTS_MAX = 96;
 
@@ -52,14 +52,14 @@ export class DelayLists {
   needsList(at: CurrentTime): boolean {
     const state = this.#state, { lists } = state.stored;
     // When memory is low, even one delayed message would block new messages.
-    const runsDelayed = state.held >= state.heldMax ? 0 : this.#bounds.runsDelayed;
+    const runsDelayed = state.pendingCount >= state.pendingMax ? 0 : this.#bounds.runsDelayed;
     if (state.unacquired <= runsDelayed || lists.length >= LISTS_MAX) return false;
-    const expiredLease = state.overdueRuns(at).reduce(
+    const overdueCount = state.overdueRuns(at).reduce(
       (sum, { end, first }) => sum + end - first,
       0,
     );
-    const delayed = state.counts(at).delayed - expiredLease;
-    return delayed > runsDelayed && leftIn(lists) + delayed <= DELAYED_MAX;
+    const delayed = state.counts(at).delayed - overdueCount;
+    return delayed > runsDelayed && remainingIn(lists) + delayed <= DELAYED_MAX;
   }
 
   /** Moves the delayed runs to a new list. ⛔ This is atomic, so a state record contains each message exactly once. */
@@ -107,12 +107,12 @@ export class DelayLists {
    * Number of messages to move from the lists into runs now. It is 0 until the previously moved messages have been
    * delivered, so that messages are delivered in due-time order.
    */
-  get wanted(): number {
+  get pullCount(): number {
     const state = this.#state, { mark, runs } = state.stored;
-    const isAhead = runs.some(({ cause, dateMs }) =>
+    const hasUndelivered = runs.some(({ cause, dateMs }) =>
       cause === null && dateMs > 0 && dateMs <= mark.dateMs
     );
-    return isAhead ? 0 : Math.min(state.capacity, 2 * this.#bounds.runsDelayed);
+    return hasUndelivered ? 0 : Math.min(state.capacity, 2 * this.#bounds.runsDelayed);
   }
 
   /**
@@ -152,10 +152,10 @@ export class DelayLists {
   toMerge(): StoredList[] {
     const { lists } = this.#state.stored, { merged } = this.#bounds;
     if (lists.length < merged) return [];
-    const short = lists.filter(({ part, parts }) => parts - part <= MERGED_PARTS_MAX)
+    const mergeable = lists.filter(({ part, parts }) => parts - part <= MERGED_PARTS_MAX)
       .sort((a, b) => a.left - b.left);
-    const classes = Map.groupBy(short, ({ left }) => left.toString(merged).length);
-    return classes.values().find(({ length }) => length >= merged)?.slice(0, merged) ?? [];
+    const sizeClasses = Map.groupBy(mergeable, ({ left }) => left.toString(merged).length);
+    return sizeClasses.values().find(({ length }) => length >= merged)?.slice(0, merged) ?? [];
   }
 
   /**
@@ -164,7 +164,7 @@ export class DelayLists {
    */
   replace(sources: readonly StoredList[], merged: PartsWriter): void {
     const { stored } = this.#state;
-    const left = leftIn(sources);
+    const left = remainingIn(sources);
     const isDropped = sources.some((list) => list.left > 0 && !stored.lists.includes(list));
     if (left === 0 || isDropped) return;
     if (merged.head === null) return sources.forEach((list) => list.left > 0 && this.drop(list));
@@ -175,12 +175,12 @@ export class DelayLists {
   /** Counts the messages in lists. A list's messages are counted as due only when all of them are due. */
   counts({ dateMs }: CurrentTime): { due: number; delayed: number } {
     const { lists } = this.#state.stored;
-    const due = leftIn(lists.filter(({ lastMs }) => lastMs <= dateMs));
-    return { due, delayed: leftIn(lists) - due };
+    const due = remainingIn(lists.filter(({ lastMs }) => lastMs <= dateMs));
+    return { due, delayed: remainingIn(lists) - due };
   }
 }
 
-function leftIn(lists: readonly StoredList[]): number {
+function remainingIn(lists: readonly StoredList[]): number {
   return lists.reduce((sum, { left }) => sum + left, 0);
 }
 

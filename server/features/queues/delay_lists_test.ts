@@ -120,6 +120,6 @@ Deno.test("DelayListCache bounds the number of cached parts", () => {
   const bytesMax = 1024 * 1024, node = new DelayListCache(bytesMax);
   const length = bytesMax / node.bounds.partBytes + 1;
   const lists = Array.from({ length }, () => ({ part: 0 }) as StoredList);
-  for (const list of lists) node.hold(list, { part: 0, reader: null });
-  assert.deepEqual(lists.filter((list) => node.held(list) === undefined).length, 1);
+  for (const list of lists) node.put(list, { part: 0, reader: null });
+  assert.deepEqual(lists.filter((list) => node.cached(list) === undefined).length, 1);
 });

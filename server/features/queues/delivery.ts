@@ -19,7 +19,7 @@ export const DELIVERY_UNLIMITED = 1_000_000_000;
  */
 export const FREE_CLOSES_MAX = 6;
 
-/** Each failed attempt divides the limit by this factor. With five attempts, the retries' limits are 512, 64, 8, 1. */
+/** Each failed attempt divides the limit by this factor. The last four retries allow 512, 64, 8 and 1 messages. */
 const SHRINK_FACTOR = 8;
 /** After this many graceful closes, a message is delivered alone. */
 const ISOLATE_AFTER_CLOSES = 4;

@@ -30,30 +30,30 @@ export class EndedLeases {
   allowance: SpanAllowance | null = null;
   /** Ended leases, oldest first. */
   readonly #spans: { first: number; end: number; holder: string; ending: LeaseEnding }[] = [];
-  readonly #dead: Span[] = [];
-  /** Messages before this offset may have been dead-lettered without an entry in `#dead`. */
+  readonly #deadLettered: Span[] = [];
+  /** Messages before this offset may have been dead-lettered without an entry in `#deadLettered`. */
   #unknownBefore: number;
   /** No message at or after this offset is dead-lettered or has an entry. */
-  #knownBefore: number;
+  #trackedEnd: number;
 
   /** @param unknownBefore An earlier leader may have dead-lettered messages before this offset. */
   constructor(unknownBefore: number) {
-    this.#unknownBefore = this.#knownBefore = unknownBefore;
+    this.#unknownBefore = this.#trackedEnd = unknownBefore;
   }
 
   /** Records a timely accept, but only if an older entry for the message could contradict it. */
   accepted(span: Span, holder: string): void {
-    if (span.first < this.#knownBefore) this.add(span, { holder, ending: "accept" });
+    if (span.first < this.#trackedEnd) this.add(span, { holder, ending: "accept" });
   }
 
   recordDeadLetter({ end, first }: Span): void {
-    this.#knownBefore = Math.max(this.#knownBefore, end);
-    const evicted = this.#push(this.#dead, { first, end });
+    this.#trackedEnd = Math.max(this.#trackedEnd, end);
+    const evicted = this.#push(this.#deadLettered, { first, end });
     this.#unknownBefore = Math.max(this.#unknownBefore, evicted?.end ?? 0);
   }
 
   add({ end, first }: Span, { ending, holder }: { holder: string; ending: LeaseEnding }): void {
-    if (ending !== "accept") this.#knownBefore = Math.max(this.#knownBefore, end);
+    if (ending !== "accept") this.#trackedEnd = Math.max(this.#trackedEnd, end);
     const last = this.#spans.at(-1);
     if (last?.end === first && last.holder === holder && last.ending === ending) last.end = end;
     else this.#push(this.#spans, { first, end, holder, ending });
@@ -61,16 +61,16 @@ export class EndedLeases {
 
   /** Appends an entry. Returns the evicted entry, if any. */
   #push<T>(list: T[], entry: T): T | undefined {
-    const isFull = list.length >= SPANS_MAX || (list.length >= SPANS_MIN && this.#count() === 0);
+    const isFull = list.length >= SPANS_MAX || (list.length >= SPANS_MIN && this.#account() === 0);
     const evicted = isFull ? list.shift() : undefined;
     list.push(entry);
-    this.#count();
+    this.#account();
     return evicted;
   }
 
   /** Reports the number of entries to the memory allowance. Returns how many more entries fit. */
-  #count(): number {
-    return this.allowance?.hold(this.#spans.length + this.#dead.length) ?? Infinity;
+  #account(): number {
+    return this.allowance?.hold(this.#spans.length + this.#deadLettered.length) ?? Infinity;
   }
 
   /** Indexes the entries for a span in one pass, so that each lookup takes constant time. */
@@ -82,7 +82,7 @@ export class EndedLeases {
       marks.fill(value, Math.max(0, span.first - first), span.end - first);
     };
     for (const span of this.#spans) if (span.holder === holder) mark(endings, span, span.ending);
-    for (const span of this.#dead) mark(dead, span, true);
+    for (const span of this.#deadLettered) mark(dead, span, true);
     return {
       endingOf: (offset) => endings[offset - first],
       mayBeDeadLettered: (offset) => offset < this.#unknownBefore || dead[offset - first] === true,
@@ -92,6 +92,6 @@ export class EndedLeases {
   /** Clears the lease history. Dead-lettered messages stay recorded, because they can still be redriven. */
   clear(): void {
     this.#spans.length = 0;
-    this.#count();
+    this.#account();
   }
 }

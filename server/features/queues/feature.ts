@@ -29,29 +29,29 @@ export interface QueuesFeature extends Feature<{ readonly queues: Queues }> {
 export function queuesFeature(context: NodeContext): QueuesFeature {
   const { bugs, clock, config, isLive, logger, memory, metadata, random, routes } = context;
   const dates = () => clock.currentWallTimes();
-  const guardedClock = new GuardedClock(clock, { bugs, part: "queues", random });
-  const parts = { clock: guardedClock, dates, logger, metadata, routes, random };
+  const guardedClock = new GuardedClock(clock, { bugs, name: "queues", random });
+  const deps = { clock: guardedClock, dates, logger, metadata, routes, random };
   const bytes = memory.bytesOf("queues");
   const pendingMessageMemory = new PendingMessageMemory((1 - DELAY_LIST_FRACTION) * bytes);
   memory.observe("queues", () => pendingMessageMemory.usedBytes);
   const liveNodes = () => [...metadata.state.nodes.keys()].filter(isLive);
   const isolation = new MemberIsolation({ clock, routes, liveNodes });
-  const led = new LeaderQueues({
+  const leader = new LeaderQueues({
     ...context,
-    ...parts,
+    ...deps,
     lists: new DelayListCache(DELAY_LIST_FRACTION * bytes, config.bounds?.lists),
     pendingMessageMemory,
   });
   const topicOf = (id: number) => metadata.state.queues.byId.get(id)?.topic;
-  const forwarded = new ForwardedTakes({ ...parts, led, topicOf });
-  const meter = new QueueMeter({ clock, metadata, led });
+  const forwarded = new ForwardedTakes({ ...deps, leader, topicOf });
+  const meter = new QueueMeter({ clock, metadata, leader });
   return {
-    calls: { queues: new Queues({ ...parts, led, forwarded, isolation, isLive }) },
-    endpoints: [serveQueues({ ...parts, led }), isolation.endpoints, forwarded.endpoints],
+    calls: { queues: new Queues({ ...deps, leader, forwarded, isolation, isLive }) },
+    endpoints: [serveQueues({ ...deps, leader }), isolation.endpoints, forwarded.endpoints],
     metrics: meter.metrics,
-    metadataChanged: (change) => led.metadataChanged(change),
-    stop: () => led.stop(),
-    leader: led,
+    metadataChanged: (change) => leader.metadataChanged(change),
+    stop: () => leader.stop(),
+    leader,
     report: () => meter.now(),
   };
 }

@@ -69,7 +69,7 @@ interface ServedTake extends Pick<LocalTakeRequest, "id" | "quotaOwner"> {
 export interface ForwardedTakesDeps {
   readonly clock: Clock;
   readonly routes: Pick<Routes, "nodeId" | "peers">;
-  readonly led: LeaderQueues;
+  readonly leader: LeaderQueues;
   /** Returns the queue's topic, or `undefined` if the queue was deleted. */
   readonly topicOf: (queueId: number) => string | undefined;
 }
@@ -79,9 +79,9 @@ export class ForwardedTakes {
   readonly #deps: ForwardedTakesDeps;
   /** Makes the ids unique across nodes and restarts. */
   readonly #idPrefix: string;
-  #count = 0;
+  #nextId = 0;
   /** The ids to cancel, by leader. */
-  readonly #cancelled: Map<number, string[]> = new Map();
+  readonly #cancelQueues: Map<number, string[]> = new Map();
   /** Served requests by requesting node and id, oldest first. */
   readonly #served: Map<number, Map<string, ServedTake>> = new Map();
 
@@ -106,7 +106,7 @@ export class ForwardedTakes {
     node: number,
     { waitMs, wanted }: { wanted: LocalTakeRequest; waitMs: number | null },
   ): Promise<LocallyAcquired | null> {
-    const { clock, routes } = this.#deps, takeId = `${this.#idPrefix}${this.#count++}`;
+    const { clock, routes } = this.#deps, takeId = `${this.#idPrefix}${this.#nextId++}`;
     let response: LocallyAcquired | null = null;
     try {
       const call = TAKE_RPC.take.call(routes.peers, node, { ...wanted, takeId });
@@ -118,32 +118,32 @@ export class ForwardedTakes {
   }
 
   #cancel(node: number, takeId: string): void {
-    const waiting = this.#cancelled.get(node);
-    if (waiting === undefined) this.#sendCancellations(node, [takeId]);
-    else if (waiting.length < TAKES_MAX) waiting.push(takeId);
+    const queuedIds = this.#cancelQueues.get(node);
+    if (queuedIds === undefined) this.#sendCancellations(node, [takeId]);
+    else if (queuedIds.length < TAKES_MAX) queuedIds.push(takeId);
   }
 
   /** Sends the queued cancellations to a node, with retries. Never rejects. */
-  async #sendCancellations(node: number, waiting: string[]): Promise<void> {
-    const { clock, led, routes } = this.#deps;
-    this.#cancelled.set(node, waiting);
-    for (let retries = 0; waiting.length > 0 && retries < RETRIES_MAX && !led.isStopped;) {
-      const sent = [...waiting];
+  async #sendCancellations(node: number, queuedIds: string[]): Promise<void> {
+    const { clock, leader, routes } = this.#deps;
+    this.#cancelQueues.set(node, queuedIds);
+    for (let retries = 0; queuedIds.length > 0 && retries < RETRIES_MAX && !leader.isStopped;) {
+      const sent = [...queuedIds];
       try {
         await TAKE_RPC.cancel.call(routes.peers, node, sent);
-        waiting.splice(0, sent.length);
+        queuedIds.splice(0, sent.length);
         retries = 0;
       } catch {
         retries++;
         await sleep(clock, RETRY_MS);
       }
     }
-    this.#cancelled.delete(node);
+    this.#cancelQueues.delete(node);
   }
 
   /** ⛔ Registers the request synchronously, because its cancellation may be the next RPC. */
   #serve(request: LocalTakeRequest, from: number): Promise<LocallyAcquired> {
-    const { id, quotaOwner, takeId = "" } = request, taking = this.#deps.led.take(request);
+    const { id, quotaOwner, takeId = "" } = request, taking = this.#deps.leader.take(request);
     const served = this.#served.get(from) ?? new BoundedMap<string, ServedTake>(TAKES_MAX);
     const partitions = taking.then(({ acquired }) => {
       if (acquired.length === 0) served.delete(takeId);
@@ -154,13 +154,13 @@ export class ForwardedTakes {
   }
 
   async #releaseUndelivered(takeId: string, from: number): Promise<void> {
-    const { led, topicOf } = this.#deps, served = this.#served.get(from)?.get(takeId);
+    const { leader, topicOf } = this.#deps, served = this.#served.get(from)?.get(takeId);
     if (served === undefined) return;
     const { id, partitions, quotaOwner } = served, indexes = await partitions, topic = topicOf(id);
     if (topic === undefined) return;
     await Promise.all(indexes.map((index) => {
       const partition = partitionName(topic, index);
-      return led.change({ id, partition, quotaOwner }, (queue) => queue.cancelTake(takeId));
+      return leader.change({ id, partition, quotaOwner }, (queue) => queue.cancelTake(takeId));
     }));
   }
 }

@@ -41,7 +41,7 @@ const RETRY_MS = 5000;
 /** Serializes and rate-limits the reads of all scanners on a node. */
 export class ScanLimiter {
   readonly #clock: Clock;
-  #last: Promise<unknown> = Promise.resolve();
+  #lastRead: Promise<unknown> = Promise.resolve();
   #bytes = BURST_BYTES;
   #refilledMs = 0;
 
@@ -54,8 +54,8 @@ export class ScanLimiter {
    * burst remain.
    */
   run(read: () => Promise<number>, reserveBytes: number): Promise<boolean> {
-    const before = this.#last;
-    const result = before.then(async () => {
+    const previous = this.#lastRead;
+    const result = previous.then(async () => {
       const nowMs = this.#clock.nowMs();
       this.#bytes = Math.min(BURST_BYTES, this.#bytes + (nowMs - this.#refilledMs) * BYTES_PER_MS);
       this.#refilledMs = nowMs;
@@ -64,8 +64,8 @@ export class ScanLimiter {
       this.#bytes = Math.max(-BURST_BYTES, this.#bytes - Math.max(bytes, READ_COST_BYTES_MIN));
       return true;
     });
-    const ended = result.catch(() => {});
-    this.#last = before.then(() => withLimit(this.#clock, READ_WAIT_MS_MAX, ended));
+    const settled = result.catch(() => {});
+    this.#lastRead = previous.then(() => withLimit(this.#clock, READ_WAIT_MS_MAX, settled));
     return result;
   }
 }
@@ -88,10 +88,10 @@ export class GapScanner {
   #first = 0;
   #reads: { end: number; sizeBytes: number }[] = [];
   /** The inputs that the gaps depend on. The scan restarts if one of them changes. */
-  #basis: { compaction?: object | undefined; isUncommitted?: boolean } = {};
+  #scanInputs: { compaction?: object | undefined; isUncommitted?: boolean } = {};
   #scanning: Promise<boolean> | null = null;
   #timer: Timer | null = null;
-  #hasEnded = false;
+  #isClosed = false;
 
   constructor(partition: PartitionQueues, queue: ScannedQueue) {
     this.#partition = partition;
@@ -99,7 +99,7 @@ export class GapScanner {
   }
 
   end(): void {
-    this.#hasEnded = true;
+    this.#isClosed = true;
     this.#timer?.cancel();
   }
 
@@ -115,9 +115,9 @@ export class GapScanner {
 
   /** Schedules a scan for when the queue is idle. Call it when the partition has new data or the queue has advanced. */
   schedule(afterMs: number = IDLE_MS): void {
-    if (this.#timer !== null || this.#hasEnded) return;
+    if (this.#timer !== null || this.#isClosed) return;
     const { stored } = this.#queue.state, { next } = stored;
-    this.#timer = this.#partition.parts.clock.after(afterMs, async () => {
+    this.#timer = this.#partition.deps.clock.after(afterMs, async () => {
       this.#timer = null;
       if (stored.next !== next) this.schedule();
       else if (!await this.scan({ isForReport: false })) this.schedule(RETRY_MS);
@@ -126,13 +126,13 @@ export class GapScanner {
 
   /** Scans the window and advances the queue past a leading gap. Returns whether it completed. Never rejects. */
   scan({ isForReport }: { isForReport: boolean }): Promise<boolean> {
-    const { name, parts: { scanJob } } = this.#partition;
+    const { name, deps: { scanJob } } = this.#partition;
     return this.#scanning ??= this.#scan(isForReport).catch((error) => {
       if (!isNotLeading(error)) scanJob.failed(error, name);
       return false;
     }).then((isComplete) => {
       this.#scanning = null;
-      if (isComplete || this.#hasEnded) scanJob.forget(name);
+      if (isComplete || this.#isClosed) scanJob.forget(name);
       return isComplete;
     });
   }
@@ -146,8 +146,8 @@ export class GapScanner {
       const reserveBytes = !isForReport ? BURST_BYTES / 2 : isTail ? -Infinity : 0;
       const span = { first, end };
       const read = () => this.#read(span, isUncommitted);
-      if (!await partition.parts.scans.run(read, reserveBytes)) return false;
-      if (this.#scannedEnd <= first || this.#hasEnded) return false;
+      if (!await partition.deps.scans.run(read, reserveBytes)) return false;
+      if (this.#scannedEnd <= first || this.#isClosed) return false;
     }
     return true;
   }
@@ -158,11 +158,11 @@ export class GapScanner {
 
   get #isWindowFull(): boolean {
     const bytes = this.#reads.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
-    return bytes >= WINDOW_BYTES_MAX || this.#gaps.length >= this.#countGaps();
+    return bytes >= WINDOW_BYTES_MAX || this.#gaps.length >= this.#updateGapLimit();
   }
 
   /** Reports the number of gaps to the memory allowance. Returns the maximum number of gaps to track. */
-  #countGaps(): number {
+  #updateGapLimit(): number {
     const { length } = this.#gaps;
     return Math.min(GAPS_MAX, Math.max(SPANS_MIN, length + this.#queue.allowance.hold(length)));
   }
@@ -171,13 +171,13 @@ export class GapScanner {
   #advance(isUncommitted: boolean): number {
     const partition = this.#partition, { state } = this.#queue, { stored } = state;
     const { first } = partition.readableRange();
-    const { compaction } = partition.parts.routes.partitionNow(partition.name)!;
-    const isSame = compaction === this.#basis.compaction &&
-      isUncommitted === this.#basis.isUncommitted;
+    const { compaction } = partition.deps.routes.partitionNow(partition.name)!;
+    const isSame = compaction === this.#scanInputs.compaction &&
+      isUncommitted === this.#scanInputs.isUncommitted;
     if (!isSame || stored.next < this.#first) [this.#gaps, this.#reads] = [[], []];
-    this.#basis = { compaction, isUncommitted };
+    this.#scanInputs = { compaction, isUncommitted };
     this.#gaps = this.#gaps.filter(({ end }) => end > stored.next);
-    this.#countGaps();
+    this.#updateGapLimit();
     const [gap] = this.#gaps;
     if (gap !== undefined && gap.first <= stored.next) {
       // Persist the skip, so that the next leader doesn't count these offsets as lost either.
@@ -192,7 +192,7 @@ export class GapScanner {
 
   async #read(span: Span, isUncommitted: boolean): Promise<number> {
     const partition = this.#partition;
-    const read = await partition.parts.reads.read(this, partition.name, {
+    const read = await partition.deps.reads.read(this, partition.name, {
       first: span.first,
       end: span.end,
       aheadEnd: span.end,
@@ -210,7 +210,7 @@ export class GapScanner {
   #add({ end, first, messages, sizeBytes, unreadable }: ReadSpan): void {
     // ⛔ Q22: unreadable messages are not gaps. A take request counts them as lost; a gap would hide the loss.
     const found = [...messages, ...unreadable].sort((a, b) => a.first - b.first);
-    const gapsMax = this.#countGaps();
+    const gapsMax = this.#updateGapLimit();
     let after = first, scannedEnd = end;
     for (const span of [...found, { first: end, end }]) {
       if (span.first > end) break;
@@ -220,7 +220,7 @@ export class GapScanner {
       scannedEnd = Math.min(after, end);
       break;
     }
-    this.#countGaps();
+    this.#updateGapLimit();
     // Merge small reads to bound the length of the list.
     const last = this.#reads.at(-1);
     if (last === undefined || last.sizeBytes >= READ_BYTES_MAX) {

@@ -62,7 +62,7 @@ const DEAD_LETTER_BACKOFF = new Backoff({ minMs: 50, maxMs: 5000 });
 /** Maximum interval between quota checks while dead letters are throttled, in milliseconds. */
 const QUOTA_CHECK_MS = 500;
 /** Time for which reports show an invalid `deliver-after`, in milliseconds. */
-const INVALID_SHOWN_MS = 3_600_000;
+const INVALID_REPORT_MS = 3_600_000;
 /** Clock skew above which reports show a problem, in milliseconds. */
 const CLOCK_SKEW_MS_MAX = 60_000;
 /** Maximum time that a report waits for the gap scan, in milliseconds. */
@@ -94,7 +94,7 @@ export class LeaderQueue {
   readonly #gapAllowance: SpanAllowance;
   readonly #leaseAllowance: SpanAllowance;
   /** Serializes take requests. Concurrent ones would read the same messages. */
-  readonly #taking = new SerialTasks();
+  readonly #takeTasks = new SerialTasks();
   #timer: { timer: Timer; atMs: number } | null = null;
   /** No lease expires before this time. */
   #expiresMs = 0;
@@ -110,7 +110,7 @@ export class LeaderQueue {
   #invalid = { atMs: -Infinity, problem: "" };
   /** Number of messages that are currently charged to `PendingMessageMemory`. */
   #countedMessages = 0;
-  #hasEnded = false;
+  #isClosed = false;
 
   constructor(partition: PartitionQueues, { info, state }: { info: QueueInfo; state: QueueState }) {
     this.#partition = partition;
@@ -123,7 +123,7 @@ export class LeaderQueue {
       onChange: () => this.#tick(),
     });
     const settings = () => this.#settings;
-    const { endedLeases, gaps } = partition.parts.pendingMessageMemory;
+    const { endedLeases, gaps } = partition.deps.pendingMessageMemory;
     const allowance = this.#gapAllowance = new SpanAllowance(gaps, info.owner);
     this.gaps = new GapScanner(partition, { name: info.name, state, settings, allowance });
     state.limitEndedLeases(this.#leaseAllowance = new SpanAllowance(endedLeases, info.owner));
@@ -132,8 +132,8 @@ export class LeaderQueue {
   }
 
   end(): void {
-    this.#hasEnded = true;
-    this.#countMemory();
+    this.#isClosed = true;
+    this.#updateMemoryUsage();
     this.#timer?.timer.cancel();
     this.lists.end();
     this.gaps.end();
@@ -142,7 +142,7 @@ export class LeaderQueue {
   }
 
   get #settings(): QueueSettings {
-    return this.#partition.parts.settingsOf(this.#info);
+    return this.#partition.deps.settingsOf(this.#info);
   }
 
   /** Whether a take request may find a message now. */
@@ -157,18 +157,18 @@ export class LeaderQueue {
   }
 
   /** Acquires messages for a worker, without writing to the log. */
-  take(wanted: TimedTakeRequest): Promise<AcquiredMessages[]> {
-    return this.#taking.run(() => this.#take(wanted));
+  take(request: TimedTakeRequest): Promise<AcquiredMessages[]> {
+    return this.#takeTasks.run(() => this.#take(request));
   }
 
-  async #take(wanted: TimedTakeRequest): Promise<AcquiredMessages[]> {
+  async #take(request: TimedTakeRequest): Promise<AcquiredMessages[]> {
     const all: AcquiredMessages[] = [];
-    const delivery = { ...wanted };
+    const delivery = { ...request };
     try {
       for (let reads = 0; reads < READS_MAX && hasCapacity(delivery); reads++) {
         const { count } = delivery;
         const offsets = reads > 0 && all.length === 0 ? Math.max(count, SKIPPED_OFFSETS) : count;
-        const acquired = await this.#takeSome(delivery, offsets);
+        const acquired = await this.#takeOneRead(delivery, offsets);
         if (acquired === null) break;
         if (acquired.spans.length > 0) {
           all.push(acquired);
@@ -183,46 +183,46 @@ export class LeaderQueue {
   }
 
   /** Acquires the messages of one read. Returns `null` if there is nothing to read, or the next batch doesn't fit. */
-  async #takeSome(wanted: TimedTakeRequest, offsets: number): Promise<AcquiredMessages | null> {
+  async #takeOneRead(request: TimedTakeRequest, offsets: number): Promise<AcquiredMessages | null> {
     const partition = this.#partition, state = this.#state, policy = this.#settings;
     const { at: before, end } = this.#update();
     const next = state.nextToRead(end, before, policy);
     if (next === null) return null;
-    const leftMs = wanted.deadlineMs - before.nowMs;
-    const reading = leftMs > 0 && partition.parts.reads.read(this, partition.name, {
+    const leftMs = request.deadlineMs - before.nowMs;
+    const reading = leftMs > 0 && partition.deps.reads.read(this, partition.name, {
       aheadEnd: next.end,
-      hasBatch: wanted.delivered > 0,
+      hasBatch: request.delivered > 0,
       // A message beyond `end` was first delivered under a different isolation level.
       isUncommitted: policy.isUncommitted || next.first >= end,
       first: next.first,
       end: Math.min(next.end, next.first + offsets),
-      bytesMax: Math.min(wanted.bytesMax, READ_BYTES_MAX),
+      bytesMax: Math.min(request.bytesMax, READ_BYTES_MAX),
       dateMs: before.dateMs,
       queue: this.#info.name,
     });
     // ⛔ The requesting node stops waiting at the deadline. Messages acquired later would be stuck until lease expiry.
-    if (!reading || !await withLimit(partition.parts.clock, leftMs, reading)) {
+    if (!reading || !await withLimit(partition.deps.clock, leftMs, reading)) {
       throw new UnavailableError(`timed out reading ${partition.name}`);
     }
     const read = await reading;
     try {
-      if (wanted.delivered > 0 && read.end <= read.first) return null;
+      if (request.delivered > 0 && read.end <= read.first) return null;
       partition.requireLeader();
       const at = partition.now();
-      const { holder, isPortable, session, takeId, worker } = wanted;
-      const untilMs = at.nowMs + (wanted.leaseMs ?? policy.leaseMs);
+      const { holder, isPortable, session, takeId, worker } = request;
+      const untilMs = at.nowMs + (request.leaseMs ?? policy.leaseMs);
       const lease = { holder, session, takeId, worker, untilMs, isPortable, isPersistent: false };
       const { next: from } = state.stored;
-      this.#countMemory(); // other queues may have used memory during the read
-      for (const span of read.unreadable) partition.parts.onLost(state.loseWaiting(span));
-      const { count, delivered, isBusy } = wanted;
+      this.#updateMemoryUsage(); // other queues may have used memory during the read
+      for (const span of read.unreadable) partition.deps.onLost(state.loseWaiting(span));
+      const { count, delivered, isBusy } = request;
       const spans = state.take(read, { count, delivered, isBusy, lease }, { at, policy });
-      this.#countMemory();
+      this.#updateMemoryUsage();
       const deliveryMax = state.deliveryMaxFor(spans, policy);
       for (const { end, first } of read.unreadable) {
         const count = Math.max(0, Math.min(end, state.stored.next) - Math.max(first, from));
         state.stored.lost += count;
-        partition.parts.onLost(count);
+        partition.deps.onLost(count);
       }
       // Persist the loss. Otherwise the next leader would count it again.
       if (read.unreadable.length > 0) partition.changed();
@@ -233,9 +233,9 @@ export class LeaderQueue {
       for (const { dateMs } of read.messages) if (dateMs > 0) ms = Math.min(ms, dateMs - at.dateMs);
       this.#scheduleTick(at, ms);
       const span = { first: spans[0]?.first ?? 0, end: spans.at(-1)?.end ?? 0 };
-      const lent = wanted.onBorrowed && read.lend(span, wanted.onBorrowed);
+      const lent = request.onBorrowed && read.lend(span, request.onBorrowed);
       const records = isPortable
-        ? messagesWith(read, span, partition.parts.crc32c)
+        ? messagesWith(read, span, partition.deps.crc32c)
         : recordsWith(read, { ...span, first: lent?.end ?? span.first });
       const sizeBytes = Math.max(records.bytes.length + (lent?.bytes.length ?? 0), read.sizeBytes);
       return {
@@ -314,8 +314,8 @@ export class LeaderQueue {
   }
 
   /**
-   * See {@link QueueState.cancelTake}. This also works during a segment rollover, because an unresponsive node causes
-   * both lost responses and rollovers.
+   * See {@link QueueState.cancelTake}. This also works during a segment roll, because an unresponsive node causes
+   * both lost responses and segment rolls.
    */
   async cancelTake(takeId: string): Promise<void> {
     if (!this.#state.cancelTake(takeId)) return;
@@ -361,7 +361,7 @@ export class LeaderQueue {
   async purge(): Promise<void> {
     const { end } = this.#update();
     this.#state.purge(end);
-    this.#countMemory();
+    this.#updateMemoryUsage();
     this.#invalid.atMs = -Infinity;
     await this.#partition.commit();
   }
@@ -370,12 +370,12 @@ export class LeaderQueue {
   #update(): { at: CurrentTime; end: number } {
     const { end, first } = this.#partition.readableRange(this.#settings);
     const at = this.#partition.now();
-    this.#countMemory();
+    this.#updateMemoryUsage();
     if (this.#state.stored.lists.length > 0) this.#scheduleTick(at, this.lists.advance(at));
     const { next } = this.#state.stored;
     const lost = this.#state.skipTo(first, this.gaps.messagesIn({ first: next, end: first }));
     if (lost > 0 || next < first) {
-      this.#partition.parts.onLost(lost);
+      this.#partition.deps.onLost(lost);
       this.#partition.changed();
       this.#scheduleTick(at, 0); // there may be capacity to pull from the delay lists now
     }
@@ -387,17 +387,17 @@ export class LeaderQueue {
   }
 
   /** Reports the queue's number of in-memory messages to the node, and updates its limit. */
-  #countMemory(): void {
-    const { pendingMessageMemory } = this.#partition.parts, { owner } = this.#info;
-    const held = this.#hasEnded ? 0 : this.#state.held;
-    pendingMessageMemory.add(owner, held - this.#countedMessages);
-    this.#countedMessages = held;
-    this.#state.heldMax = held + pendingMessageMemory.capacityFor(owner, held);
+  #updateMemoryUsage(): void {
+    const { pendingMessageMemory } = this.#partition.deps, { owner } = this.#info;
+    const pendingCount = this.#isClosed ? 0 : this.#state.pendingCount;
+    pendingMessageMemory.add(owner, pendingCount - this.#countedMessages);
+    this.#countedMessages = pendingCount;
+    this.#state.pendingMax = pendingCount + pendingMessageMemory.capacityFor(owner, pendingCount);
   }
 
   /** Updates memory accounting, timers and dead-lettering after the runs have changed, and wakes workers. */
   #onRunsChanged(at: CurrentTime): void {
-    this.#countMemory();
+    this.#updateMemoryUsage();
     const { runs } = this.#state.stored;
     this.#expiresMs = runs.reduce((ms, { lease }) => Math.min(ms, lease?.untilMs ?? ms), Infinity);
     this.#scheduleTick(at, Math.min(this.lists.advance(at), this.#state.msUntilChange(at)));
@@ -406,27 +406,27 @@ export class LeaderQueue {
   }
 
   #wakeWorkers(): void {
-    this.#countMemory();
+    this.#updateMemoryUsage();
     try {
       // Without this check, every acknowledgement would wake all waiting workers.
       if (!this.hasWork()) return;
     } catch {
-      // A rollover is in progress. Wake the workers, so that they retry.
+      // A segment roll is in progress. Wake the workers, so that they retry.
     }
-    this.#partition.parts.onWork(this.#info.id, this.#partition.name);
+    this.#partition.deps.onWork(this.#info.id, this.#partition.name);
   }
 
   /** Sets the timer to fire after at most `ms`. */
   #scheduleTick({ nowMs }: CurrentTime, ms: number): void {
     const delayMs = Math.min(Math.max(Math.ceil(ms), 1), TIMER_MS_MAX);
     const atMs = nowMs + delayMs;
-    if (ms === Infinity || this.#hasEnded || (this.#timer?.atMs ?? Infinity) <= atMs) return;
+    if (ms === Infinity || this.#isClosed || (this.#timer?.atMs ?? Infinity) <= atMs) return;
     this.#timer?.timer.cancel();
-    this.#timer = { atMs, timer: this.#partition.parts.clock.after(delayMs, () => this.#tick()) };
+    this.#timer = { atMs, timer: this.#partition.deps.clock.after(delayMs, () => this.#tick()) };
   }
 
   #tick(): void {
-    if (this.#hasEnded) return;
+    if (this.#isClosed) return;
     this.#timer?.timer.cancel();
     this.#timer = null;
     this.#expiresMs = 0;
@@ -451,12 +451,12 @@ export class LeaderQueue {
 
   /** Writes all dead letters, retrying indefinitely. A message stays in its run until its dead letter is committed. */
   async #deadLetterAll(): Promise<void> {
-    const { clock, deadLetterJob, random } = this.#partition.parts;
+    const { clock, deadLetterJob, random } = this.#partition.deps;
     const subject = `${this.#partition.name}, queue ${this.#info.name}`;
     this.#isDeadLettering = true;
-    for (let failures = 0; !this.#hasEnded;) {
+    for (let failures = 0; !this.#isClosed;) {
       try {
-        const delayMs = await deadLetterJob.track(this.#deadLetterSome(), subject);
+        const delayMs = await deadLetterJob.track(this.#deadLetterStep(), subject);
         if (delayMs === null) break;
         failures = 0;
         // Cap the sleep, because the quota may be raised or another user may reject a message.
@@ -474,7 +474,7 @@ export class LeaderQueue {
   }
 
   /** Writes one step of dead letters. Returns the throttle time in milliseconds, or `null` if none are left. */
-  async #deadLetterSome(): Promise<number | null> {
+  async #deadLetterStep(): Promise<number | null> {
     const partition = this.#partition, state = this.#state;
     const archiving = state.stored.runs.filter(({ cause }) => cause !== null);
     if (archiving.length === 0) return null;
@@ -489,7 +489,7 @@ export class LeaderQueue {
     if (settings.hasDeadLetters) {
       const delays = [...quotaOwners.keys()].map((quotaOwner) => ({
         quotaOwner,
-        ms: copyDelayMs(partition.parts, quotaOwner),
+        ms: copyDelayMs(partition.deps, quotaOwner),
       }));
       const { ms, quotaOwner } = delays.reduce((first, each) => each.ms < first.ms ? each : first);
       if (ms > DEAD_LETTER_BACKOFF.maxMs) {
@@ -499,7 +499,7 @@ export class LeaderQueue {
       if (ms > 0) return ms;
       const source = { queue: this.#info, index: partition.index, quotaOwner, settings };
       const { deadLetters, topic } = await sendDeadLetters(
-        partition.parts,
+        partition.deps,
         source,
         quotaOwners.get(quotaOwner)!,
       );
@@ -546,7 +546,7 @@ export class LeaderQueue {
     const partition = this.#partition, state = this.#state;
     if (mayRead && state.stored.next < this.#update().end) {
       const scan = this.gaps.scan({ isForReport: true });
-      await withLimit(partition.parts.clock, SCAN_WAIT_MS_MAX, scan);
+      await withLimit(partition.deps.clock, SCAN_WAIT_MS_MAX, scan);
     }
     const { at, end } = this.#update();
     const { dead, deadLetterRanges, lost, next, retried, runs } = state.stored;
@@ -575,20 +575,20 @@ export class LeaderQueue {
         this.#timingProblem(at),
       workers: [...workers].map(([worker, acquired]) => ({ worker, acquired })),
       oldestMs: oldest < end && (mayRead || this.#oldest.offset === oldest)
-        ? await this.#timeOf(oldest)
+        ? await this.#timestampOf(oldest)
         : null,
     };
   }
 
   #memoryProblem(end: number): string | null {
-    const { held, heldMax, stored } = this.#state;
-    if (held < heldMax || stored.next >= end) return null;
+    const { pendingCount, pendingMax, stored } = this.#state;
+    if (pendingCount < pendingMax || stored.next >= end) return null;
     return `the queue's owner has reached its memory limit for pending messages on the leader, ` +
       `so delivery is throttled: acknowledge pending messages, or increase --memory`;
   }
 
   #timingProblem({ dateMs, nowMs }: CurrentTime): string | null {
-    if (nowMs - this.#invalid.atMs <= INVALID_SHOWN_MS) return this.#invalid.problem;
+    if (nowMs - this.#invalid.atMs <= INVALID_REPORT_MS) return this.#invalid.problem;
     const { lists, runs } = this.#state.stored;
     const { ms } = retentionOf(this.#partition.topic);
     const latestMs = Math.max(
@@ -608,9 +608,9 @@ export class LeaderQueue {
       `so delayed messages may be late: synchronize the nodes' clocks`;
   }
 
-  async #timeOf(offset: number): Promise<number | null> {
+  async #timestampOf(offset: number): Promise<number | null> {
     if (this.#oldest.offset !== offset) {
-      const { name, parts: { routes } } = this.#partition;
+      const { name, deps: { routes } } = this.#partition;
       const message = await readMessage(routes, name, offset).catch(() => null);
       if (message === null) return null;
       this.#oldest = { offset, timestampMs: message?.timestampMs ?? -1 };

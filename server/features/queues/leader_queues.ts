@@ -86,7 +86,7 @@ export class LeaderQueues {
   readonly #ready: Map<number, ReadyPartitions> = new Map();
   readonly #settings: WeakMap<QueueInfo, QueueSettings> = new WeakMap();
   /** Number of partition reports in progress that may read the log. */
-  #reading = 0;
+  #readers = 0;
   #isStopped = false;
 
   constructor(
@@ -132,7 +132,7 @@ export class LeaderQueues {
   metadataChanged(change: Change | null): void {
     if (this.#partitions.size + this.#ready.size + this.#empty.size === 0) return;
     const { partitions, queues } = this.#deps.metadata.state;
-    if (change?.kind === "partition") return this.#follow(change.partition);
+    if (change?.kind === "partition") return this.#syncPartition(change.partition);
     if (change !== null && change.kind !== "queues") return;
     for (const [id, ready] of this.#ready) {
       if (queues.byId.has(id)) continue;
@@ -140,20 +140,20 @@ export class LeaderQueues {
       ready.wake();
     }
     for (const name of this.#empty) if (!this.#hasQueues(name)) this.#empty.delete(name);
-    for (const name of [...this.#partitions.keys()]) this.#follow(name);
-    if (change === null) { for (const name of partitions.keys()) this.#follow(name); }
+    for (const name of [...this.#partitions.keys()]) this.#syncPartition(name);
+    if (change === null) { for (const name of partitions.keys()) this.#syncPartition(name); }
   }
 
-  #follow(name: string): void {
+  #syncPartition(name: string): void {
     const { metadata: { state }, routes } = this.#deps;
     if (this.#partitions.get(name)?.follow() === false) this.#partitions.delete(name);
     const partition = state.partitions.get(name);
     if (partition === undefined) return;
-    const isHere = openSegmentOf(partition).leader === routes.nodeId;
-    if (!isHere) this.#empty.delete(name);
+    const isLocalLeader = openSegmentOf(partition).leader === routes.nodeId;
+    if (!isLocalLeader) this.#empty.delete(name);
     for (const { id } of state.queues.of(partition.topic.name).values()) {
       // If leadership has moved away, wake the local waiters so that they find the new leader.
-      if (isHere) this.#ready.get(id)?.add(name);
+      if (isLocalLeader) this.#ready.get(id)?.add(name);
       else this.#ready.get(id)?.wake();
     }
   }
@@ -176,8 +176,8 @@ export class LeaderQueues {
 
   /** Returns whether this node leads the partition and it never had a message. If so, tracks it in `#empty`. */
   #trackIfEmpty(name: string): boolean {
-    const led = this.#deps.routes.segments.led(name);
-    if (led?.highWatermark !== 0 || !led.writer.mayBeEnd) return false;
+    const segment = this.#deps.routes.segments.leaderSegment(name);
+    if (segment?.highWatermark !== 0 || !segment.writer.isActiveLeader) return false;
     this.#empty.add(name);
     return true;
   }
@@ -236,7 +236,7 @@ export class LeaderQueues {
     const ready = this.#readyOf(info);
     const { version } = ready;
     const all = metadata.state.topics.get(info.topic)?.partitions ?? [];
-    const wanted = request.partitions &&
+    const requested = request.partitions &&
       new Set(request.partitions.map((index) => all[index]?.name));
     const visited = new Set<string>();
     const startMs = clock.nowMs(), deadlineMs = startMs + REQUEST_TIMEOUT_MS / 2;
@@ -245,7 +245,7 @@ export class LeaderQueues {
     let isPartial = false, isDeferred = false, problem: string | null = null;
     const { deferred, partitions } = ready;
     for (const name of deferred.size === 0 ? partitions : [...deferred, ...partitions]) {
-      if (visited.has(name) || wanted?.has(name) === false) continue;
+      if (visited.has(name) || requested?.has(name) === false) continue;
       const isDone = !hasCapacity(delivery) || visited.size === VISITS_MAX;
       if (isDone || clock.nowMs() > startMs + TAKE_MS) {
         isPartial = true;
@@ -263,11 +263,11 @@ export class LeaderQueues {
           ? this.#partitionOf(name)
           : undefined;
         const queue = partition &&
-          (partition.opened(info.id) ?? await this.#openSoon(partition, info));
+          (partition.opened(info.id) ?? await this.#openWithTimeout(partition, info));
         if (queue) queue.quotaOwner = request.quotaOwner;
-        for (const some of await queue?.take(delivery) ?? []) {
-          acquired.push(some);
-          addTo(delivery, some);
+        for (const messages of await queue?.take(delivery) ?? []) {
+          acquired.push(messages);
+          addTo(delivery, messages);
         }
         mayHaveMore = queue?.hasWork() ?? false;
         isPartial ||= mayHaveMore;
@@ -289,12 +289,12 @@ export class LeaderQueues {
   #readyOf(info: QueueInfo): ReadyPartitions {
     return this.#ready.getOrInsertComputed(info.id, () => {
       const ready = new ReadyPartitions();
-      for (const led of this.#ledOf(info)) if (!this.#isIdle(info, led)) ready.add(led.name);
+      for (const p of this.#localPartitions(info)) if (!this.#isIdle(info, p)) ready.add(p.name);
       return ready;
     });
   }
 
-  #ledOf({ topic }: QueueInfo): PartitionInfo[] {
+  #localPartitions({ topic }: QueueInfo): PartitionInfo[] {
     const { metadata, routes: { nodeId } } = this.#deps;
     const partitions = metadata.state.topics.get(topic)?.partitions ?? [];
     return partitions.filter((partition) => openSegmentOf(partition).leader === nodeId);
@@ -313,7 +313,7 @@ export class LeaderQueues {
   }
 
   /** Opens a queue with a timeout, so that a partition with unreadable state doesn't block the others. */
-  async #openSoon(partition: PartitionQueues, info: QueueInfo): Promise<LeaderQueue> {
+  async #openWithTimeout(partition: PartitionQueues, info: QueueInfo): Promise<LeaderQueue> {
     if (!partition.isOpening(info.id)) {
       await withLimit(this.#deps.clock, TAKE_MS, partition.open(info));
     }
@@ -348,17 +348,17 @@ export class LeaderQueues {
       const info = metadata.state.queues.byId.get(id) ?? await this.#mustFind(id).catch(() => null);
       if (info !== null) infos.push(info);
     }
-    const places = infos.values().flatMap((info) =>
-      this.#ledOf(info).map((led) => ({ info, led }))
+    const targets = infos.values().flatMap((info) =>
+      this.#localPartitions(info).map((target) => ({ info, target }))
     );
     const reports: PartitionQueueReport[] = [], slow = new Set<Promise<unknown>>();
     const startMs = clock.nowMs();
-    await forEachConcurrently(places, async ({ info, led }) => {
+    await forEachConcurrently(targets, async ({ info, target }) => {
       if (clock.scheduler.isTimeUp) await clock.scheduler.next("request");
-      if (this.#isIdle(info, led)) return reports.push(emptyReport(info.id, led.index));
-      const isOpen = this.#partitions.get(led.name)?.opened(info.id) !== undefined;
+      if (this.#isIdle(info, target)) return reports.push(emptyReport(info.id, target.index));
+      const isOpen = this.#partitions.get(target.name)?.opened(info.id) !== undefined;
       if (!isOpen && clock.nowMs() > startMs + REPORT_MS) return;
-      const reported = this.#reportOf(info, { led, readsUntilMs: startMs + REPORT_READS_MS })
+      const reported = this.#reportOf(info, { target, readsUntilMs: startMs + REPORT_READS_MS })
         .then((each) => reports.push(each), () => {}).finally(() => slow.delete(reported));
       slow.add(reported);
       // An unreadable partition must not block the others.
@@ -371,21 +371,21 @@ export class LeaderQueues {
 
   async #reportOf(
     info: QueueInfo,
-    { led, readsUntilMs }: { led: PartitionInfo; readsUntilMs: number },
+    { target, readsUntilMs }: { target: PartitionInfo; readsUntilMs: number },
   ): Promise<PartitionQueueReport> {
-    const partition = this.#partitionOf(led.name);
+    const partition = this.#partitionOf(target.name);
     if (partition === undefined) {
-      throw new NotLeaderError(`this node is not the leader of ${led.name}`);
+      throw new NotLeaderError(`this node is not the leader of ${target.name}`);
     }
-    if (this.#trackIfEmpty(led.name)) {
+    if (this.#trackIfEmpty(target.name)) {
       await partition.begin(info);
-      if (this.#isIdle(info, led)) return emptyReport(info.id, led.index);
+      if (this.#isIdle(info, target)) return emptyReport(info.id, target.index);
     }
     const queue = partition.opened(info.id) ?? await partition.open(info);
-    const mayRead = this.#reading < REPORTS_READING_MAX && this.#deps.clock.nowMs() < readsUntilMs;
+    const mayRead = this.#readers < REPORTS_READING_MAX && this.#deps.clock.nowMs() < readsUntilMs;
     if (!mayRead) return await queue.report({ mayRead });
-    this.#reading++;
-    return await queue.report({ mayRead }).finally(() => this.#reading--);
+    this.#readers++;
+    return await queue.report({ mayRead }).finally(() => this.#readers--);
   }
 
   /** Finds a queue, and refreshes metadata if the requesting node's may be newer. @throws {UnknownQueueError} */

@@ -167,10 +167,10 @@ export class MemberIsolation {
   async #claim(key: string): Promise<boolean> {
     const { liveNodes, routes } = this.#deps;
     const others = liveNodes().filter((node) => node !== routes.nodeId);
-    const all = await Promise.all(
+    const statuses = await Promise.all(
       others.map((node) => this.#queryStatus(node, { key, isClaim: true })),
     );
-    return !all.some(({ isBusy }) => isBusy);
+    return !statuses.some(({ isBusy }) => isBusy);
   }
 
   /** Removes the ended claims of other nodes. Returns whether any claim remains. */

@@ -77,31 +77,31 @@ export interface QueueDeps extends DeadLetterDeps {
 export class PartitionQueues {
   readonly name: string;
   readonly index: number;
-  readonly parts: QueueDeps;
+  readonly deps: QueueDeps;
   /** The user that requested the last change. It is charged for a state record in which no queue has changed. */
   lastCaller = "";
   readonly #nodeEpoch: string;
   readonly #topicEpoch: number;
   /** The open segment for which the in-memory state is valid. */
   #segment: number;
-  #hasEnded = false;
+  #isClosed = false;
   /** Queue states by id, or `null` until they are loaded from the log. */
   #states: Map<number, QueueState> | null = null;
   #loading: Promise<void> | null = null;
   #loadedBytes = 0;
   readonly #queues: Map<number, LeaderQueue> = new Map();
-  readonly #begun: Set<number> = new Set();
+  readonly #initializedIds: Set<number> = new Set();
   readonly #opening: Map<number, Promise<LeaderQueue>> = new Map();
   /** Resolves when the next state record is committed. `null` if there are no unwritten changes. */
-  #next: PromiseWithResolvers<void> | null = null;
+  #nextWrite: PromiseWithResolvers<void> | null = null;
   #isWriting = false;
   /** Tracks the persisted state. If `#lastRecord` is `null`, the next record is a snapshot. */
   readonly #chain = new RecordChain();
   #lastRecord: RecordLocation | null = null;
 
-  constructor(parts: QueueDeps, partition: PartitionInfo) {
+  constructor(deps: QueueDeps, partition: PartitionInfo) {
     const open = openSegmentOf(partition);
-    this.parts = parts;
+    this.deps = deps;
     this.name = partition.name;
     this.index = partition.index;
     this.#topicEpoch = partition.topicEpoch;
@@ -111,7 +111,7 @@ export class PartitionQueues {
 
   /** Handles a metadata change of the partition or its queues. Returns false if that has closed this instance. */
   follow(): boolean {
-    const { metadata: { state }, routes } = this.parts;
+    const { metadata: { state }, routes } = this.deps;
     const partition = state.partitions.get(this.name);
     const open = partition?.topicEpoch === this.#topicEpoch ? openSegmentOf(partition) : null;
     const isOwnedLocally = open?.leader === routes.nodeId &&
@@ -130,14 +130,14 @@ export class PartitionQueues {
   }
 
   #dropDeleted(): void {
-    const { byId, lastId } = this.parts.metadata.state.queues;
+    const { byId, lastId } = this.deps.metadata.state.queues;
     for (const id of this.#states?.keys() ?? []) {
       // ⛔ After a restart, local metadata may be older than the log. An id above `lastId` is new, not deleted.
       if (id > lastId || byId.has(id)) continue;
       // Write a new state record, because the last one pins the segments that contain the queue's delay lists.
       if (this.#states!.get(id)!.stored.lists.length > 0) this.changed();
       this.#states!.delete(id);
-      this.#begun.delete(id);
+      this.#initializedIds.delete(id);
       this.#queues.get(id)?.end();
       this.#queues.delete(id);
     }
@@ -145,22 +145,22 @@ export class PartitionQueues {
 
   /** Stops all deliveries and writes. */
   end(): void {
-    this.#hasEnded = true;
+    this.#isClosed = true;
     for (const queue of this.#queues.values()) queue.end();
-    this.#next?.reject(this.#notLeading());
-    this.#next = null;
+    this.#nextWrite?.reject(this.#notLeaderError());
+    this.#nextWrite = null;
   }
 
   /** Called when the partition has new messages. */
   onNewData(): void {
     for (const [id, queue] of this.#queues) {
       queue.gaps.schedule();
-      this.parts.onWork(id, this.name);
+      this.deps.onWork(id, this.name);
     }
   }
 
   now(): CurrentTime {
-    const { clock, dates } = this.parts;
+    const { clock, dates } = this.deps;
     return {
       nowMs: clock.nowMs(),
       dateMs: dates().earliestMs,
@@ -170,7 +170,7 @@ export class PartitionQueues {
 
   /** The difference between local time and cluster time, in milliseconds. */
   get skewMs(): number {
-    const { earliestMs, latestMs } = this.parts.dates();
+    const { earliestMs, latestMs } = this.deps.dates();
     return latestMs - earliestMs;
   }
 
@@ -182,16 +182,16 @@ export class PartitionQueues {
    * @throws {NotLeaderError | SegmentClosedError}
    */
   requireLeader(): OpenSegment {
-    const led = this.parts.routes.segments.led(this.name);
-    if (this.#hasEnded || led?.number !== this.#segment) throw this.#notLeading();
-    led.writer.mustAccept();
+    const led = this.deps.routes.segments.leaderSegment(this.name);
+    if (this.#isClosed || led?.number !== this.#segment) throw this.#notLeaderError();
+    led.writer.ensureWritable();
     return led;
   }
 
   /** Returns the range of readable offsets. @throws like {@link requireLeader}. */
   readableRange({ isUncommitted = false } = {}): { first: number; end: number } {
     const { highWatermark, readableEndOffset, lastStableOffset } = this.requireLeader();
-    const first = logStartOffsetOf(this.parts.routes.partitionNow(this.name)!);
+    const first = logStartOffsetOf(this.deps.routes.partitionNow(this.name)!);
     return {
       first,
       end: Math.min(readableEndOffset, isUncommitted ? highWatermark : lastStableOffset),
@@ -200,17 +200,17 @@ export class PartitionQueues {
 
   /** The topic's current metadata. Use it only while this node is the leader. */
   get topic(): TopicInfo {
-    return this.parts.routes.partitionNow(this.name)!.topic;
+    return this.deps.routes.partitionNow(this.name)!.topic;
   }
 
   /** The number of the oldest segment. */
   get firstSegment(): number {
-    return this.parts.routes.partitionNow(this.name)?.segments[0]?.number ?? 0;
+    return this.deps.routes.partitionNow(this.name)?.segments[0]?.number ?? 0;
   }
 
   /** Whether the disks have free space for delay lists. */
   hasDiskSpace(): boolean {
-    return this.parts.routes.segments.led(this.name)?.queues.hasDiskSpace ?? true;
+    return this.deps.routes.segments.leaderSegment(this.name)?.queues.hasDiskSpace ?? true;
   }
 
   /** Whether the next append includes new delay lists. */
@@ -224,8 +224,8 @@ export class PartitionQueues {
     return all;
   }
 
-  #notLeading(): NotLeaderError {
-    return new NotLeaderError(`node ${this.parts.routes.nodeId} is not the leader of ${this.name}`);
+  #notLeaderError(): NotLeaderError {
+    return new NotLeaderError(`node ${this.deps.routes.nodeId} is not the leader of ${this.name}`);
   }
 
   /** Returns the queue if it is already open. */
@@ -248,18 +248,18 @@ export class PartitionQueues {
 
   /** Commits the queue's start offset without opening it. Used for empty partitions. */
   async begin(info: QueueInfo): Promise<void> {
-    if (this.#begun.has(info.id)) return;
-    await this.#begin(info);
-    this.#begun.add(info.id);
+    if (this.#initializedIds.has(info.id)) return;
+    await this.#initState(info);
+    this.#initializedIds.add(info.id);
   }
 
   /** Whether {@link begin} has succeeded. */
   hasBegun(id: number): boolean {
-    return this.#begun.has(id);
+    return this.#initializedIds.has(id);
   }
 
   async #open(info: QueueInfo): Promise<LeaderQueue> {
-    const state = await this.#begin(info);
+    const state = await this.#initState(info);
     this.requireLeader();
     const queue = new LeaderQueue(this, { info, state });
     this.#queues.set(info.id, queue);
@@ -267,7 +267,7 @@ export class PartitionQueues {
     return queue;
   }
 
-  async #begin(info: QueueInfo): Promise<QueueState> {
+  async #initState(info: QueueInfo): Promise<QueueState> {
     if (this.#states === null) await this.#loadOnce();
     const fromMs = this.index < info.partitions ? info.fromMs : 0;
     const start = this.#states!.has(info.id)
@@ -291,7 +291,7 @@ export class PartitionQueues {
     if (this.#states === null) await this.#loadOnce();
     for (const [id, { stored }] of [...this.#states!]) {
       if (stored.lists.length === 0 || !this.#states!.has(id)) continue;
-      const info = this.parts.metadata.state.queues.byId.get(id);
+      const info = this.deps.metadata.state.queues.byId.get(id);
       if (info === undefined) {
         throw new UnavailableError(`queue ${id} of ${this.name} is not in local metadata yet`);
       }
@@ -310,7 +310,7 @@ export class PartitionQueues {
     }
     const parts = this.#lists().reduce((sum, { part, parts }) => sum + parts - part, 0);
     return (this.#chain.snapshotBytes || this.#loadedBytes) +
-      parts * this.parts.lists.bounds.partBytes;
+      parts * this.deps.lists.bounds.partBytes;
   }
 
   #loadOnce(): Promise<void> {
@@ -332,12 +332,12 @@ export class PartitionQueues {
    * compacted away. The messages still exist, so the queue rewinds to its oldest pending message.
    */
   #rewindIfListIsMissing(state: QueueState): void {
-    const partition = this.parts.routes.partitionNow(this.name);
+    const partition = this.deps.routes.partitionNow(this.name);
     const isMissing = ({ segment }: StoredList) =>
       segment >= this.firstSegment && segmentOf(partition!, segment)?.generation !== 0;
     if (partition === undefined || !state.stored.lists.some(isMissing)) return;
     const text = "the index of a queue's delayed messages is missing; messages will be redelivered";
-    this.parts.logger.log("warn", text, {
+    this.deps.logger.log("warn", text, {
       partition: this.name,
       offset: state.start,
     });
@@ -351,7 +351,7 @@ export class PartitionQueues {
    */
   #reinitialize(): void {
     const { first } = this.readableRange();
-    const queues = this.parts.metadata.state.queues.of(topicOfPartition(this.name));
+    const queues = this.deps.metadata.state.queues.of(topicOfPartition(this.name));
     this.#states = new Map(queues.values().map(({ id }) => [id, QueueState.at(first)]));
     this.changed();
   }
@@ -369,10 +369,10 @@ export class PartitionQueues {
    * @throws {OutcomeUnknownError}
    */
   async commit(): Promise<void> {
-    if (this.#hasEnded) throw this.#notLeading();
+    if (this.#isClosed) throw this.#notLeaderError();
     const { promise } = this.#pendingWrite();
     this.changed();
-    if (await withLimit(this.parts.clock, COMMIT_MS_MAX, promise)) return;
+    if (await withLimit(this.deps.clock, COMMIT_MS_MAX, promise)) return;
     throw new OutcomeUnknownError(`timed out persisting the queue state of ${this.name}`);
   }
 
@@ -380,32 +380,32 @@ export class PartitionQueues {
   handOver(): void {
     const changed = [...this.#states?.values() ?? []].filter((state) => state.persistLeases());
     if (changed.length > 0) this.#pendingWrite();
-    if (this.#next !== null) this.#write().then(() => this.#next && this.changed());
+    if (this.#nextWrite !== null) this.#write().then(() => this.#nextWrite && this.changed());
   }
 
   #pendingWrite(): PromiseWithResolvers<void> {
-    if (this.#next !== null) return this.#next;
-    this.#next = Promise.withResolvers();
-    this.#next.promise.catch(() => {});
-    return this.#next;
+    if (this.#nextWrite !== null) return this.#nextWrite;
+    this.#nextWrite = Promise.withResolvers();
+    this.#nextWrite.promise.catch(() => {});
+    return this.#nextWrite;
   }
 
   /** Writes state records until no change is left. At most one is in flight, and it covers all earlier changes. */
   async #writeAll(): Promise<void> {
     this.#isWriting = true;
     await undefined; // batch all synchronous changes of the current request
-    for (let failures = 0; this.#next !== null && !this.#hasEnded;) {
+    for (let failures = 0; this.#nextWrite !== null && !this.#isClosed;) {
       if (await this.#write()) failures = 0;
-      else await sleep(this.parts.clock, BACKOFF.delayMs(++failures, this.parts.random));
+      else await sleep(this.deps.clock, BACKOFF.delayMs(++failures, this.deps.random));
     }
     this.#isWriting = false;
-    this.parts.stateJob.forget(this.name);
+    this.deps.stateJob.forget(this.name);
   }
 
   /** Starts the append of a state record synchronously. Resolves with whether it was committed. */
   async #write(): Promise<boolean> {
-    const waiting = this.#next!;
-    this.#next = null;
+    const waiting = this.#nextWrite!;
+    this.#nextWrite = null;
     try {
       const { number, queues } = this.requireLeader(), at = this.now();
       for (const queue of this.#queues.values()) queue.lists.beforeRecord(at);
@@ -417,14 +417,14 @@ export class PartitionQueues {
         list.position = queues.nextPosition() + parts.length;
         parts.push(...list.unsaved!);
       }
-      const places = unsaved.map(({ position }) => position);
+      const positions = unsaved.map(({ position }) => position);
       const oldest = lists.reduce((least, { segment }) => Math.min(least, segment), number);
       await this.#append(queues, { at, parts, listsFrom: lists.length > 0 ? oldest : null });
       // `handOver()` may have written a list again at a new position, which isn't committed yet.
       for (const [index, list] of unsaved.entries()) {
-        if (list.segment === number && list.position === places[index]) list.unsaved = null;
+        if (list.segment === number && list.position === positions[index]) list.unsaved = null;
       }
-      this.parts.stateJob.succeeded(this.name);
+      this.deps.stateJob.succeeded(this.name);
       waiting.resolve();
       return true;
     } catch (error) {
@@ -435,12 +435,12 @@ export class PartitionQueues {
             `the queue state of ${this.name} may or may not be persisted: ${reason}`,
           ),
         );
-        if (this.#hasEnded) return false;
-        this.parts.stateJob.failed(error, this.name);
+        if (this.#isClosed) return false;
+        this.deps.stateJob.failed(error, this.name);
         this.#pendingWrite();
-      } else if (this.#hasEnded) waiting.reject(error);
-      else if (this.#next === null) this.#next = waiting;
-      else waiting.resolve((this.#next as PromiseWithResolvers<void>).promise);
+      } else if (this.#isClosed) waiting.reject(error);
+      else if (this.#nextWrite === null) this.#nextWrite = waiting;
+      else waiting.resolve((this.#nextWrite as PromiseWithResolvers<void>).promise);
       return false;
     }
   }
@@ -449,7 +449,7 @@ export class PartitionQueues {
     log: OpenSegment["queues"],
     { at, listsFrom, parts }: { at: CurrentTime; parts: Uint8Array[]; listsFrom: number | null },
   ): Promise<void> {
-    const place = log.nextLocation(parts.length);
+    const location = log.nextLocation(parts.length);
     // ⛔ QS1: a delta must directly follow the record that it is based on. That record is missing in a new segment and
     // after a failed append, so a snapshot is written in those cases.
     const mayContinue = this.#lastRecord !== null && log.isLast(this.#lastRecord);
@@ -457,13 +457,13 @@ export class PartitionQueues {
     const { bytes, costs, isSnapshot } = this.#chain.next(this.#states!, { at, mayContinue });
     this.#charge(costs);
     const appended = log.append(bytes, { parts, listsFrom, isChange: !isSnapshot });
-    if (log.isLast(place)) this.#lastRecord = place;
+    if (log.isLast(location)) this.#lastRecord = location;
     return appended;
   }
 
   /** ⛔ QS2: every byte of a state record and of its new lists is charged to some user's quota. */
   #charge(costs: ReadonlyMap<number, number>): void {
-    const { metadata, storageQuotas } = this.parts;
+    const { metadata, storageQuotas } = this.deps;
     for (const [id, recordBytes] of costs) {
       const quotaOwner = this.#queues.get(id)?.quotaOwner ??
         metadata.state.queues.byId.get(id)?.owner ??

@@ -87,17 +87,17 @@ export async function partitionOfDeadLetter(
 /** Reads dead letters. The result doesn't reference the read buffers. */
 function readDeadLetters(
   routes: Routes,
-  { quotaOwner, queue, ...wanted }: DeadLetterSearch & { offset: number; count?: number },
+  { quotaOwner, queue, ...query }: DeadLetterSearch & { offset: number; count?: number },
 ): Promise<{ deadLetters: PendingDeadLetter[]; end: number }> {
   return withDeadLetterMemory(routes, {
     quotaOwner,
     step: async (reads) => {
-      const { end, deadLetters } = await findDeadLetters(reads, { queue, index: null }, wanted);
-      const shown = deadLetters.map(({ copy, ...deadLetter }) => ({
+      const { end, deadLetters } = await findDeadLetters(reads, { queue, index: null }, query);
+      const previews = deadLetters.map(({ copy, ...deadLetter }) => ({
         ...deadLetter,
         preview: previewOf(copy?.value ?? null),
       }));
-      return { deadLetters: shown, end };
+      return { deadLetters: previews, end };
     },
   });
 }

@@ -30,29 +30,29 @@ export async function pendingMessages(
   partition: PartitionQueues,
   { isUncommitted, queue, state }: { queue: string; state: QueueState; isUncommitted: boolean },
 ): Promise<PendingMessage[]> {
-  const { index, name, parts: { reads, routes } } = partition;
-  for (let turn = 0; turn < READS_MAX; turn++) {
+  const { index, name, deps: { reads, routes } } = partition;
+  for (let attempt = 0; attempt < READS_MAX; attempt++) {
     const { next: first } = state.stored, at = partition.now();
     const count = Math.min(LISTED_MAX - state.counts(at).due, state.capacity);
     const end = Math.min(partition.readableRange({ isUncommitted }).end, first + count);
     if (end <= first) break;
-    const wanted = { first, end, queue, bytesMax: READ_BYTES_MAX, dateMs: at.dateMs };
-    const reading = { ...wanted, aheadEnd: end, hasBatch: false, isUncommitted };
+    const range = { first, end, queue, bytesMax: READ_BYTES_MAX, dateMs: at.dateMs };
+    const request = { ...range, aheadEnd: end, hasBatch: false, isUncommitted };
     // ⛔ Reference records only inside callbacks. A local variable would retain a large message during the next read.
-    const isPassed = await reads.read(state, name, reading).then((read) => {
+    const isAdded = await reads.read(state, name, request).then((read) => {
       read.release();
       if (read.unreadable.length > 0) return false; // a take request counts these as lost
       if (read.invalid.length > 0) return false; // a take request reports these
       state.pass(read);
       return true;
     });
-    if (!isPassed) break;
+    if (!isAdded) break;
   }
   const { dateMs } = partition.now();
   const stateOf = (run: Run): PendingMessage["state"] =>
     run.lease ? "acquired" : run.dateMs > dateMs ? "delayed" : "waiting";
   const byState = Map.groupBy(state.stored.runs.filter(({ cause }) => cause === null), stateOf);
-  const shown = [...byState].flatMap(([state, runs]) =>
+  const sample = [...byState].flatMap(([state, runs]) =>
     runs.values().flatMap(function* ({ attempts, dateMs, end, first, lease }) {
       const entry = { partition: index, state, attempts, worker: lease?.worker ?? null };
       const dueMs = state === "delayed" ? dateMs : null;
@@ -60,7 +60,7 @@ export async function pendingMessages(
     }).take(LISTED_MAX).toArray()
   );
   const listed: PendingMessage[] = [];
-  for (const entry of shown) {
+  for (const entry of sample) {
     const { offset } = entry;
     if (offset < partition.readableRange().first) continue;
     await readMessage(routes, name, offset).then((message) => {

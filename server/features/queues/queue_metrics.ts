@@ -44,7 +44,7 @@ export interface QueueRow extends
 export interface QueueMeterDeps {
   readonly clock: Clock;
   readonly metadata: Pick<Metadata, "state">;
-  readonly led: Pick<LeaderQueues, "lost" | "report">;
+  readonly leader: Pick<LeaderQueues, "lost" | "report">;
 }
 
 /** Caches the queue statistics. The metrics and the node's status report read it. */
@@ -56,7 +56,7 @@ export class QueueMeter {
     defineMetrics({
       walrus_queue_lost_messages_total: counter(
         "Queue messages that were deleted before they were acknowledged.",
-        () => this.#deps.led.lost,
+        () => this.#deps.leader.lost,
       ),
     }),
     defineRowMetrics({ rows: () => this.now(), labels: ["queue", "topic"] }, {
@@ -113,9 +113,9 @@ export class QueueMeter {
   }
 
   async #refresh(): Promise<void> {
-    const { clock, led, metadata } = this.#deps;
+    const { clock, leader, metadata } = this.#deps;
     const byId = new Map(metadata.state.queues.byId);
-    const all = Map.groupBy(await led.report([...byId.keys()]), ({ id }) => id);
+    const all = Map.groupBy(await leader.report([...byId.keys()]), ({ id }) => id);
     const rows = [...all].map(([id, reports]): QueueRow => {
       const report = queueReport(byId.get(id)!, { reports, count: 0 }), { oldestMs } = report;
       return {

@@ -82,7 +82,7 @@ type RequestedSpan = Span & Pick<AcquireRequest, "bytesMax"> & {
 
 /** A reference-counted read buffer. The remainder and each borrowed slice hold one reference. */
 interface SharedBuffer {
-  users: number;
+  refCount: number;
   lent: number;
   readonly release: () => void;
 }
@@ -124,26 +124,26 @@ export class QueueReads {
    * Reads a prefix of the requested span, which must start before the end of the queue.
    *
    * @param queue The cache key. It identifies one queue in this partition while this node is the leader.
-   * @param wanted `aheadEnd` is the end offset for read-ahead.
+   * @param request `aheadEnd` is the end offset for read-ahead.
    */
   async read(
     queue: object,
     partition: string,
-    wanted: RequestedSpan & { aheadEnd: number },
+    request: RequestedSpan & { aheadEnd: number },
   ): Promise<ReadSpan> {
-    const { aheadEnd, bytesMax, end, first, isUncommitted } = wanted;
+    const { aheadEnd, bytesMax, end, first, isUncommitted } = request;
     const { cache, decompression } = this.#routes;
-    let remainder = this.#remainderAt(queue, wanted), lost = NOTHING_LOST;
-    const isAhead = remainder !== null ||
+    let remainder = this.#remainderAt(queue, request), lost = NOTHING_LOST;
+    const readsAhead = remainder !== null ||
       (aheadEnd > end &&
         cache.makeSpace(QUEUE_REMAINDERS, { bytes: BUFFER_BYTES, priority: "prefetch" }));
     if (remainder === null) {
-      const maxBytes = isAhead
+      const maxBytes = readsAhead
         ? READ_BYTES_MAX
         : Math.min(bytesMax, (end - first) * MESSAGE_BYTES_ESTIMATE);
       const spec = {
         offset: first,
-        count: (isAhead ? aheadEnd : end) - first,
+        count: (readsAhead ? aheadEnd : end) - first,
         maxBytes,
         isUncommitted,
       };
@@ -154,7 +154,7 @@ export class QueueReads {
         bytes,
         firstOffset,
         leaderEpoch,
-        memory: { users: 1, lent: 0, release },
+        memory: { refCount: 1, lent: 0, release },
         isUncommitted,
         readMs: this.#clock.nowMs(),
       };
@@ -162,8 +162,8 @@ export class QueueReads {
     const { bytes, firstOffset, leaderEpoch, memory } = remainder;
     if (decompression.mustWait(bytes.length)) await decompression.next();
     const isLarge = bytes.length > REMAINDER_BYTES_MAX;
-    let left = remainder;
-    const span = spanOf(fitting(remainder, wanted), wanted, decompression);
+    let unread = remainder;
+    const span = spanOf(recordsWithin(remainder, request), request, decompression);
     return {
       bytes,
       firstOffset,
@@ -175,23 +175,23 @@ export class QueueReads {
       sizeBytes: span.sizeBytes,
       invalid: span.invalid,
       lend: (span, onBorrowed) => {
-        const { last, lastOffset, start, startOffset } = boundsOf(left, span);
+        const { last, lastOffset, start, startOffset } = boundsOf(unread, span);
         if (last - start < BORROWED_BYTES_MIN || !this.#lend(memory, onBorrowed)) return undefined;
         // ⛔ The worker's session modifies the borrowed records, so remove them from the remainder.
-        left = { ...left, bytes: bytes.subarray(last), firstOffset: lastOffset };
+        unread = { ...unread, bytes: bytes.subarray(last), firstOffset: lastOffset };
         return { bytes: bytes.subarray(start, last), firstOffset: startOffset, end: lastOffset };
       },
       // Don't cache a read that spans offsets lost in a restore, because a remainder doesn't record those offsets.
       release: () =>
-        isAhead && lost.length === 0 && !isLarge
-          ? void cache.put(QUEUE_REMAINDERS, { key: queue, value: left, priority: "prefetch" })
+        readsAhead && lost.length === 0 && !isLarge
+          ? void cache.put(QUEUE_REMAINDERS, { key: queue, value: unread, priority: "prefetch" })
           : releaseBuffer(memory),
     };
   }
 
   #lend(memory: SharedBuffer, onBorrowed: (release: () => void) => void): boolean {
     if (memory.lent === 0 && this.#lent === BORROWED_MAX) return false;
-    memory.users++;
+    memory.refCount++;
     if (memory.lent++ === 0) this.#lent++;
     onBorrowed(() => {
       if (--memory.lent === 0) this.#lent--;
@@ -221,11 +221,11 @@ export class QueueReads {
 }
 
 function releaseBuffer(memory: SharedBuffer): void {
-  if (--memory.users === 0) memory.release();
+  if (--memory.refCount === 0) memory.release();
 }
 
 /** Returns the leading records that fit into `bytesMax`. */
-function fitting(
+function recordsWithin(
   { bytes, firstOffset }: StoredRecords,
   { bytesMax, hasBatch }: RequestedSpan,
 ): StoredRecords {
@@ -238,10 +238,10 @@ function fitting(
 
 function spanOf(
   records: StoredRecords,
-  wanted: RequestedSpan,
+  request: RequestedSpan,
   decompression: DecompressionBudget,
 ): Pick<ReadSpan, "end" | "first" | "invalid" | "messages" | "sizeBytes" | "unreadable"> {
-  const { bytesMax: maxBytes, first: offset } = wanted;
+  const { bytesMax: maxBytes, first: offset } = request;
   const messages: { first: number; end: number; dateMs: number }[] = [];
   const unreadable: Span[] = [];
   const onUnreadable = (count: number, first: number) =>
@@ -253,18 +253,18 @@ function spanOf(
   while (end === null && reader.next()) {
     let dateMs = 0;
     if (reader.hasHeaders && reader.producerEpoch === SERVER_EPOCH) {
-      if (isForOtherQueue(reader.fields(), wanted.queue)) continue;
+      if (isForOtherQueue(reader.fields(), request.queue)) continue;
     } else if (reader.hasHeaders) {
-      const time = deliverAfterIn(reader.fields(), wanted.dateMs);
+      const time = deliverAfterIn(reader.fields(), request.dateMs);
       if (typeof time === "string") {
         invalid.push({ offset: reader.offset, problem: time });
         dateMs = HELD_DATE_MS;
-      } else if (time > wanted.dateMs) dateMs = time;
+      } else if (time > request.dateMs) dateMs = time;
     }
     if (last?.end === reader.offset && last.dateMs === dateMs) last.end++;
     else messages.push(last = { first: reader.offset, end: reader.offset + 1, dateMs });
     sizeBytes += reader.sizeBytes;
-    if (last.end >= wanted.end || sizeBytes >= maxBytes) end = last.end;
+    if (last.end >= request.end || sizeBytes >= maxBytes) end = last.end;
   }
   return {
     first: offset,
@@ -279,16 +279,16 @@ function spanOf(
 /** Locates the records that overlap the span: the start of the first, and the start and end of the last. */
 function boundsOf({ bytes, firstOffset }: StoredRecords, span: Span) {
   const reader = new RecordReader(bytes);
-  const places = { start: 0, startOffset: firstOffset, last: 0, lastOffset: firstOffset, end: 0 };
+  const bounds = { start: 0, startOffset: firstOffset, last: 0, lastOffset: firstOffset, end: 0 };
   for (let offset = firstOffset; offset < span.end && reader.next(); offset += reader.offsets) {
-    places.last = places.end;
-    places.lastOffset = offset;
-    places.end = reader.end;
+    bounds.last = bounds.end;
+    bounds.lastOffset = offset;
+    bounds.end = reader.end;
     if (offset + reader.offsets > span.first) continue;
-    places.start = reader.end;
-    places.startOffset = offset + reader.offsets;
+    bounds.start = reader.end;
+    bounds.startOffset = offset + reader.offsets;
   }
-  return places;
+  return bounds;
 }
 
 /** Copies the records that overlap the span. */
@@ -305,19 +305,20 @@ export function messagesWith(records: StoredRecords, span: Span, crc32c: Crc32c)
   const reader = new RecordReader(records.bytes);
   let base = records.firstOffset;
   while (reader.next() && base + reader.offsets <= span.first) base += reader.offsets;
-  const isPart = span.first < span.end && span.end <= base + reader.offsets &&
+  const isSubset = span.first < span.end && span.end <= base + reader.offsets &&
     2 * (span.end - span.first) < reader.offsets;
-  if (!isPart || !reader.isBatch || reader.end - reader.start < LARGE_BATCH_BYTES) {
+  if (!isSubset || !reader.isBatch || reader.end - reader.start < LARGE_BATCH_BYTES) {
     return recordsWith(records, span);
   }
   try {
     const batch = reader.payload();
-    const stays = ({ place }: BatchReader) => place >= span.first - base && place < span.end - base;
-    const part = decodeBatchHeader(batch).codec === "none" && filterBatch(batch, { crc32c, stays });
-    if (!part || part.isWhole) return recordsWith(records, span);
-    const builder = new RecordBatchBuilder(part.bytes.length + RECORD_HEADROOM_BYTES);
-    builder.addBatch(part.bytes, { messages: part.end - part.start, timestampMs: 0 });
-    return { bytes: builder.bytes, firstOffset: base + part.start };
+    const stays = ({ relativeOffset }: BatchReader) =>
+      relativeOffset >= span.first - base && relativeOffset < span.end - base;
+    const kept = decodeBatchHeader(batch).codec === "none" && filterBatch(batch, { crc32c, stays });
+    if (!kept || kept.isWhole) return recordsWith(records, span);
+    const builder = new RecordBatchBuilder(kept.bytes.length + RECORD_HEADROOM_BYTES);
+    builder.addBatch(kept.bytes, { messages: kept.end - kept.start, timestampMs: 0 });
+    return { bytes: builder.bytes, firstOffset: base + kept.start };
   } catch (error) {
     if (!(error instanceof RecordBatchError)) throw error;
     return recordsWith(records, span); // the batch is corrupt after these messages

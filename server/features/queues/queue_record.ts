@@ -206,9 +206,9 @@ function writeSplices(
   { at, runs, splices }: { splices: readonly Splice[]; runs: readonly Run[]; at: CurrentTime },
 ): void {
   const texts = { causes: 0, workers: 0 };
-  let done = 0;
+  let previousEnd = 0;
   for (const { from, removed, to } of splices) {
-    writeVarint(writer, 1 + from - done);
+    writeVarint(writer, 1 + from - previousEnd);
     writeVarint(writer, removed);
     for (let index = from; index < to; index++) {
       const run = runs[index]!;
@@ -217,7 +217,7 @@ function writeSplices(
       writeRun(writer, run, { at, texts });
     }
     writeVarint(writer, 0);
-    done = to;
+    previousEnd = to;
   }
   writeVarint(writer, 0);
 }
@@ -308,10 +308,10 @@ function readRun(
   reader: ByteReader,
   { at, end, first }: { first: number; end: number; at: CurrentTime },
 ): Run {
-  const both = readVarint(reader);
-  const kind = both % 4;
+  const packed = readVarint(reader);
+  const kind = packed % 4;
   const dateMs = kind === DUE ? 0 : readVarint(reader);
-  const run = { first, end, attempts: (both - kind) / 4, dateMs, lease: null, cause: null };
+  const run = { first, end, attempts: (packed - kind) / 4, dateMs, lease: null, cause: null };
   if (kind !== ACQUIRED) return kind === ARCHIVING ? { ...run, cause: reader.string() } : run;
   const lease = {
     holder: reader.string(),

@@ -29,10 +29,10 @@ export type ChangeEndpoint<Args, Result> = LocalEndpoint<
 
 /** Declares an RPC for the named method of {@link LeaderQueue}. */
 function changeRpc<Name extends keyof LeaderQueue>() {
-  type Deps = LeaderQueue[Name] extends (...args: infer Args) => infer Result
+  type Signature = LeaderQueue[Name] extends (...args: infer Args) => infer Result
     ? [Args, Awaited<Result>]
     : never;
-  return rpc<ChangeRequest<Deps[0]>, ChangeResponse<Deps[1]>>();
+  return rpc<ChangeRequest<Signature[0]>, ChangeResponse<Signature[1]>>();
 }
 
 /** The queue service. `queues.ts` calls it. */
@@ -53,24 +53,23 @@ export const QUEUE_RPC = defineService("queues", {
 
 /** Serves {@link QUEUE_RPC} for the partitions that this node leads. */
 export function serveQueues(
-  { clock, led }: { clock: Clock; led: LeaderQueues },
+  { clock, leader }: { clock: Clock; leader: LeaderQueues },
 ): LocalEndpoints<typeof QUEUE_RPC> {
   return serve(QUEUE_RPC, {
     awaitWork: async ({ id, version, waitMs }) => {
       const { promise, resolve } = Promise.withResolvers<void>();
-      const cancel = led.onWork({ id, version }, resolve);
+      const cancel = leader.onWork({ id, version }, resolve);
       await withLimit(clock, waitMs, promise);
       cancel();
     },
-    report: (ids) => led.report(ids),
-    acknowledge: (change) => led.change(change, (queue) => queue.acknowledge(...change.args)),
-    decide: (change) => led.change(change, (queue) => queue.decide(...change.args)),
-    purge: (change) => led.change(change, (queue) => queue.purge()),
-    releaseAll: (change) => led.change(change, (queue) => queue.releaseAll(...change.args)),
-    reset: (change) => led.change(change, (queue) => queue.reset(...change.args)),
-    redriveMessages: (change) =>
-      led.change(change, (queue) => queue.redriveMessages(...change.args)),
-    redriveSingle: (change) => led.change(change, (queue) => queue.redriveSingle(...change.args)),
-    unfinished: (change) => led.change(change, (queue) => queue.unfinished()),
+    report: (ids) => leader.report(ids),
+    acknowledge: (call) => leader.change(call, (queue) => queue.acknowledge(...call.args)),
+    decide: (call) => leader.change(call, (queue) => queue.decide(...call.args)),
+    purge: (call) => leader.change(call, (queue) => queue.purge()),
+    releaseAll: (call) => leader.change(call, (queue) => queue.releaseAll(...call.args)),
+    reset: (call) => leader.change(call, (queue) => queue.reset(...call.args)),
+    redriveMessages: (call) => leader.change(call, (queue) => queue.redriveMessages(...call.args)),
+    redriveSingle: (call) => leader.change(call, (queue) => queue.redriveSingle(...call.args)),
+    unfinished: (call) => leader.change(call, (queue) => queue.unfinished()),
   });
 }

@@ -19,7 +19,7 @@ export async function startOffsetOf(
   partition: PartitionQueues,
   { createdMs, fromMs }: Pick<QueueInfo, "createdMs" | "fromMs">,
 ): Promise<number> {
-  const { name, parts: { dates, routes } } = partition;
+  const { name, deps: { dates, routes } } = partition;
   const { end, first } = partition.readableRange();
   const offsetAt = async (timeMs: number) =>
     (await routeOffsetAt(routes, name, timeMs, { stopsAtHole: true }))?.offset ?? end;
@@ -28,13 +28,13 @@ export async function startOffsetOf(
   // ⛔ The leader was down or slow, so messages may have been written since the queue was created. Start in the segment
   // that was open at that time. Producers choose timestamps, so timestamps are trusted only within that segment (rule
   // O5 in docs/internals/queue-rules.md).
-  const openThen = (segments: readonly SegmentInfo[]) =>
+  const openAtCreation = (segments: readonly SegmentInfo[]) =>
     segments[
       1 + segments.findLastIndex(({ count, sealedMs }) => count !== null && sealedMs < createdMs)
     ];
-  const info = routes.partitionNow(name)!, entry = openThen(info.segments)!;
+  const info = routes.partitionNow(name)!, entry = openAtCreation(info.segments)!;
   const { baseOffset, count } =
-    openThen([...await segmentsIn(routes, { partition: info, entry })]) ??
+    openAtCreation([...await segmentsIn(routes, { partition: info, entry })]) ??
       entry;
   const lastStart = count === null ? end : baseOffset + count;
   return Math.min(end, Math.max(first, baseOffset, Math.min(lastStart, await offsetAt(createdMs))));

@@ -45,7 +45,7 @@ export const LATE_OFFSETS_MAX = 8000;
 const DEAD_LETTER_TOPICS_MAX = 8;
 
 /** Due messages at most this many offsets apart are fetched in one read. */
-const NEAR_OFFSETS = 32;
+const READ_GAP_OFFSETS_MAX = 32;
 
 /** Limits for {@link QueueState.overdueRuns}: the number of messages, and their remaining backoff in milliseconds. */
 const OVERDUE_MAX = WAITING_MAX / 2;
@@ -110,9 +110,9 @@ const NO_RUN = { attempts: 0, dateMs: 0, lease: null, cause: null } as const;
 export class QueueState {
   readonly stored: StoredQueue;
   /** Maximum number of messages in runs that the node's memory allows (`pending_message_memory.ts`). */
-  heldMax: number = Infinity;
+  pendingMax: number = Infinity;
   /** Number of messages in all runs, and in acquired runs. */
-  #listed = 0;
+  #pending = 0;
   #acquired = 0;
   #prefersNew = false;
   #isDeferred = false;
@@ -152,18 +152,18 @@ export class QueueState {
   }
 
   /** Number of messages in runs. */
-  get held(): number {
-    return this.#listed;
+  get pendingCount(): number {
+    return this.#pending;
   }
 
   /** Number of messages in runs that are not acquired. */
   get unacquired(): number {
-    return this.#listed - this.#acquired;
+    return this.#pending - this.#acquired;
   }
 
   /** Number of messages that can still be added to the runs. */
   get capacity(): number {
-    return Math.max(0, Math.min(WAITING_MAX - this.unacquired, this.heldMax - this.#listed));
+    return Math.max(0, Math.min(WAITING_MAX - this.unacquired, this.pendingMax - this.#pending));
   }
 
   /** Whether the last {@link take} stopped at a message that needs a smaller delivery. The next call starts there. */
@@ -184,7 +184,7 @@ export class QueueState {
 
   /**
    * Returns the next span to read for a worker, or `null` if nothing is available. It alternates between due and new
-   * messages, so that neither starve. `end` is the partition's readable end offset.
+   * messages, so that neither kind is starved. `end` is the partition's readable end offset.
    */
   nextToRead(end: number, at: CurrentTime, policy: QueuePolicy): Span | null {
     if (this.#acquired >= policy.acquiredMax) return null;
@@ -194,7 +194,7 @@ export class QueueState {
     let index = hasNew && this.#prefersNew ? -1 : runs.findIndex((run) => isDue(run, at));
     if (index < 0) return hasNew ? { first: next, end } : null;
     const due = { first: runs[index]!.first, end: runs[index]!.end };
-    while (++index < runs.length && runs[index]!.first <= due.end + NEAR_OFFSETS) {
+    while (++index < runs.length && runs[index]!.first <= due.end + READ_GAP_OFFSETS_MAX) {
       if (isDue(runs[index]!, at)) due.end = runs[index]!.end;
     }
     return due;
@@ -253,7 +253,7 @@ export class QueueState {
       const end = Math.min(
         found.end,
         first +
-          (isLater ? this.capacity : Math.max(Math.min(left, this.heldMax - this.#listed), 0)),
+          (isLater ? this.capacity : Math.max(Math.min(left, this.pendingMax - this.#pending), 0)),
       );
       if (end > first) {
         const run = { ...NO_RUN, first, end, dateMs: isLater ? found.dateMs : 0 };
@@ -315,8 +315,8 @@ export class QueueState {
     if (ending !== undefined) return ending === "accept";
     // ⛔ Q21: a message without a run may be new, in a delay list, or dead-lettered. Those can still be delivered.
     const { lists, next } = this.stored;
-    const mayBeListed = lists.some(({ lowestOffset }) => lowestOffset <= offset);
-    return offset < next && !mayBeListed && !history.mayBeDeadLettered(offset);
+    const maybeInList = lists.some(({ lowestOffset }) => lowestOffset <= offset);
+    return offset < next && !maybeInList && !history.mayBeDeadLettered(offset);
   }
 
   /** Applies an acknowledgement. Returns false and changes nothing if it fails {@link isValid}. */
@@ -331,13 +331,13 @@ export class QueueState {
         else this.#ended.accepted(run, holder);
         return [];
       }
-      const mayBeLate = isWaiting(run) &&
+      const acceptsLate = isWaiting(run) &&
         (action === "accept" || run.expiredLease?.holder === holder);
-      if (isLate && !mayBeLate) return [run]; // a duplicate
+      if (isLate && !acceptsLate) return [run]; // a duplicate
       if (action !== "extend") this.#ended.add(run, { holder, ending: action });
       if (action === "accept") return [];
       // The lease expiry has already counted this attempt.
-      const held = isLate
+      const leasedRun = isLate
         ? {
           ...run,
           attempts: run.attempts - 1,
@@ -346,16 +346,16 @@ export class QueueState {
           expiredLease: undefined,
         }
         : run;
-      const lease = held.lease!;
+      const lease = leasedRun.lease!;
       if (action === "extend") {
         return [{
-          ...held,
+          ...leasedRun,
           lease: { ...lease, untilMs: at.nowMs + ms!, isPersistent: lease.isPortable },
         }];
       }
       // ⛔ Q19: the worker didn't process the message, so no attempt is counted.
       if (action === "return") {
-        return [{ ...held, lease: null, dateMs: ms ? wallTimeAfter(at, ms) : 0 }];
+        return [{ ...leasedRun, lease: null, dateMs: ms ? wallTimeAfter(at, ms) : 0 }];
       }
       if (isLate && action === "release") {
         return [{
@@ -365,7 +365,7 @@ export class QueueState {
         }];
       }
       const cause = reason ?? `${action === "reject" ? "rejected" : "released"} by the worker`;
-      return this.#failed(held, { at, policy, cause, ms, isLast: action === "reject" });
+      return this.#failAttempt(leasedRun, { at, policy, cause, ms, isLast: action === "reject" });
     });
     return true;
   }
@@ -385,7 +385,7 @@ export class QueueState {
       if (run.lease !== null) this.#ended.add(run, { holder: run.lease.holder, ending: "revoke" });
       // Count an attempt only if a worker holds the message.
       const attempts = run.attempts - Number(run.lease === null);
-      return this.#failed({ ...run, attempts }, { ...now, cause, isLast, ms: 0 });
+      return this.#failAttempt({ ...run, attempts }, { ...now, cause, isLast, ms: 0 });
     });
     return true;
   }
@@ -441,17 +441,17 @@ export class QueueState {
     return this.#acquired < acquiredBefore;
   }
 
-  #expireLease(run: Run, how: { at: CurrentTime; policy: QueuePolicy; cause: string }): Run[] {
+  #expireLease(run: Run, context: { at: CurrentTime; policy: QueuePolicy; cause: string }): Run[] {
     const expiredLease = run.lease!;
     this.#ended.add(run, { holder: expiredLease.holder, ending: "lapse" });
-    return this.#failed(run, { ...how, isLast: false }).map((failed) => ({
+    return this.#failAttempt(run, { ...context, isLast: false }).map((failed) => ({
       ...failed,
       expiredLease,
     }));
   }
 
   /** Records a failed attempt. ⛔ Every started attempt counts. Otherwise a poison message is redelivered forever. */
-  #failed(
+  #failAttempt(
     run: Run,
     { at, cause, isLast, ms, policy }: {
       at: CurrentTime;
@@ -643,23 +643,23 @@ export class QueueState {
     for (; to < runs.length && runs[to]!.first < span.end; to++) {
       const run = runs[to]!;
       const first = Math.max(run.first, span.first), end = Math.min(run.end, span.end);
-      const part = first === run.first && end === run.end ? run : { ...run, first, end };
-      const made = change(part);
-      if (made[0] === part) {
+      const overlap = first === run.first && end === run.end ? run : { ...run, first, end };
+      const replacements = change(overlap);
+      if (replacements[0] === overlap) {
         changed.push(run);
         continue;
       }
-      this.#count(part, -1);
-      for (const each of made) this.#count(each, 1);
+      this.#count(overlap, -1);
+      for (const each of replacements) this.#count(each, 1);
       if (run.first < first) changed.push({ ...run, end: first });
-      changed.push(...made);
+      changed.push(...replacements);
       if (end < run.end) changed.push({ ...run, first: end });
     }
     runs.splice(from, to - from, ...changed);
   }
 
   #count({ end, first, lease }: Run, sign: 1 | -1): void {
-    this.#listed += sign * (end - first);
+    this.#pending += sign * (end - first);
     if (lease !== null) this.#acquired += sign * (end - first);
   }
 }

@@ -113,7 +113,7 @@ export interface Taken extends AcquiredMessages {
 }
 
 /** A node that had no messages for a queue, and the queue's version there. */
-interface EmptyPartition {
+interface IdleLeader {
   readonly node: number;
   readonly id: number;
   readonly version: number;
@@ -128,7 +128,7 @@ interface RemoteWait {
 /** Dependencies of {@link Queues}. */
 export interface QueuesDeps
   extends Pick<QueueDeps, "clock" | "dates" | "logger" | "metadata" | "random" | "routes"> {
-  readonly led: LeaderQueues;
+  readonly leader: LeaderQueues;
   readonly forwarded: ForwardedTakes;
   readonly isolation: MemberIsolation;
   readonly isLive: (node: number) => boolean;
@@ -136,18 +136,18 @@ export interface QueuesDeps
 
 /** Implements the queue operations for all client protocols, which call it through the broker. */
 export class Queues {
-  readonly #parts: QueuesDeps;
+  readonly #deps: QueuesDeps;
   readonly #rpc: ReturnType<typeof serveQueues>;
   /** Keyed by node id and queue id. */
   readonly #remoteWaits: Map<string, RemoteWait> = new Map();
   /** The partition count of each queue whose creation is in flight, keyed by topic and name. */
   readonly #proposed: Map<string, number> = new Map();
   /** Request counter, used to choose the first node round-robin. */
-  #turn = 0;
+  #roundRobin = 0;
 
-  constructor(parts: QueuesDeps) {
-    this.#parts = parts;
-    this.#rpc = serveQueues(parts);
+  constructor(deps: QueuesDeps) {
+    this.#deps = deps;
+    this.#rpc = serveQueues(deps);
   }
 
   /** Returns the calling user, if it is authorized for queues with this name. Empty when authorization is off. */
@@ -157,8 +157,8 @@ export class Queues {
 
   /** Returns a random 16-character lease holder, unique across all queues. */
   newLeaseHolder(): string {
-    const part = () => this.#parts.random.nextU32().toString(16).padStart(8, "0");
-    return part() + part();
+    const hex32 = () => this.#deps.random.nextU32().toString(16).padStart(8, "0");
+    return hex32() + hex32();
   }
 
   /**
@@ -168,7 +168,7 @@ export class Queues {
    * @throws {UnknownQueueError} See {@link rejectionOf}.
    */
   async take(request: TakeRequest): Promise<Taken[]> {
-    const { clock, random } = this.#parts;
+    const { clock, random } = this.#deps;
     const startMs = clock.nowMs();
     for (let failingMs = Infinity, failures = 0; !request.signals.some(isAborted);) {
       const round =
@@ -212,7 +212,7 @@ export class Queues {
 
   /** {@link #takeOnce} for a share group member. Returns `null` if it must first acknowledge other messages. */
   async #takeShared(request: TakeRequest) {
-    const { clock, isolation } = this.#parts, { holder, queue, session } = request;
+    const { clock, isolation } = this.#deps, { holder, queue, session } = request;
     const leaseMs = request.leaseMs ?? this.#leaseMsOf(queue);
     for (const waitMs of ISOLATION_WAITS_MS) {
       const round = await isolation.take({
@@ -249,16 +249,16 @@ export class Queues {
     }
     const round = {
       acquired: [] as Taken[],
-      empty: [] as EmptyPartition[],
+      empty: [] as IdleLeader[],
       isPartial: false,
       isDeferred: false,
     };
     let problem: string | null = null;
     const bytesMax = Math.min(request.bytesMax(), READ_BYTES_MAX);
     const delivery = { count: request.count, delivered: 0, bytesMax };
-    const turn = this.#turn++;
+    const rotation = this.#roundRobin++;
     for (let i = 0; i < targets.length && hasCapacity(delivery); i++) {
-      const { info: { id, topic }, node, partitions } = targets[(turn + i) % targets.length]!;
+      const { info: { id, topic }, node, partitions } = targets[(rotation + i) % targets.length]!;
       const wanted = {
         id,
         quotaOwner: owner,
@@ -277,9 +277,9 @@ export class Queues {
       try {
         const response = await this.#takeAt(node, wanted);
         if (response === null) break;
-        for (const some of response.acquired) {
-          round.acquired.push(Object.assign(some, { topic }));
-          addTo(delivery, some);
+        for (const messages of response.acquired) {
+          round.acquired.push(Object.assign(messages, { topic }));
+          addTo(delivery, messages);
         }
         round.empty.push({ node, id, version: response.version });
         round.isPartial ||= response.isPartial;
@@ -295,15 +295,15 @@ export class Queues {
 
   /** Acquires messages on one node. Returns `null` if the delivery already has messages and the node is too slow. */
   #takeAt(node: number, wanted: LocalTakeRequest): Promise<LocallyAcquired | null> {
-    const { forwarded, isLive, led, routes } = this.#parts;
-    if (node === routes.nodeId) return led.take(wanted);
+    const { forwarded, isLive, leader, routes } = this.#deps;
+    if (node === routes.nodeId) return leader.take(wanted);
     const waitMs = wanted.delivered > 0 ? FILL_WAIT_MS_MAX : null;
     if (isLive(node)) return forwarded.take(node, { wanted, waitMs });
     throw new UnavailableError(`node ${node}, a partition leader of the queue, is unavailable`);
   }
 
   #leadersOf(topic: string, indexes: readonly number[] | null): number[] {
-    const { nodes, topics } = this.#parts.metadata.state;
+    const { nodes, topics } = this.#deps.metadata.state;
     const info = topics.get(topic);
     if (indexes === null) return [...nodes.keys()].filter((node) => info?.leads.of(node));
     const partitions = indexes.flatMap((index) => info?.partitions[index] ?? []);
@@ -311,22 +311,22 @@ export class Queues {
   }
 
   async #awaitWork(
-    targets: readonly EmptyPartition[],
+    targets: readonly IdleLeader[],
     { signals, waitMs }: Pick<TakeRequest, "signals" | "waitMs">,
   ): Promise<void> {
     if (signals.some(isAborted)) return;
-    const { clock, led, routes } = this.#parts;
+    const { clock, leader, routes } = this.#deps;
     const { promise, resolve } = Promise.withResolvers<void>();
     const wake = () => resolve();
     const cancels = targets.map((target) =>
-      target.node === routes.nodeId ? led.onWork(target, wake) : this.#onRemoteWork(target, wake)
+      target.node === routes.nodeId ? leader.onWork(target, wake) : this.#onRemoteWork(target, wake)
     );
     await withLimit(clock, waitMs, untilAborted(signals, promise));
     wake(); // removes the abort listeners
     for (const cancel of cancels) cancel();
   }
 
-  #onRemoteWork({ id, node, version }: EmptyPartition, wake: () => void): () => void {
+  #onRemoteWork({ id, node, version }: IdleLeader, wake: () => void): () => void {
     const key = `${node} ${id}`;
     const existing = this.#remoteWaits.get(key);
     const wait = existing?.version === version
@@ -334,7 +334,7 @@ export class Queues {
       : { version, waiting: new Set<() => void>() };
     wait.waiting.add(wake);
     if (wait !== existing) {
-      const { clock, routes } = this.#parts;
+      const { clock, routes } = this.#deps;
       this.#remoteWaits.set(key, wait);
       QUEUE_RPC.awaitWork.call(routes.peers, node, { id, version, waitMs: RECHECK_MS })
         .catch(() => sleep(clock, BACKOFF.maxMs)).then(() => {
@@ -352,7 +352,7 @@ export class Queues {
     options: { isAllOrNothing: boolean },
   ): Promise<boolean[]> {
     const leaseMs = () => this.#leaseMsOf(target.queue);
-    this.#parts.isolation.onAcknowledged(target, { acks, leaseMs });
+    this.#deps.isolation.onAcknowledged(target, { acks, leaseMs });
     return this.#change(target, this.#rpc.acknowledge, [acks, options]);
   }
 
@@ -385,7 +385,7 @@ export class Queues {
     { deadLetterOffset, mayAppend = true }: { deadLetterOffset: number; mayAppend?: boolean },
   ): Promise<RedriveOutcome> {
     const search = { ...await this.#deadLetterSearchOf(name), offset: deadLetterOffset };
-    const partition = await partitionOfDeadLetter(this.#parts.routes, search);
+    const partition = await partitionOfDeadLetter(this.#deps.routes, search);
     if (partition === null) return "unknown";
     const target = { ...name, partition };
     const deadLetter = { topic: search.topic, offset: search.offset };
@@ -396,12 +396,12 @@ export class Queues {
   async deadLetters(name: QueueName, { from }: { from: number }): Promise<PendingDeadLetters> {
     const search = await this.#deadLetterSearchOf(name), report = await this.#reportOf(name);
     requireReports(report, null);
-    return await listPendingDeadLetters(this.#parts.routes, { ...search, report, from });
+    return await listPendingDeadLetters(this.#deps.routes, { ...search, report, from });
   }
 
   async #deadLetterSearchOf(name: QueueName): Promise<DeadLetterSearch> {
     const queue = await this.#mustFind(name);
-    const topic = this.#parts.led.settingsOf(queue).valueOf(GROUP_SETTINGS.deadLetterTopic);
+    const topic = this.#deps.leader.settingsOf(queue).valueOf(GROUP_SETTINGS.deadLetterTopic);
     return { queue, topic, quotaOwner: name.owner ?? "" };
   }
 
@@ -431,7 +431,7 @@ export class Queues {
     validateSeekTarget(to, reports.length);
     const changes = await mapConcurrently(
       reports,
-      (report) => findSeekChange(this.#parts.routes, { topic: name.topic, report, to }),
+      (report) => findSeekChange(this.#deps.routes, { topic: name.topic, report, to }),
       PARTITION_LIMIT,
     );
     if (isDryRun) return changes;
@@ -485,7 +485,7 @@ export class Queues {
     { handler, method }: ChangeEndpoint<Args, Result>,
     args: NoInfer<Args>,
   ): Promise<Result> {
-    const { routes } = this.#parts;
+    const { routes } = this.#deps;
     const { id } = this.#find(target) ?? await this.#mustFind(target);
     const partition = partitionName(target.topic, target.partition);
     const change = { id, partition, quotaOwner: target.owner ?? "", args };
@@ -501,7 +501,7 @@ export class Queues {
 
   /** Creates the queue if it doesn't exist, even if it was deleted before. `isShareGroup` selects Kafka's defaults. */
   async create(name: QueueName, { isShareGroup }: { isShareGroup: boolean }): Promise<void> {
-    await this.#parts.routes.refresh("the queue may have been deleted");
+    await this.#deps.routes.refresh("the queue may have been deleted");
     const info = this.#find(name) ??
       await this.#create(name, { isShareGroup, isExplicit: true });
     if (isShareGroup || info.fromMs !== null) return;
@@ -519,7 +519,7 @@ export class Queues {
     { owner = "", queue: name, topic }: QueueName,
     { isExplicit, isShareGroup }: { isExplicit: boolean; isShareGroup: boolean },
   ): Promise<QueueInfo> {
-    const { clock, dates, logger, routes } = this.#parts;
+    const { clock, dates, logger, routes } = this.#deps;
     const validateAutoCreate = () => {
       const rejection = isExplicit
         ? null
@@ -538,7 +538,7 @@ export class Queues {
       validateAutoCreate();
       const partitions = topicInfo.partitions.length;
       const onProposed = this.#reserveCapacity({ name, owner, topic, partitions });
-      await this.#parts.metadata.propose({
+      await this.#deps.metadata.propose({
         kind: "createQueue",
         name,
         topic,
@@ -565,7 +565,7 @@ export class Queues {
   #reserveCapacity(
     queue: { name: string; owner: string; topic: string; partitions: number },
   ): () => void {
-    const { metadata: { state: { queues } }, routes: { memory } } = this.#parts;
+    const { metadata: { state: { queues } }, routes: { memory } } = this.#deps;
     // Many workers may create the same queue concurrently.
     const key = JSON.stringify([queue.topic, queue.name]);
     if (this.#proposed.has(key)) return () => {};
@@ -583,15 +583,15 @@ export class Queues {
     { queue, topic }: QueueName,
     { isShareGroup }: { isShareGroup: boolean },
   ): string | null {
-    const { queues, topics } = this.#parts.metadata.state, info = topics.get(topic);
+    const { queues, topics } = this.#deps.metadata.state, info = topics.get(topic);
     return info === undefined ? null : queues.rejectionOf(info, { name: queue, isShareGroup });
   }
 
   /** Returns the effective settings, by local metadata. `isShareGroup` selects the defaults for a missing queue. */
   settings(name: QueueName, { isShareGroup }: { isShareGroup: boolean }): QueueSettings {
-    const { led, metadata, random } = this.#parts;
+    const { leader, metadata, random } = this.#deps;
     const info = this.#find(name);
-    if (info !== undefined) return led.settingsOf(info);
+    if (info !== undefined) return leader.settingsOf(info);
     const overrides = metadata.state.queues.settings.get(name.queue)?.settings ?? {};
     return new QueueSettings({ name: name.queue, topic: name.topic, isShareGroup }, {
       overrides,
@@ -601,14 +601,14 @@ export class Queues {
 
   /** Returns the explicit settings of the queues with this name. */
   async explicitSettings(name: string): Promise<Readonly<Record<string, string>>> {
-    await this.#parts.routes.refresh("the settings may have changed");
-    return this.#parts.metadata.state.queues.settings.get(name)?.settings ?? {};
+    await this.#deps.routes.refresh("the settings may have changed");
+    return this.#deps.metadata.state.queues.settings.get(name)?.settings ?? {};
   }
 
   /** Returns the group names that have explicit settings. */
   async configured(): Promise<string[]> {
-    await this.#parts.routes.refresh("the settings may have changed");
-    const all = [...this.#parts.metadata.state.queues.settings.values()];
+    await this.#deps.routes.refresh("the settings may have changed");
+    const all = [...this.#deps.metadata.state.queues.settings.values()];
     return all.filter(({ settings }) => Object.keys(settings).length > 0).map(({ name }) => name);
   }
 
@@ -621,14 +621,14 @@ export class Queues {
     validateQueueName(name);
     const before = await this.explicitSettings(name);
     // Setting the same value again makes this user the one whose ACLs authorize it.
-    const confirmed = (this.#parts.metadata.state.queues.settings.get(name)?.choices ?? [])
+    const confirmed = (this.#deps.metadata.state.queues.settings.get(name)?.choices ?? [])
       .filter(({ setting, user }) => user !== chooser && Object.hasOwn(changes, setting))
       .map(({ setting }) => setting);
     const all = Object.entries({ ...before, ...changes });
     const isSame = all.every(([key, value]) => value === (before[key] ?? null));
     if (isSame && confirmed.length === 0) return;
     const settings = Object.fromEntries(all.filter(([, value]) => value !== null)) as typeof before;
-    await this.#parts.metadata.propose({
+    await this.#deps.metadata.propose({
       kind: "configureQueue",
       name,
       owner,
@@ -655,19 +655,19 @@ export class Queues {
     const before = await this.explicitSettings(name.queue);
     const info = this.#find(name);
     if (info !== undefined) {
-      await this.#parts.metadata.propose({ kind: "deleteQueue", id: info.id, mayRejoin });
+      await this.#deps.metadata.propose({ kind: "deleteQueue", id: info.id, mayRejoin });
     }
-    const { byId } = this.#parts.metadata.state.queues;
+    const { byId } = this.#deps.metadata.state.queues;
     const isUnused = withSettings && !byId.values().some((other) => other.name === name.queue);
     if (isUnused && Object.keys(before).length > 0) {
       const command = { name: name.queue, owner: "", before, settings: {}, chooser, confirmed: [] };
-      await this.#parts.metadata.propose({ kind: "configureQueue", ...command });
+      await this.#deps.metadata.propose({ kind: "configureQueue", ...command });
     } else if (info === undefined) throw unknownQueue(name);
   }
 
   /** Lists queues, optionally filtered by name or topic. The result is sorted by topic and name. */
   async list(wanted: Partial<QueueName> = {}): Promise<QueueInfo[]> {
-    const { metadata, routes } = this.#parts;
+    const { metadata, routes } = this.#deps;
     await routes.refresh("the queues may have changed");
     return [...metadata.state.queues.byId.values()]
       .filter(({ name, topic }) =>
@@ -682,11 +682,11 @@ export class Queues {
   }
 
   async #reportsOf(queues: readonly QueueInfo[]): Promise<QueueReport[]> {
-    const { isLive, led, metadata, routes } = this.#parts;
+    const { isLive, leader, metadata, routes } = this.#deps;
     const ids = queues.map(({ id }) => id);
     const nodes = new Set(queues.flatMap(({ topic }) => this.#leadersOf(topic, null)));
     const responses = await Promise.all([...nodes].map((node) => {
-      if (node === routes.nodeId) return led.report(ids);
+      if (node === routes.nodeId) return leader.report(ids);
       return isLive(node) ? QUEUE_RPC.report.call(routes.peers, node, ids).catch(() => []) : [];
     }));
     const byId = Map.groupBy(responses.flat(), ({ id }) => id);
@@ -697,11 +697,11 @@ export class Queues {
   }
 
   #find({ queue, topic }: QueueName): QueueInfo | undefined {
-    return this.#parts.metadata.state.queues.of(topic).get(queue);
+    return this.#deps.metadata.state.queues.of(topic).get(queue);
   }
 
   async #mustFind(name: QueueName): Promise<QueueInfo> {
-    await this.#parts.routes.refresh(`queue ${name.queue} not found in local metadata`);
+    await this.#deps.routes.refresh(`queue ${name.queue} not found in local metadata`);
     const info = this.#find(name);
     if (info === undefined) throw unknownQueue(name);
     return info;

@@ -36,7 +36,7 @@ export class RecordChain {
   readonly #images: Map<number, QueueImage> = new Map();
   #snapshotBytes = 0;
   /** Fraction of the next snapshot's size that was charged in advance, with the deltas. At 1, a snapshot is written. */
-  #paid = 0;
+  #prepaidRatio = 0;
 
   /** Size of the last snapshot, in bytes. */
   get snapshotBytes(): number {
@@ -58,11 +58,11 @@ export class RecordChain {
     if (changes.costs.size === 0) changes.costs.set(NO_QUEUE, changes.bytes.length);
     const recordBytes = changes.bytes.length + RECORD_OVERHEAD_BYTES;
     const chainBytesMax = Math.min(CHANGES_PER_SNAPSHOT * this.#snapshotBytes, CHAIN_BYTES_MAX);
-    const part = Math.min(1, Math.max(recordBytes / chainBytesMax, 1 / CHAIN_RECORDS_MAX));
-    const sharedBytes = (RECORD_OVERHEAD_BYTES + part * this.#snapshotBytes) / changes.costs.size;
+    const ratio = Math.min(1, Math.max(recordBytes / chainBytesMax, 1 / CHAIN_RECORDS_MAX));
+    const sharedBytes = (RECORD_OVERHEAD_BYTES + ratio * this.#snapshotBytes) / changes.costs.size;
     for (const [id, bytes] of changes.costs) changes.costs.set(id, Math.ceil(bytes + sharedBytes));
-    this.#paid += part;
-    return this.#paid < 1 ? changes : { ...this.#encodeSnapshot(at), costs: changes.costs };
+    this.#prepaidRatio += ratio;
+    return this.#prepaidRatio < 1 ? changes : { ...this.#encodeSnapshot(at), costs: changes.costs };
   }
 
   #encodeChanges(queues: ReadonlyMap<number, { readonly stored: StoredQueue }>, at: CurrentTime) {
@@ -90,7 +90,7 @@ export class RecordChain {
       costs.set(id, writer.lengthBytes - start + RECORD_OVERHEAD_BYTES);
     }
     this.#snapshotBytes = writer.lengthBytes;
-    this.#paid = 0;
+    this.#prepaidRatio = 0;
     return { bytes: writer.view, isSnapshot: true, costs };
   }
 }

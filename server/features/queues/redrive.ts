@@ -56,7 +56,7 @@ export class Redrive {
     this.#state = options.state;
     this.#source = options.source;
     this.#mayAppend = options.mayAppend;
-    this.#deadlineMs = partition.parts.clock.nowMs() + REDRIVE_MS;
+    this.#deadlineMs = partition.deps.clock.nowMs() + REDRIVE_MS;
   }
 
   /** Redrives dead letters until the time limit is reached or the queue has no capacity. */
@@ -65,7 +65,7 @@ export class Redrive {
     const result = { redriven: 0, deleted: 0, remaining: 0 };
     try {
       await this.#repeat((reads) =>
-        stored.deadLetterRanges.length > 0 && this.#redriveSome(reads, result)
+        stored.deadLetterRanges.length > 0 && this.#redriveBatch(reads, result)
       );
     } catch (error) {
       if (result.redriven + result.deleted === 0) throw error;
@@ -85,12 +85,12 @@ export class Redrive {
     );
     if (outcome === "unknown") return outcome;
     // This step only shrinks the persisted state. If it fails, the next redrive repeats it.
-    await this.#repeat((reads) => this.#passRedriven(reads, topic)).catch(() => {});
+    await this.#repeat((reads) => this.#skipRedriven(reads, topic)).catch(() => {});
     return outcome;
   }
 
   #step<T>(step: (reads: DeadLetterReads) => Promise<T>): Promise<T> {
-    return withDeadLetterMemory(this.#partition.parts.routes, {
+    return withDeadLetterMemory(this.#partition.deps.routes, {
       quotaOwner: this.#source.quotaOwner,
       step,
     });
@@ -98,13 +98,13 @@ export class Redrive {
 
   /** Runs steps until one returns false or the deadline passes. */
   async #repeat(step: (reads: DeadLetterReads) => Promise<boolean> | false): Promise<void> {
-    const { clock } = this.#partition.parts;
+    const { clock } = this.#partition.deps;
     while (await this.#step(async (reads) => await step(reads))) {
       if (clock.nowMs() >= this.#deadlineMs) return;
     }
   }
 
-  async #redriveSome(
+  async #redriveBatch(
     reads: DeadLetterReads,
     result: { redriven: number; deleted: number },
   ): Promise<boolean> {
@@ -141,13 +141,13 @@ export class Redrive {
     reads: DeadLetterReads,
     { deadLetterOffset, topic }: { topic: string; deadLetterOffset: number },
   ): Promise<RedriveOutcome> {
-    if (this.#deadLettersWith(topic, deadLetterOffset) === undefined) return "unknown";
-    const wanted = { topic, offset: deadLetterOffset, count: 1 };
-    const { deadLetters: [deadLetter] } = await findDeadLetters(reads, this.#source, wanted);
+    if (this.#pendingRangeOf(topic, deadLetterOffset) === undefined) return "unknown";
+    const query = { topic, offset: deadLetterOffset, count: 1 };
+    const { deadLetters: [deadLetter] } = await findDeadLetters(reads, this.#source, query);
     if (deadLetter === undefined) return "unknown";
     const { first } = this.#partition.readableRange();
     const copies = await this.#appendCopies([deadLetter], first);
-    const range = this.#deadLettersWith(topic, deadLetterOffset);
+    const range = this.#pendingRangeOf(topic, deadLetterOffset);
     if (range === undefined) return "unknown"; // a concurrent call has redriven it
     const outcome = copies === null || this.#partition.readableRange().first > first
       ? "later"
@@ -171,7 +171,7 @@ export class Redrive {
   }
 
   /** Returns the topic's state if this dead letter is pending. @throws {RejectedError} at {@link REDRIVEN_MAX}. */
-  #deadLettersWith(topic: string, deadLetterOffset: number): DeadLetterRange | undefined {
+  #pendingRangeOf(topic: string, deadLetterOffset: number): DeadLetterRange | undefined {
     const range = this.#state.stored.deadLetterRanges.find((each) => each.topic === topic);
     if (range === undefined || !isPending(range, deadLetterOffset)) return undefined;
     if (range.redriven.length < REDRIVEN_MAX || deadLetterOffset === range.from) return range;
@@ -182,7 +182,7 @@ export class Redrive {
   }
 
   /** Advances `from` toward the first pending dead letter. Returns whether another read is needed. */
-  async #passRedriven(reads: DeadLetterReads, topic: string): Promise<boolean> {
+  async #skipRedriven(reads: DeadLetterReads, topic: string): Promise<boolean> {
     const range = this.#state.stored.deadLetterRanges.find((each) => each.topic === topic);
     if (range === undefined) return false;
     const { end, deadLetters, next, stable } = await this.#readPending(reads, range);
@@ -195,7 +195,7 @@ export class Redrive {
   /** Reads once from `range.from`. `end` is where to continue, `next` the high watermark, and `stable` the LSO. */
   async #readPending(reads: DeadLetterReads, range: DeadLetterRange) {
     const { topic } = range;
-    const { first, next, stable } = await this.#partition.parts.broker().offsets(topic)
+    const { first, next, stable } = await this.#partition.deps.broker().offsets(topic)
       .catch(fallbackOn("unknownTopic", { first: 0, next: 0, stable: 0 }));
     const offset = Math.max(range.from, first);
     if (offset >= stable) return { deadLetters: [], end: offset, next, stable };
@@ -217,7 +217,7 @@ export class Redrive {
     deadLetters: readonly FoundDeadLetter[],
     first: number,
   ): Promise<FoundDeadLetter[] | null> {
-    const { parts, topic } = this.#partition;
+    const { deps, topic } = this.#partition;
     // ⛔ Skip compacted topics, where the old value would overwrite a newer one.
     const deleted = deadLetters.filter(({ copy, offset }) =>
       offset < first && copy && !isCompacted(topic)
@@ -230,11 +230,11 @@ export class Redrive {
           `redriving their copies requires the write ACL on that topic`,
       );
     }
-    if (copyDelayMs(parts, this.#source.quotaOwner) > 0) return null;
-    const fits = await allOf(
-      deleted.map((deadLetter) => appendRedrivenCopy(parts, this.#source, deadLetter)),
+    if (copyDelayMs(deps, this.#source.quotaOwner) > 0) return null;
+    const isAppended = await allOf(
+      deleted.map((deadLetter) => appendRedrivenCopy(deps, this.#source, deadLetter)),
     );
-    return deleted.filter((_, index) => fits[index]);
+    return deleted.filter((_, index) => isAppended[index]);
   }
 
   #restore(

@@ -45,7 +45,7 @@ function partitionWithGaps(clock: SimClock, end: number): PartitionQueues {
     name: "t",
     now: () => ({ dateMs: 0 }),
     readableRange: () => ({ first: 0, end }),
-    parts: {
+    deps: {
       clock,
       reads: { read: (queue, name, range) => Promise.resolve(read(queue, name, range)) },
       routes: { partitionNow: () => ({}) },

@@ -30,7 +30,7 @@ export function transactionsFeature(
   const timeoutMsMax = () => settings.get("transactionTimeoutMsMax");
   const coordinator = new TransactionCoordinator({
     ...context,
-    clock: new GuardedClock(clock, { bugs, part: "transactions", random }),
+    clock: new GuardedClock(clock, { bugs, name: "transactions", random }),
     committedOffsets,
     groups,
     partitions,

@@ -58,11 +58,11 @@ export class IdTable {
 
   /** Yields the idle ids of a fair share in eviction order. The caller may remove each id during the iteration. */
   *evictable(share: string): Iterable<TransactionalId> {
-    const left = (this.#idle.get(share) ?? []).map((ids) => ({ ids, oldest: ids.values() }));
-    while (left.length > 0) {
-      const largest = left.reduce((a, b) => b.ids.size > a.ids.size ? b : a);
+    const cursors = (this.#idle.get(share) ?? []).map((ids) => ({ ids, oldest: ids.values() }));
+    while (cursors.length > 0) {
+      const largest = cursors.reduce((a, b) => b.ids.size > a.ids.size ? b : a);
       const { done, value } = largest.oldest.next();
-      if (done) left.splice(left.indexOf(largest), 1);
+      if (done) cursors.splice(cursors.indexOf(largest), 1);
       else yield value;
     }
   }

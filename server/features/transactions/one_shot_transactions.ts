@@ -86,8 +86,8 @@ export interface OneShotTransactionsDeps {
 export class OneShotTransactions {
   readonly #deps: OneShotTransactionsDeps;
   /** The numbers of the unused ids for requests without a key. */
-  readonly #free: number[] = [];
-  #numbers = 0;
+  readonly #freeNumbers: number[] = [];
+  #lastNumber = 0;
 
   constructor(deps: OneShotTransactionsDeps) {
     this.#deps = deps;
@@ -104,11 +104,11 @@ export class OneShotTransactions {
     const { key, owner = "" } = transaction;
     const user = encodeURIComponent(owner);
     if (key !== null) return await this.#commit(`$http/${user}/${key}`, transaction);
-    const number = this.#free.pop() ?? ++this.#numbers;
+    const number = this.#freeNumbers.pop() ?? ++this.#lastNumber;
     const result = await this.#commit(`$node/${user}/${this.#deps.nodeId}/${number}`, transaction);
     // ⛔ Reuse the id only after a success. After a failure, its transaction may be stuck on a partition without a
     // quorum, and would block the next request that uses the id.
-    this.#free.push(number);
+    this.#freeNumbers.push(number);
     return result;
   }
 
@@ -120,10 +120,10 @@ export class OneShotTransactions {
       timeoutMs: Math.min(TIMEOUT_MS, timeoutMsMax()),
       isIdempotent: key !== null,
     };
-    const { result: earlier, ...producer } = await calls.init(id, start).catch((error) => {
-      throw notCommitted(error);
+    const { result: storedResult, ...producer } = await calls.init(id, start).catch((error) => {
+      throw toAbortError(error);
     });
-    if (earlier !== null) return earlier;
+    if (storedResult !== null) return storedResult;
     let result: string;
     try {
       await this.#addOffsetCommits(producer, transaction);
@@ -131,7 +131,7 @@ export class OneShotTransactions {
     } catch (error) {
       // If the abort fails, the transaction times out. It can't be committed, because only this call has the epoch.
       await calls.end(producer, { isCommit: false }).catch(() => {});
-      throw notCommitted(error);
+      throw toAbortError(error);
     }
     try {
       await calls.end(producer, { isCommit: true, isAwaited: true, ...key !== null && { result } });
@@ -182,7 +182,7 @@ export class OneShotTransactions {
 }
 
 /** Maps a transient error before the commit to a retriable error. A retry is safe, because all appends are aborted. */
-function notCommitted(error: unknown): unknown {
+function toAbortError(error: unknown): unknown {
   if (!TRANSIENT_CODES.has(errorCodeOf(error))) return error;
   const reason = (error as Error).message;
   return new UnavailableError(`the transaction was not committed (${reason}): retry`);

@@ -30,10 +30,10 @@ import type { Decision, ProducerEpoch, ProducerStart } from "./transactional_id.
 
 /** Declares an RPC for the named coordinator method. All of these methods are idempotent. */
 function transactionRpc<Name extends keyof TransactionCoordinator>() {
-  type Deps = TransactionCoordinator[Name] extends (...args: infer Args) => Promise<infer Response>
+  type Call = TransactionCoordinator[Name] extends (...args: infer Args) => Promise<infer Response>
     ? [Args, Response]
     : never;
-  return coordinatorRpc<Deps[0], Deps[1]>({ isIdempotent: true });
+  return coordinatorRpc<Call[0], Call[1]>({ isIdempotent: true });
 }
 
 const TRANSACTION_RPC = defineService("transactions", {

@@ -78,7 +78,7 @@ const LOG_INTERVAL_MS = 60_000;
 export const RESULT_BYTES_MAX = 64 * 1024;
 /** Maximum number of transactions in a list response, and of partitions and groups per transaction. */
 const LISTED_MAX = 1000;
-const LISTED_PARTS_MAX = 10;
+const LISTED_ITEMS_MAX = 10;
 
 /** Identifies a transactional producer. */
 export interface Producer extends ProducerEpoch {
@@ -265,7 +265,7 @@ export class TransactionCoordinator {
     const partitions = found.filter((each): each is PartitionWithEpoch => !(each instanceof Error));
     if (partitions.length === found.length) {
       const { transactionalId } = producer;
-      await this.#change(transactionalId, this.#adding(producer, partitions));
+      await this.#change(transactionalId, this.#addChange(producer, partitions));
     }
     return found.map((each) => each instanceof Error ? each : null);
   }
@@ -277,13 +277,13 @@ export class TransactionCoordinator {
     return this.#change(
       join.transactionalId,
       join.mayAdd
-        ? this.#adding(producer, [partition])
+        ? this.#addChange(producer, [partition])
         : (id) => id.requireOpen(producer, partition),
     );
   }
 
   /** Returns the change that adds partitions to the producer's transaction. It charges their markers in advance. */
-  #adding(
+  #addChange(
     producer: ProducerEpoch,
     partitions: readonly PartitionWithEpoch[],
   ): Change<TransactionNumber> {
@@ -450,7 +450,7 @@ export class TransactionCoordinator {
   unfinished(): Promise<TransactionReport[]> {
     return this.#read(({ ids }) =>
       [...ids.unfinished].sort((a, b) => a.saved.startedMs - b.saved.startedMs)
-        .slice(0, LISTED_MAX).map((id) => reportOf(id, LISTED_PARTS_MAX))
+        .slice(0, LISTED_MAX).map((id) => reportOf(id, LISTED_ITEMS_MAX))
     );
   }
 
@@ -508,7 +508,7 @@ export class TransactionCoordinator {
     this.#deps.clock.soon(() =>
       this.#log.serve(() => {
         this.#isScheduled = false;
-        this.#decide();
+        this.#applyQueued();
       }).catch((error) => {
         this.#isScheduled = false;
         for (const requests of this.#requests.values()) {
@@ -520,7 +520,7 @@ export class TransactionCoordinator {
   }
 
   /** Applies the queued requests, and starts their append. */
-  #decide(): void {
+  #applyQueued(): void {
     const term = this.#term;
     const { baseOffset, segment } = this.#log.next;
     const { clock, producerIds: { isOwnProducerId, newProducerId } } = this.#deps;
@@ -633,7 +633,9 @@ export class TransactionCoordinator {
     const { shares } = this.#term.ids;
     return new ShareFullError(
       `user ${owner} has reached its memory limit for transactions ` +
-        `(${shares.usedBy(share)} bytes used; all users: ${shares.total} of ${shares.max}): ` +
+        `(${
+          shares.usedBy(share)
+        } bytes used; all users: ${shares.total} of ${shares.max} bytes): ` +
         `commit or abort open transactions`,
     );
   }
@@ -685,9 +687,9 @@ export class TransactionCoordinator {
     this.#timeoutJob.retain((name) => term.deadlinesMs.has(name));
     for (const retry of term.retries.splice(0)) retry();
     for (const [name, deadlineMs] of term.deadlinesMs) {
-      if (deadlineMs <= nowMs) this.#timeOut(term.ids.get(name)!);
+      if (deadlineMs <= nowMs) this.#abortTimedOut(term.ids.get(name)!);
     }
-    // Persist completions, or every new coordinator would resend the markers. A busy id's next write includes them.
+    // Persist completions, or every new coordinator would resend the markers. Busy ids do so with their next write.
     for (const name of term.unsaved) {
       this.#enqueue(name, (id) => id.isIdle && id.save()).catch(() => {});
     }
@@ -695,7 +697,7 @@ export class TransactionCoordinator {
   }
 
   /** Aborts a timed-out transaction. If that fails, the next tick retries. */
-  #timeOut({ name, saved: { owner, timeoutMs, transaction } }: TransactionalId): void {
+  #abortTimedOut({ name, saved: { owner, timeoutMs, transaction } }: TransactionalId): void {
     const abort = this.#enqueue(
       name,
       (id, now) => id.saved.transaction === transaction && id.abort(now),
@@ -764,8 +766,8 @@ export class TransactionCoordinator {
   }
 }
 
-/** Describes an id, with at most `partsMax` partitions and `partsMax` groups. */
-function reportOf({ name, saved }: TransactionalId, partsMax = Infinity): TransactionReport {
+/** Describes an id, with at most `itemsMax` partitions and `itemsMax` groups. */
+function reportOf({ name, saved }: TransactionalId, itemsMax = Infinity): TransactionReport {
   const { offsets, owner, partitions, producer, startedMs, state, timeoutMs } = saved;
   const groups = new Set(offsets.values().map(({ groupId }) => groupId));
   return {
@@ -775,7 +777,7 @@ function reportOf({ name, saved }: TransactionalId, partsMax = Infinity): Transa
     owner,
     timeoutMs,
     startedMs: state === "empty" ? -1 : startedMs,
-    partitions: [...partitions.keys().take(partsMax)],
-    groups: [...groups.values().take(partsMax)],
+    partitions: [...partitions.keys().take(itemsMax)],
+    groups: [...groups.values().take(itemsMax)],
   };
 }

@@ -77,7 +77,9 @@ class World {
       partitionNow,
       mustFindPartition: (name: string) => Promise.resolve(partitionNow(name)),
       topicIds: { of: () => "" },
-      segments: { led: () => ({ number: 1, baseOffset: 0, writer, appendKeyedMessages }) },
+      segments: {
+        leaderSegment: () => ({ number: 1, baseOffset: 0, writer, appendKeyedMessages }),
+      },
     });
     const table = new OffsetTable();
     const committedOffsets = fake<CommittedOffsets>({
@@ -101,8 +103,8 @@ class World {
       random: new SeededRandom("1"),
       initialDelayMs: () => 0,
       isUsable: () => true,
-      isolation: { assumedCoordinator: null },
-      takeovers: { awaitSuccessor: () => Promise.resolve() },
+      isolation: { fallbackCoordinator: null },
+      takeovers: { awaitNewLeader: () => Promise.resolve() },
       ensureOffsetsTopic: () => Promise.resolve(),
       forwardCommits: () => Promise.resolve(),
       metadata: { state, topicsVersion: 1 },

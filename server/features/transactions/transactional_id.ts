@@ -54,7 +54,7 @@ export const TRANSACTION_PARTS_MAX = 10_000;
 const SIZE_BYTES_MAX = 4 * 1024 * 1024;
 /** Coordinator memory per id, and per partition or offset, excluding strings, in bytes. */
 const ID_BYTES = 600;
-const PART_BYTES = 100;
+const ENTRY_BYTES = 100;
 /** A state up to this many bytes is always written in full. A change record and its tombstone would be as large. */
 const FULL_STATE_BYTES_MAX = 512;
 /** Log overhead of a change, excluding the id's name, in bytes. */
@@ -154,14 +154,14 @@ export interface TransactionChange {
 }
 
 /** The sizes of an id's records in the log. */
-interface Logged {
+interface LogUsage {
   readonly stateBytes: number;
   /** Number of change records since the last state record. */
   readonly changes: number;
   readonly changeBytes: number;
 }
 
-function keyed<T>(items: Field<T[]>, keyOf: (item: T) => string): Field<Map<string, T>> {
+function keyedMap<T>(items: Field<T[]>, keyOf: (item: T) => string): Field<Map<string, T>> {
   return mapped(items, {
     from: (map) => [...map.values()],
     to: (items) => new Map(items.map((each) => [keyOf(each), each])),
@@ -211,8 +211,8 @@ const SAVED = struct<Saved>({
   uses: u8,
   marker: orNull(PRODUCER),
   result: orNull(string),
-  partitions: keyed(PARTITIONS, ({ partition }) => partition),
-  offsets: keyed(OFFSETS, offsetKey),
+  partitions: keyedMap(PARTITIONS, ({ partition }) => partition),
+  offsets: keyedMap(OFFSETS, offsetKey),
 });
 
 /** Decodes the value of a change record. @throws {MalformedError} */
@@ -224,16 +224,16 @@ export function decodeTransactionChange(encoded: Uint8Array): TransactionChange 
 export class TransactionalId {
   readonly name: string;
   readonly #saved: Saved;
-  #partsBytes: number;
-  #logged: Logged = { stateBytes: 0, changes: 0, changeBytes: 0 };
+  #entriesBytes: number;
+  #logged: LogUsage = { stateBytes: 0, changes: 0, changeBytes: 0 };
   /** The unpersisted changes: additions to the open transaction, `"state"` for any other change, or `null` for none. */
   #unwritten: TransactionChange | "state" | null = null;
   #committedOffsets: readonly PendingOffset[] = [];
 
-  private constructor(name: string, saved: Saved, partsBytes: number) {
+  private constructor(name: string, saved: Saved, entriesBytes: number) {
     this.name = name;
     this.#saved = saved;
-    this.#partsBytes = partsBytes;
+    this.#entriesBytes = entriesBytes;
   }
 
   /** Returns the initial state, for an id that was never used or has expired. */
@@ -258,8 +258,8 @@ export class TransactionalId {
   /** Restores an id from its state record and change records. @throws {MalformedError} */
   static decode(name: string, { changes, state }: StoredId): TransactionalId {
     const saved = decodeField(SAVED, state);
-    const partsBytes = bytesOf(saved.partitions.values()) + bytesOf(saved.offsets.values());
-    const id = new TransactionalId(name, saved, partsBytes);
+    const entriesBytes = bytesOf(saved.partitions.values()) + bytesOf(saved.offsets.values());
+    const id = new TransactionalId(name, saved, entriesBytes);
     id.#logged = { ...id.#logged, stateBytes: state.length };
     for (const change of changes) {
       id.#apply(decodeTransactionChange(change));
@@ -289,7 +289,7 @@ export class TransactionalId {
     this.#logged = { stateBytes: state.length, changes: 0, changeBytes: 0 };
   }
 
-  #loggedWith(change: Uint8Array): Logged {
+  #loggedWith(change: Uint8Array): LogUsage {
     const { changeBytes, changes, stateBytes } = this.#logged;
     const entryBytes = CHANGE_OVERHEAD_BYTES + this.name.length + change.length;
     return { stateBytes, changes: changes + 1, changeBytes: changeBytes + entryBytes };
@@ -305,7 +305,7 @@ export class TransactionalId {
     const saved = { ...this.#saved };
     saved.partitions = new Map(saved.partitions);
     saved.offsets = new Map(saved.offsets);
-    const copy = new TransactionalId(this.name, saved, this.#partsBytes);
+    const copy = new TransactionalId(this.name, saved, this.#entriesBytes);
     copy.#logged = this.#logged;
     return copy;
   }
@@ -346,7 +346,7 @@ export class TransactionalId {
 
   /** The memory that is charged for the id, in bytes. */
   get sizeBytes(): number {
-    return ID_BYTES + this.name.length + (this.#saved.result?.length ?? 0) + this.#partsBytes;
+    return ID_BYTES + this.name.length + (this.#saved.result?.length ?? 0) + this.#entriesBytes;
   }
 
   get #isUnknown(): boolean {
@@ -367,7 +367,7 @@ export class TransactionalId {
     if (isIdempotent && saved.result !== null) return { ...saved.producer, result: saved.result };
     const isRetry = isSame(current, saved.previous);
     if (current !== null && !this.#isUnknown && !isRetry && !isSame(current, saved.producer)) {
-      throw this.#fenced(current);
+      throw this.#fencedError(current);
     }
     // ⛔ M9: a producer with an expired id may recover (KIP-360). A producer from before a restore may not, because it
     // may have consumed input beyond the restored offsets.
@@ -449,11 +449,11 @@ export class TransactionalId {
    */
   requireOpen(producer: ProducerEpoch, partition: PartitionWithEpoch | null): TransactionNumber {
     this.validateProducer(producer);
-    if (this.#saved.state !== "open") throw this.#invalid("has no open transaction");
+    if (this.#saved.state !== "open") throw this.#stateError("has no open transaction");
     if (partition === null || this.#topicEpochOf(partition) === partition.topicEpoch) {
       return this.#saved.transaction;
     }
-    throw this.#invalid(`has not added ${partition.partition} to its transaction`);
+    throw this.#stateError(`has not added ${partition.partition} to its transaction`);
   }
 
   /**
@@ -474,14 +474,14 @@ export class TransactionalId {
     if (isDecided && isSame(producer, isOldProtocol ? saved.producer : saved.previous)) {
       if (isCommit === wasCommit) return saved.producer;
       // The coordinator has aborted the transaction. Applications restart the producer on this error.
-      if (isCommit && !isOldProtocol) throw this.#fenced(producer);
-      throw this.#invalid(`has already ${wasCommit ? "committed" : "aborted"} its transaction`);
+      if (isCommit && !isOldProtocol) throw this.#fencedError(producer);
+      throw this.#stateError(`has already ${wasCommit ? "committed" : "aborted"} its transaction`);
     }
     this.validateProducer(producer);
     this.#requireCompleted();
     // A KIP-890 producer can't tell whether its batch arrived, so it may abort when no transaction is open.
     if (state !== "open" && (isCommit || isOldProtocol)) {
-      throw this.#invalid("has no open transaction");
+      throw this.#stateError("has no open transaction");
     }
     this.#decide(isCommit, isOldProtocol ? saved.producer : this.#bumpEpoch(now), now);
     if (isCommit) saved.result = result ?? null;
@@ -515,7 +515,7 @@ export class TransactionalId {
   /** Records that a partition has committed its marker. ⛔ The next transaction can begin only after all have. */
   onEnded(partition: string): void {
     const { partitions } = this.#saved;
-    this.#partsBytes -= bytesOf([partitions.get(partition)!]);
+    this.#entriesBytes -= bytesOf([partitions.get(partition)!]);
     partitions.delete(partition);
     this.#maybeFinish();
   }
@@ -528,7 +528,7 @@ export class TransactionalId {
     const saved = this.#saved;
     saved.offsets.clear();
     saved.partitions.clear();
-    this.#partsBytes = 0;
+    this.#entriesBytes = 0;
     if (!this.isIdle) this.#maybeFinish();
     saved.producer = { producerId: now.newProducerId(), epoch: 0 };
     saved.previous = null;
@@ -559,23 +559,23 @@ export class TransactionalId {
       );
     }
     if (producer.producerId !== producerId || producer.epoch !== epoch) {
-      throw this.#fenced(producer);
+      throw this.#fencedError(producer);
     }
   }
 
   /** Bumps the epoch, and returns the id and epoch for fencing markers. Assigns a new producer id on epoch overflow. */
   #bumpEpoch({ newProducerId }: CurrentTime): ProducerEpoch {
     const saved = this.#saved;
-    const raised = { producerId: saved.producer.producerId, epoch: saved.producer.epoch + 1 };
+    const bumped = { producerId: saved.producer.producerId, epoch: saved.producer.epoch + 1 };
     saved.previous = saved.producer;
-    saved.producer = raised.epoch > EPOCH_MAX ? { producerId: newProducerId(), epoch: 0 } : raised;
-    return raised;
+    saved.producer = bumped.epoch > EPOCH_MAX ? { producerId: newProducerId(), epoch: 0 } : bumped;
+    return bumped;
   }
 
   #decide(isCommit: boolean, marker: ProducerEpoch, now: CurrentTime): void {
     const saved = this.#saved;
     if (isCommit) this.#committedOffsets = [...this.#committedOffsets, ...saved.offsets.values()];
-    this.#partsBytes -= bytesOf(saved.offsets.values());
+    this.#entriesBytes -= bytesOf(saved.offsets.values());
     saved.offsets.clear();
     saved.state = isCommit ? "committing" : "aborting";
     saved.marker = marker;
@@ -601,10 +601,10 @@ export class TransactionalId {
     return this.#saved.partitions.get(partition)?.topicEpoch ?? -1;
   }
 
-  #put<T extends Part>(parts: Map<string, T>, key: string, part: T): void {
-    const replaced = parts.get(key);
-    this.#partsBytes += bytesOf([part]) - bytesOf(replaced === undefined ? [] : [replaced]);
-    parts.set(key, part);
+  #put<T extends Entry>(entries: Map<string, T>, key: string, entry: T): void {
+    const replaced = entries.get(key);
+    this.#entriesBytes += bytesOf([entry]) - bytesOf(replaced === undefined ? [] : [replaced]);
+    entries.set(key, entry);
   }
 
   #requireCapacity(
@@ -624,7 +624,7 @@ export class TransactionalId {
         ? `the transaction of ${this.name} would have ${count} partitions or offsets, ` +
           `which exceeds the limit of ${TRANSACTION_PARTS_MAX}: commit more often`
         : `the transaction of ${this.name} would need ${sizeBytes} bytes of state, ` +
-          `which exceeds the limit of ${SIZE_BYTES_MAX}: commit more often`,
+          `which exceeds the limit of ${SIZE_BYTES_MAX} bytes: commit more often`,
     );
   }
 
@@ -636,26 +636,26 @@ export class TransactionalId {
     );
   }
 
-  #fenced({ epoch }: ProducerEpoch): ProducerFencedError {
+  #fencedError({ epoch }: ProducerEpoch): ProducerFencedError {
     return new ProducerFencedError(
       `transactional id ${this.name} has epoch ${this.#saved.producer.epoch}, not ${epoch}: ` +
         `a newer producer has fenced this one, or the transaction timed out and was aborted`,
     );
   }
 
-  #invalid(what: string): InvalidTransactionStateError {
+  #stateError(what: string): InvalidTransactionStateError {
     return new InvalidTransactionStateError(`the producer of ${this.name} ${what}`);
   }
 }
 
-type Part = PartitionWithEpoch | PendingOffset;
+type Entry = PartitionWithEpoch | PendingOffset;
 
-function bytesOf(parts: Iterable<Part>): number {
+function bytesOf(entries: Iterable<Entry>): number {
   let sum = 0;
-  for (const part of parts) {
-    const offsetBytes = "value" in part ? part.groupId.length + (part.value?.length ?? 0) : 0;
+  for (const entry of entries) {
+    const offsetBytes = "value" in entry ? entry.groupId.length + (entry.value?.length ?? 0) : 0;
     // An offset is stored twice, because the offset table also has a copy of the id.
-    sum += PART_BYTES + part.partition.length + 2 * offsetBytes;
+    sum += ENTRY_BYTES + entry.partition.length + 2 * offsetBytes;
   }
   return sum;
 }

@@ -42,10 +42,10 @@ export class Accumulator {
 
   /** Returns the partition's current append, with capacity for `lengthBytes`. Add the batch before any `await`. */
   join(partition: string, lengthBytes: number, isSequenced: boolean): PendingAppend {
-    const open = this.#joinable(isSequenced).get(partition);
+    const open = this.#openAppends(isSequenced).get(partition);
     if (open?.accepts(lengthBytes, null)) return open;
     const append = this.create(partition, null);
-    this.#joinable(isSequenced).set(partition, append);
+    this.#openAppends(isSequenced).set(partition, append);
     return this.#schedule(append);
   }
 
@@ -62,16 +62,16 @@ export class Accumulator {
     // A transactional append is never merged, so that other producers don't wait for its coordinator.
     if (append.producer !== null) return this.#schedule(append);
     const { isSequenced, lengthBytes, partition } = append;
-    const open = this.#joinable(isSequenced).get(partition);
+    const open = this.#openAppends(isSequenced).get(partition);
     if (lengthBytes <= MERGED_BYTES_MAX && open?.accepts(lengthBytes, null)) {
       open.merge(append);
       return open;
     }
-    this.#joinable(isSequenced).set(partition, append);
+    this.#openAppends(isSequenced).set(partition, append);
     return this.#schedule(append);
   }
 
-  #joinable(isSequenced: boolean): ShortLivedMap<string, PendingAppend> {
+  #openAppends(isSequenced: boolean): ShortLivedMap<string, PendingAppend> {
     return isSequenced ? this.#sequenced : this.#plain;
   }
 

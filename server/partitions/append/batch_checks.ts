@@ -12,15 +12,15 @@ import {
   type DecompressionBudget,
   firstTimestampOf,
   maxTimestampOf,
-  mustBeReadable,
-  mustHaveKeys,
   RecordBatchError,
   recordCountOf,
+  requireKeys,
+  validateBatchRecords,
 } from "../../records/mod.ts";
 import { hasAppendTime, isCompacted, TOPIC_SETTINGS, type TopicInfo } from "../../metadata/mod.ts";
 
 /** Maximum decompressed size for key validation while the decompression budget is exhausted, in bytes. */
-const BUSY_BYTES_MAX = 1024 * 1024;
+const BUSY_DECOMPRESSED_BYTES_MAX = 1024 * 1024;
 
 /** The node is too busy to decompress the batch. The error code is retriable. */
 export class CheckPostponedError extends RecordBatchError {}
@@ -30,11 +30,11 @@ export class BatchChecks {
   readonly #clock: Pick<Clock, "wallMs">;
   readonly #decompression: DecompressionBudget;
   /** The last wall-clock reading. It is a lower bound of the current time, so most batches need no clock read. */
-  #sinceMs = 0;
+  #lastWallMs = 0;
 
-  constructor(parts: { clock: Pick<Clock, "wallMs">; decompression: DecompressionBudget }) {
-    this.#clock = parts.clock;
-    this.#decompression = parts.decompression;
+  constructor(deps: { clock: Pick<Clock, "wallMs">; decompression: DecompressionBudget }) {
+    this.#clock = deps.clock;
+    this.#decompression = deps.decompression;
   }
 
   /**
@@ -52,7 +52,7 @@ export class BatchChecks {
     }
     if (isCompacted(topic)) this.#validateKeys(batch);
     if (!hasAppendTime(settings)) this.#validateTimestamps(batch, settings);
-    mustBeReadable(batch, this.#decompression);
+    validateBatchRecords(batch, this.#decompression);
   }
 
   /**
@@ -64,7 +64,7 @@ export class BatchChecks {
     const startMs = decompression.nowMs();
     const isBusy = decompression.isSpent;
     try {
-      const bytes = mustHaveKeys(batch, isBusy ? BUSY_BYTES_MAX : undefined);
+      const bytes = requireKeys(batch, isBusy ? BUSY_DECOMPRESSED_BYTES_MAX : undefined);
       decompression.spend(bytes, recordCountOf(batch));
     } catch (error) {
       decompression.spendSince(startMs);
@@ -80,8 +80,8 @@ export class BatchChecks {
     const afterMs = valueOf(TOPIC_SETTINGS.timestampAfterMsMax, settings);
     const beforeMs = valueOf(TOPIC_SETTINGS.timestampBeforeMsMax, settings);
     const lastMs = maxTimestampOf(batch);
-    if (lastMs <= this.#sinceMs + afterMs && beforeMs === Infinity) return;
-    const nowMs = this.#sinceMs = Math.round(this.#clock.wallMs());
+    if (lastMs <= this.#lastWallMs + afterMs && beforeMs === Infinity) return;
+    const nowMs = this.#lastWallMs = Math.round(this.#clock.wallMs());
     const firstMs = firstTimestampOf(batch);
     if (lastMs > nowMs + afterMs) {
       throw invalidTimestampError(lastMs, { nowMs, limit: "after", ms: afterMs });

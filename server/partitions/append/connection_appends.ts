@@ -20,8 +20,8 @@ export class ConnectionAppends {
   readonly #checks: BatchChecks;
   readonly #context: QueueContext;
 
-  constructor(parts: { routes: Routes; accumulator: Accumulator; clock: Clock }) {
-    const { accumulator, clock, routes } = parts;
+  constructor(deps: { routes: Routes; accumulator: Accumulator; clock: Clock }) {
+    const { accumulator, clock, routes } = deps;
     this.#routes = routes;
     this.#checks = new BatchChecks({ clock, decompression: routes.decompression });
     this.#context = { accumulator, clock, queues: new ShortLivedMap() };

@@ -60,7 +60,7 @@ function setUp(
       deleteRecordsOffset: 0,
       topic: { settings },
     }),
-    segments: { led: () => undefined },
+    segments: { leaderSegment: () => undefined },
     peers: { call },
   };
   const parts = { routes: fake<Routes>(routes), clock };

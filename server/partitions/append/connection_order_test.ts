@@ -76,7 +76,7 @@ async function run(seed: number): Promise<{ log: readonly number[]; sent: readon
     callLeader,
     nodeId: 1,
     partitionNow: () => undefined,
-    segments: { led: () => undefined },
+    segments: { leaderSegment: () => undefined },
     peers: { call: (_node: number, _method: number, body: Uint8Array) => leader.append(body) },
   });
   const accumulator = new Accumulator(routes);
@@ -181,7 +181,7 @@ function ownLeader() {
     partitionNow: (name: string) =>
       partitions[name] ??= { name, segments, topic: { settings: {} } },
     segments: {
-      led(name: string) {
+      leaderSegment(name: string) {
         assert.notEqual(name, "broken", "a bug");
         return segments.findLast(({ isLedLocally }) => isLedLocally);
       },

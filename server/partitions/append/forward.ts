@@ -81,12 +81,12 @@ function appendAsLeader(
   routes: Routes,
   { batch, hasPuts, partition, segment, write }: AppendRequest,
 ): Promise<readonly BatchResult[] | null> {
-  const led = routes.segments.led(partition);
+  const open = routes.segments.leaderSegment(partition);
   // Without a lease the writer would throw. Returning `null` is cheaper, and thousands of requests may be waiting.
-  if (led?.number !== segment || !led.writer.hasLease) return Promise.resolve(null);
-  if (hasPuts) led.writer.applyPutLimit();
-  if (write === null) return led.batches.append(batch);
-  return led.batches.appendInTransaction(batch, joinFor(routes, partition, write));
+  if (open?.number !== segment || !open.writer.hasLease) return Promise.resolve(null);
+  if (hasPuts) open.writer.applyPutLimit();
+  if (write === null) return open.batches.append(batch);
+  return open.batches.appendInTransaction(batch, joinFor(routes, partition, write));
 }
 
 /** Returns the callback with which the leader verifies a request's transaction with the coordinator. */

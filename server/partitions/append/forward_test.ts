@@ -25,7 +25,9 @@ function routesTo(leader: number, clock: SimClock, append: () => Promise<never>)
     clock,
     peers: { call: append, isConnected: () => true },
     memory: new MemoryBudget(clock),
-    segments: { led: () => ({ number: 1, writer: { hasLease: true }, batches: { append } }) },
+    segments: {
+      leaderSegment: () => ({ number: 1, writer: { hasLease: true }, batches: { append } }),
+    },
     metadata: {
       state: {
         partitions: new Map([["t", { name: "t", topic: { settings: {} }, segments: [segment] }]]),

@@ -53,7 +53,7 @@ export class PartitionQueue implements AppendListener {
   /** The appends behind the head. They contain only batches from this connection. */
   readonly #behind: PendingAppend[] = listOf();
   /** Number of rejections that the client may not have received yet. */
-  #postponed = 0;
+  #rejections = 0;
   /** Identifies the batch that follows a rejected idempotent batch in sequence. It must be rejected too. */
   #nextRejected: { key: string; timer: Timer } | null = null;
 
@@ -99,21 +99,21 @@ export class PartitionQueue implements AppendListener {
 
   #failQueued(error: unknown): void {
     this.postpone()();
-    const behind = new UnavailableError(
+    const queuedError = new UnavailableError(
       `an earlier batch for ${this.#partition} failed: ${wireMessage(error)}`,
     );
     for (const append of this.#behind.splice(0)) {
       // ⛔ An early append may already be in the log, so it gets the same error as its predecessor.
-      append.fail(append.isEarly ? error : behind);
+      append.fail(append.isEarly ? error : queuedError);
     }
   }
 
   /** See `ConnectionAppends.postpone`. */
   postpone(): () => void {
-    this.#postponed++;
+    this.#rejections++;
     return () =>
       void this.#context.clock.after(REJECT_AFTER_FAILURE_MS, () => {
-        this.#postponed--;
+        this.#rejections--;
         this.#maybeRemove();
       });
   }
@@ -127,11 +127,11 @@ export class PartitionQueue implements AppendListener {
    */
   validateOrder(batch: Uint8Array): void {
     const next = this.#nextRejected;
-    if (this.#postponed === 0 && next === null) return;
+    if (this.#rejections === 0 && next === null) return;
     const { baseSequence, producerEpoch, producerId, recordCount } = decodeBatchHeader(batch);
     const keyOf = (sequence: number) =>
       `${producerId} ${producerEpoch} ${sequence % SEQUENCE_MODULUS}`;
-    if (this.#postponed === 0 && next?.key !== keyOf(baseSequence)) return this.#clearNext();
+    if (this.#rejections === 0 && next?.key !== keyOf(baseSequence)) return this.#clearNext();
     if (producerId >= 0n) {
       next?.timer.cancel();
       const timer = this.#context.clock.after(REJECT_AFTER_FAILURE_MS, () => {
@@ -152,7 +152,7 @@ export class PartitionQueue implements AppendListener {
 
   #maybeRemove(): void {
     const { queues } = this.#context;
-    const isIdle = this.#inFlight === null && this.#postponed === 0 && this.#nextRejected === null;
+    const isIdle = this.#inFlight === null && this.#rejections === 0 && this.#nextRejected === null;
     if (isIdle && queues.size > IDLE_QUEUES_MAX) queues.delete(this.#partition);
   }
 }

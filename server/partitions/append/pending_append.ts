@@ -139,7 +139,7 @@ export class PendingAppend implements BatchesWaiter {
     const { bytes, count } = other.#records;
     this.#records.addPacked(bytes, 0, bytes.length, count);
     for (const waiter of other.#waiters) this.#waiters = withItem(this.#waiters, waiter);
-    other.#becomeDone();
+    other.#markDone();
   }
 
   addListener(listener: AppendListener): void {
@@ -148,7 +148,7 @@ export class PendingAppend implements BatchesWaiter {
 
   /** Makes the first attempt. */
   send(): void {
-    const led = this.#context.routes.segments.led(this.partition);
+    const led = this.#context.routes.segments.leaderSegment(this.partition);
     if (led !== undefined && this.#maySkipRouting(led) && this.#maybeAppendTo(led, "local")) return;
     this.#route();
   }
@@ -194,7 +194,7 @@ export class PendingAppend implements BatchesWaiter {
   #route(): void {
     const { routes } = this.#context;
     const { partition, producer } = this;
-    const led = routes.segments.led(partition);
+    const led = routes.segments.leaderSegment(partition);
     const endBefore = led?.writer.log.endOffset ?? Infinity;
     this.#state = "routed";
     const write = producer?.write ?? null;
@@ -235,7 +235,7 @@ export class PendingAppend implements BatchesWaiter {
   }
 
   #succeed(results: readonly BatchResult[]): void {
-    this.#becomeDone();
+    this.#markDone();
     for (let index = 0; index < this.#waiters.length; index++) {
       const waiter = this.#waiters[index]!;
       const result = results[index] ??
@@ -249,12 +249,12 @@ export class PendingAppend implements BatchesWaiter {
 
   /** Rejects all batches. */
   fail(error: unknown): void {
-    this.#becomeDone();
+    this.#markDone();
     for (const waiter of this.#waiters) waiter.reject(error);
     for (const listener of this.#listeners) listener.onAppendDone(error);
   }
 
-  #becomeDone(): void {
+  #markDone(): void {
     this.#state = "done";
     this.#context.buffers.release(this.#records);
   }

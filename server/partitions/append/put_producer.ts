@@ -48,10 +48,10 @@ export class PutProducer {
   /** The last entry of `#ready` for each partition. */
   readonly #open: ShortLivedMap<PartitionInfo, Puts> = new ShortLivedMap();
 
-  constructor(accumulator: Accumulator, parts: { clock: Clock; crc32c: Crc32c }) {
+  constructor(accumulator: Accumulator, deps: { clock: Clock; crc32c: Crc32c }) {
     this.#accumulator = accumulator;
-    this.#clock = parts.clock;
-    this.#encoder = new ValueBatches(parts);
+    this.#clock = deps.clock;
+    this.#encoder = new ValueBatches(deps);
   }
 
   /** Appends one or more values atomically and in order. ⛔ Their bytes must not change until the waiter is called. */
@@ -87,7 +87,7 @@ export class PutProducer {
       const advice = "send messages with a key, using HTTP or a Kafka client";
       throw new RejectedError(`${name} is compacted: ${advice}`);
     }
-    // ⛔ Use one append for all batches. Separate appends could be reordered at a rollover.
+    // ⛔ Use one append for all batches. Separate appends could be reordered at a segment roll.
     const append = this.#accumulator.join(name, puts.lengthBytes, false);
     append.addValues(puts.values, { encoder: this.#encoder, nowMs, waiter: puts });
     puts.values.length = 0; // release the views before the commit

@@ -87,8 +87,8 @@ async function takePrefetched(
 
 async function readIntoBuffer(buffers: ReadBuffers, requested: DiskRead): Promise<LocatedMessages> {
   const { count, log, maxBytes, offset } = requested;
-  const turn = buffers.begin(count);
-  if (turn !== undefined) await turn;
+  const admission = buffers.begin(count);
+  if (admission !== undefined) await admission;
   try {
     const window = buffers.take(maxBytes);
     const limits = window === undefined ? { maxBytes } : { maxBytes, window };

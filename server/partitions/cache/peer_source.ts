@@ -28,7 +28,7 @@ export interface PeerSegment {
   /** Number of messages in the segment. */
   readonly count: number;
   /** Reads messages from one of the replicas. A large response is received into `memory`. */
-  readonly call: (
+  readonly readRange: (
     requested: RequestedMessages,
     memory?: ResponseMemory,
   ) => Promise<LocatedMessages>;
@@ -59,7 +59,7 @@ export async function readFromPeer(
 ): Promise<LocatedMessages> {
   const { buffers, cache } = memory;
   const range = findOrLoad(memory, segment, { requested, priority: "blocking" });
-  if (range === null) return await segment.call(requested);
+  if (range === null) return await segment.readRange(requested);
   range.pins++;
   try {
     await range.arrival;
@@ -87,25 +87,25 @@ export async function readFromPeer(
 /** Returns the range that contains the requested offset, or `null` if the cache is full. */
 function findOrLoad(
   { buffers, cache }: ReadMemory,
-  { call, count, logName }: PeerSegment,
+  { readRange, count, logName }: PeerSegment,
   { priority, requested }: { requested: RequestedMessages; priority: Priority },
 ): CachedRange<PeerRange> | null {
   const { offset } = requested, cached = cache.find(PEER_RANGES, logName, offset);
   if (cached !== null) return cached;
-  const beforeBytes = cache.find(PEER_RANGES, logName, offset - 1)?.value?.entries.bytes.length ??
+  const previousBytes = cache.find(PEER_RANGES, logName, offset - 1)?.value?.entries.bytes.length ??
     0;
-  const isSequential = beforeBytes > 0;
-  const maxBytes = Math.min(Math.max(requested.maxBytes, GROWTH * beforeBytes), READ_BYTES_MAX);
+  const isSequential = previousBytes > 0;
+  const maxBytes = Math.min(Math.max(requested.maxBytes, GROWTH * previousBytes), READ_BYTES_MAX);
   const request = { offset, count: isSequential ? count - offset : requested.count, maxBytes };
   return cache.load(PEER_RANGES, {
     key: logName,
     start: offset,
     end: offset + 1,
     // A message that exceeds the limit is probably followed by another one of that size.
-    expectedBytes: Math.max(maxBytes, beforeBytes, RANGE_BYTES_MIN),
+    expectedBytes: Math.max(maxBytes, previousBytes, RANGE_BYTES_MIN),
     priority,
     load: async () => {
-      const entries = await call(request, (bytes) => buffers.takeFor(bytes));
+      const entries = await readRange(request, (bytes) => buffers.takeFor(bytes));
       const release = () => buffers.release(new Uint8Array(entries.bytes.buffer));
       return { entries: { ...entries, release }, isSequential, rest: entries };
     },

@@ -32,7 +32,7 @@ class Segment implements PeerSegment {
     this.records.push({ bytes: record.bytes.slice(), first, end: this.count });
   }
 
-  readonly call: PeerSegment["call"] = async (request, memory) => {
+  readonly readRange: PeerSegment["readRange"] = async (request, memory) => {
     this.fetched.push(request.offset);
     await Promise.resolve();
     if (!this.isReachable) throw new Error("planted");

@@ -72,8 +72,8 @@ export class ReadBuffers {
 
   /** Returns a pooled buffer for a read of `maxBytes`, or `undefined` if the read should allocate its own. */
   take(maxBytes: number): Uint8Array | undefined {
-    const isInBetween = maxBytes > COPIED_BYTES_MAX && maxBytes < READ_BYTES_MIN;
-    if (isInBetween || maxBytes > READ_BYTES_MAX) return undefined;
+    const isMidSize = maxBytes > COPIED_BYTES_MAX && maxBytes < READ_BYTES_MIN;
+    if (isMidSize || maxBytes > READ_BYTES_MAX) return undefined;
     return this.#idle.pop()?.buffer ?? new Uint8Array(BUFFER_BYTES);
   }
 

@@ -39,7 +39,7 @@ export const ABORTS_RPC = defineService("partitions", {
 /** Serves {@link ABORTS_RPC}. */
 export function serveAborts(routes: Routes): Endpoints {
   return serve(ABORTS_RPC, {
-    aborts: (requested) => readAborts(routes.segments.mustHold(requested), requested),
+    aborts: (requested) => readAborts(routes.segments.requireReplica(requested), requested),
   });
 }
 
@@ -123,14 +123,14 @@ async function loadNewAborts(
   aborts: SegmentAborts,
 ): Promise<void> {
   const { knownBefore } = aborts;
-  const parts: (readonly AbortedRange[])[] = [];
+  const lists: (readonly AbortedRange[])[] = [];
   for (let requested = source;;) {
     const { beforeAt, ranges } = await readFromAnySource(routes, { ...requested, knownBefore });
-    parts.push(ranges);
+    lists.push(ranges);
     if (beforeAt === null || beforeAt < knownBefore) break;
     requested = { ...source, position: beforeAt, isLength: false };
   }
-  for (const ranges of parts.reverse()) aborts.add(ranges);
+  for (const ranges of lists.reverse()) aborts.add(ranges);
   aborts.knownBefore = source.position + 1;
 }
 
@@ -163,7 +163,7 @@ async function readFromAnySource(
           requested,
         );
       }
-      if (node === nodeId) return await readAborts(segments.mustHold(requested), requested);
+      if (node === nodeId) return await readAborts(segments.requireReplica(requested), requested);
       return await ABORTS_RPC.aborts.call(peers, node, requested);
     } catch (error) {
       failure = error;

@@ -10,7 +10,7 @@ import { RecordReader } from "../../../storage/mod.ts";
 import { UnavailableError } from "../../common/mod.ts";
 import { isTransactionalBatch, producerIdOf } from "../../records/mod.ts";
 import { type AbortedIn, foldedRangeOf, type SegmentInfo, segmentOf } from "../../metadata/mod.ts";
-import { type AbortedRange, mustReadManifest } from "../../replication/mod.ts";
+import { type AbortedRange, requireManifest } from "../../replication/mod.ts";
 import type { LocatedMessages } from "../cache/mod.ts";
 import { type AbortSource, findAborts } from "./abort_lists.ts";
 import type { PartitionView } from "../routing/watermarks.ts";
@@ -114,7 +114,7 @@ async function foldedSourcesOf(
   const range = foldedRangeOf(partition, segment);
   // ⛔ F5: since the view was taken, the range may have been unfolded and only partly folded again.
   if (range === undefined || range.baseOffset + range.count! < endOffset) return null;
-  const listed = await mustReadManifest(segments.manifests, { partition, range }, {
+  const listed = await requireManifest(segments.manifests, { partition, range }, {
     isNonBlocking,
   });
   if (!isFolded) {

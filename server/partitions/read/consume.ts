@@ -73,8 +73,8 @@ export async function routeConsumeAny(
   const before = openSegments();
   for (const isUnconfirmed of [true, false]) {
     for (const partition of partitions) {
-      const taken = await routeConsume(routes, partition, { count, isUnconfirmed });
-      if (taken.count > 0) return { ...taken, isExhausted: false };
+      const consumed = await routeConsume(routes, partition, { count, isUnconfirmed });
+      if (consumed.count > 0) return { ...consumed, isExhausted: false };
     }
     const isConfirmed = isUnconfirmed &&
       await confirmLeadership().wait((ageMs) => ageMs < LEADERSHIP_POLL_MS_MAX);
@@ -96,10 +96,10 @@ export function consumeAsLeader(
   { count, isUnconfirmed, partition, segment }: ConsumeRequest,
   bytesMax?: number,
 ): Promise<ConsumedEntries | null> {
-  const led = routes.segments.led(partition);
-  if (led === undefined || led.number !== segment) return Promise.resolve(null);
-  if (isUnconfirmed && led.writer.mayBeEnd && led.cursor.isAtEnd) {
+  const leaderSegment = routes.segments.leaderSegment(partition);
+  if (leaderSegment === undefined || leaderSegment.number !== segment) return Promise.resolve(null);
+  if (isUnconfirmed && leaderSegment.writer.isActiveLeader && leaderSegment.cursor.isAtEnd) {
     return Promise.resolve(NO_ENTRIES);
   }
-  return led.cursor.consume(Math.min(count, CONSUME_ENTRIES_MAX), bytesMax);
+  return leaderSegment.cursor.consume(Math.min(count, CONSUME_ENTRIES_MAX), bytesMax);
 }

@@ -25,7 +25,7 @@ interface Chunk {
   bytes: Uint8Array;
   /** Partition offset of the first value. */
   nextOffset: number;
-  left: number;
+  remaining: number;
 }
 
 /** Keyed by {@link CursorSource}. */
@@ -42,7 +42,7 @@ export class CursorSource implements MessageSource {
   /** The remainder of the last fetch, or `null`. */
   #rest: CachedRange<Chunk> | null = null;
   /** Read-ahead limit in messages. Reset to 1 after an eviction, which shows that the cache can't hold all cursors. */
-  #aheadMax = Infinity;
+  #readAheadMax = Infinity;
 
   constructor(routes: Routes, partition: string) {
     this.#routes = routes;
@@ -53,13 +53,13 @@ export class CursorSource implements MessageSource {
     const { cache } = this.#routes;
     let chunk = this.#rest?.value;
     if (chunk?.nextOffset !== offset) {
-      if (chunk === null) this.#aheadMax = 1;
+      if (chunk === null) this.#readAheadMax = 1;
       this.#dropRemainder();
-      chunk = await this.#loadValues(offset, Math.max(limits.count, this.#aheadMax));
+      chunk = await this.#loadValues(offset, Math.max(limits.count, this.#readAheadMax));
     }
     const values = takeValues(chunk, limits);
-    if (chunk.left === 0) {
-      this.#aheadMax *= 2;
+    if (chunk.remaining === 0) {
+      this.#readAheadMax *= 2;
       this.#dropRemainder();
     } else {
       this.#rest ??= cache.put(CURSOR_VALUES, { key: this, value: chunk, priority: "blocking" });
@@ -81,7 +81,7 @@ export class CursorSource implements MessageSource {
         ...limits,
         offset: from,
       });
-      if (!mustWait) return { bytes, nextOffset: firstOffset, left: count };
+      if (!mustWait) return { bytes, nextOffset: firstOffset, remaining: count };
       from = firstOffset;
       await decompression.next();
     }
@@ -116,6 +116,6 @@ function takeValues(chunk: Chunk, limits: { count: number; maxBytes: number }): 
   }
   chunk.bytes = bytes.subarray(end);
   chunk.nextOffset += count;
-  chunk.left -= count;
+  chunk.remaining -= count;
   return { bytes: bytes.subarray(0, end), count, firstOffset };
 }

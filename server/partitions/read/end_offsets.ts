@@ -18,7 +18,7 @@ const TIMEOUT_MS = 2000;
 
 /** A partition's offsets as reported by its leader. */
 export interface PartitionEnd {
-  /** The high watermark. */
+  /** The high watermark, which is the offset of the next message to be committed. */
   readonly next: number;
   /** The offset that the next `GET` returns. */
   readonly cursor: number;
@@ -27,7 +27,7 @@ export interface PartitionEnd {
   /** The transaction state at the high watermark. */
   readonly transactions: TransactionSummary;
   /** Whether the leader holds a lease and the segment is not closed. */
-  readonly mayBeEnd: boolean;
+  readonly isActiveLeader: boolean;
 }
 
 /** The request lists partition names. A partition's result is `null` if the node is not its leader. */
@@ -42,7 +42,7 @@ export const END_OFFSETS_RPC = defineService("partitions", {
             cursor: u64,
             segment: u32,
             transactions: transactionSummary,
-            mayBeEnd: bool,
+            isActiveLeader: bool,
           }),
         ),
       ),
@@ -88,10 +88,10 @@ export async function findEndOffsets(
 export function localEndOffsets(routes: Routes, names: readonly string[]): (PartitionEnd | null)[] {
   return names.map((name) => {
     const info = routes.partitionNow(name);
-    const led = routes.segments.led(name);
-    const isOpen = info !== undefined && led?.number === openSegmentOf(info).number;
-    if (!isOpen) return null;
-    const { highWatermark: next, cursorOffset: cursor, number: segment, transactions } = led;
-    return { next, cursor, segment, transactions, mayBeEnd: led.writer.mayBeEnd };
+    const open = routes.segments.leaderSegment(name);
+    const isCurrent = info !== undefined && open?.number === openSegmentOf(info).number;
+    if (!isCurrent) return null;
+    const { highWatermark: next, cursorOffset: cursor, number: segment, transactions } = open;
+    return { next, cursor, segment, transactions, isActiveLeader: open.writer.isActiveLeader };
   });
 }

@@ -19,7 +19,7 @@ import {
   segmentAt,
   type SegmentInfo,
 } from "../../metadata/mod.ts";
-import { mustReadManifest, WouldBlockError } from "../../replication/mod.ts";
+import { requireManifest, WouldBlockError } from "../../replication/mod.ts";
 import type { LocatedMessages } from "../cache/mod.ts";
 import type {
   BlockingMode,
@@ -76,7 +76,7 @@ function tryFastPath(
   const info = routes.partitionNow(partition);
   if (info === undefined || count === 0 || topicId !== null) return null;
   const { baseOffset, number: segment } = openSegmentOf(info);
-  const led = routes.segments.led(partition);
+  const led = routes.segments.leaderSegment(partition);
   const startOffset = logStartOffsetOf(info);
   if (led?.number !== segment || offset < baseOffset || offset < startOffset) return null;
   if (offset >= led.readableEndOffset || offset >= leaderEndOffsetOf(led, spec)) return null;
@@ -162,7 +162,7 @@ async function foldedSegmentAt(
   spec: FetchSpec,
 ): Promise<SegmentInfo | null> {
   try {
-    return (await mustReadManifest(routes.segments.manifests, folded, spec)).at(spec.offset);
+    return (await requireManifest(routes.segments.manifests, folded, spec)).at(spec.offset);
   } catch (error) {
     if (routes.partitionNow(folded.partition.name)?.segments.includes(folded.range)) throw error;
     return null;
@@ -292,11 +292,11 @@ export function emptyFetchFrom(
 ): FetchedMessages | null {
   const info = routes.partitionNow(partition);
   if (info === undefined) return null;
-  const led = routes.segments.led(partition);
+  const led = routes.segments.leaderSegment(partition);
   const open = openSegmentOf(info);
   if (
     led?.number !== open.number || leaderEndOffsetOf(led, isolation) !== offset ||
-    !led.writer.mayBeEnd
+    !led.writer.isActiveLeader
   ) {
     return null;
   }

@@ -22,7 +22,7 @@ export interface OffsetRange {
 }
 
 /** The result of {@link fetchPastHoles}. */
-export interface EntriesAndLoss extends FetchedMessages {
+export interface FetchedWithLoss extends FetchedMessages {
   /** The offsets of lost messages. In `bytes` they are gap records, which occupy offsets but have no messages. */
   readonly lost?: readonly OffsetRange[];
 }
@@ -35,14 +35,14 @@ export function fetchPastHoles(
   routes: Routes,
   partition: string,
   spec: FetchSpec,
-): Promise<EntriesAndLoss> {
+): Promise<FetchedWithLoss> {
   const read = () => fetchPartition(routes, partition, spec);
   return routes.decompression.readInTurn(read).catch(async (error) => {
     const current = errorCodeOf(error) === "corrupt" ? routes.partitionNow(partition) : undefined;
     if (current === undefined) throw error;
     const { offset } = spec, segment = segmentAt(current, offset);
     // Skip only holes that are recorded in metadata. A corrupt replica may still be repaired.
-    if (isHole(segment)) return blankUntil(offset, segment.baseOffset + segment.count!);
+    if (isHole(segment)) return gapUntil(offset, segment.baseOffset + segment.count!);
     const unknownFrom = firstUnknownOutcome(current, offset);
     if (unknownFrom === Infinity || spec.isUncommitted) throw error;
     return offset < unknownFrom
@@ -56,7 +56,7 @@ export function fetchPastHoles(
   });
 }
 
-function blankUntil(first: number, holeEnd: number): EntriesAndLoss {
+function gapUntil(first: number, holeEnd: number): FetchedWithLoss {
   const count = Math.min(holeEnd - first, BATCH_MESSAGES_MAX);
   const builder = new RecordBatchBuilder(0);
   builder.addBatch(new Uint8Array(0), { isBlank: true, messages: count, timestampMs: -1 });
@@ -72,7 +72,7 @@ function firstUnknownOutcome(partition: PartitionInfo, offset: number): number {
 }
 
 /** ⛔ Drops all transactional batches, because any of them may have been aborted. */
-function withoutTransactions(found: FetchedMessages): EntriesAndLoss {
+function withoutTransactions(found: FetchedMessages): FetchedWithLoss {
   const lost: OffsetRange[] = [];
   const reader = new RecordReader(found.bytes);
   for (let first = found.firstOffset!; reader.next(); first += reader.offsets) {

@@ -22,10 +22,10 @@ function leader(
   const log = { endOffset: 1, endPosition: 1, readFromOffset: () => Promise.resolve(entry) };
   const writer = {
     log: fake<Log>(log),
-    get mayBeEnd() {
+    get isActiveLeader() {
       return lease.isValid && !lease.isClosed;
     },
-    confirmHighWatermark: () => Promise.resolve(writer.mayBeEnd && !lease.isAwaitingResponse),
+    confirmHighWatermark: () => Promise.resolve(writer.isActiveLeader && !lease.isAwaitingResponse),
   };
   const ends = {
     readableEndOffset: 1,
@@ -37,7 +37,7 @@ function leader(
   const waits: number[] = [];
   const routes = fake<Routes>({
     ...newReadMemory(),
-    segments: { led: () => led, emitterOf: () => undefined },
+    segments: { leaderSegment: () => led, emitterOf: () => undefined },
     partitionNow: () => fake<PartitionInfo>({ segments: [{ number: 1, count: null }] }),
   });
   const watermarkWatcher = fake<WatermarkWatcher>({
@@ -64,7 +64,10 @@ Deno.test("readAsLeader() reports the high watermark only after a leadership che
 
 Deno.test("readAsLeader() returns messages that arrive during the leadership check, without waiting for it", async () => {
   const { routes } = leader({ isValid: true, isAwaitingResponse: true });
-  const led = Object.assign(routes.segments.led("t")!, { highWatermark: 0, lastStableOffset: 0 });
+  const led = Object.assign(routes.segments.leaderSegment("t")!, {
+    highWatermark: 0,
+    lastStableOffset: 0,
+  });
   const found = readAsLeader(routes, first);
   led.highWatermark = led.lastStableOffset = 1;
   assert.equal((await found)?.count, 1);
@@ -79,15 +82,15 @@ Deno.test("readAsLeader() doesn't report the high watermark from a closed segmen
 
 Deno.test("readAsLeader() reads committed messages from a follower if they aren't written locally yet", async () => {
   const { routes } = leader({ isValid: true });
-  const led = routes.segments.led("t")!;
+  const led = routes.segments.leaderSegment("t")!;
   Object.assign(led, { highWatermark: 2, lastStableOffset: 2, replicas: [1, 2] });
   const reply = readResponse.encode({ ...batchOf(new Uint8Array(9)), firstOffset: 1 });
-  const mustHold = () => assert.fail("its own replica doesn't have it");
+  const requireReplica = () => assert.fail("its own replica doesn't have it");
   Object.assign(routes, {
     nodeId: 1,
     zones: NO_ZONES,
     peers: { isConnected: () => true, call: () => Promise.resolve(reply) },
-    segments: { ...routes.segments, mustHold },
+    segments: { ...routes.segments, requireReplica },
   });
   assert.equal((await readAsLeader(routes, { ...first, count: 0 }))?.highWatermark, 2);
   const found = await readAsLeader(routes, beyond);
@@ -156,7 +159,7 @@ Deno.test("fetchPartition() reads locally as the leader, and falls back if that 
   );
   assert.deepEqual([count, highWatermark, leaderEpoch, startOffset, topicId], [1, 1, 1, 0, "id"]);
   assert.equal(asked, 0);
-  const { log } = routes.segments.led("t")!.writer;
+  const { log } = routes.segments.leaderSegment("t")!.writer;
   Object.assign(log, { readFromOffset: () => Promise.reject(new Error("a broken sector")) });
   await assert.rejects(fetchPartition(routes, "t", spec), /another way/);
 });
@@ -170,7 +173,7 @@ Deno.test("fetchPartition() queries no other node for an offset that no partitio
     mayMissTombstones: () => false,
     isReplaced: () => Promise.resolve(false),
     mustFindPartition: () => Promise.resolve(known),
-    segments: { led: () => undefined, replicas: { committedMessageCount: () => 0 } },
+    segments: { leaderSegment: () => undefined, replicas: { committedMessageCount: () => 0 } },
     callLeader: () => assert.fail("it asks"),
   });
   for (const count of [0, 1]) {

@@ -6,7 +6,7 @@
  */
 
 import { isFolded, type PartitionInfo, type SegmentInfo } from "../../metadata/mod.ts";
-import { mustReadManifest } from "../../replication/mod.ts";
+import { requireManifest } from "../../replication/mod.ts";
 import type { Routes } from "../routing/routes.ts";
 
 /**
@@ -24,7 +24,7 @@ export async function segmentsIn(
   },
 ): Promise<Iterable<SegmentInfo>> {
   if (!isFolded(entry)) return [entry];
-  return (await mustReadManifest(segments.manifests, { partition, range: entry })).reaching(
+  return (await requireManifest(segments.manifests, { partition, range: entry })).reaching(
     sinceMs,
   );
 }

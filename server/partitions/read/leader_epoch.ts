@@ -33,10 +33,10 @@ export function checkLeaderEpoch(
   const info = routes.partitionNow(partition);
   const isValid = info !== undefined && leaderEpoch >= info.topicEpoch &&
     leaderEpoch <= openSegmentOf(info).number;
-  return isValid ? undefined : checkNow(routes, partition, leaderEpoch);
+  return isValid ? undefined : recheck(routes, partition, leaderEpoch);
 }
 
-async function checkNow(routes: Routes, partition: string, leaderEpoch: number): Promise<void> {
+async function recheck(routes: Routes, partition: string, leaderEpoch: number): Promise<void> {
   await routes.refresh(`leader epoch ${leaderEpoch} of ${partition} is unknown on this node`);
   const info = await routes.mustFindPartition(partition);
   if (leaderEpoch < info.topicEpoch) {

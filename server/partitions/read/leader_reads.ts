@@ -38,8 +38,8 @@ export async function findHighWatermark(routes: Routes, partition: string): Prom
 /** Returns the confirmed high watermark and the transaction state at that offset. */
 export function findWatermarks(routes: Routes, partition: string): Promise<Watermarks> {
   return routes.callLeader(partition, (open, timeoutMs) => {
-    const nothing = { offset: open.baseOffset, count: 0, maxBytes: 0, waitMs: 0 };
-    const request = { partition, segment: open.number, ...nothing };
+    const emptyRead = { offset: open.baseOffset, count: 0, maxBytes: 0, waitMs: 0 };
+    const request = { partition, segment: open.number, ...emptyRead };
     return readFromLeader(routes, request, { leader: open.leader, timeoutMs });
   }, { isRead: true });
 }
@@ -142,7 +142,7 @@ export async function readLeaderSegment(
 
 /** Returns the request's segment if it is open and this node leads it, or else `null`. */
 export function ledBy(routes: Routes, request: ReadOpenRequest): OpenSegment | null {
-  const led = routes.segments.led(request.partition);
+  const led = routes.segments.leaderSegment(request.partition);
   if (led?.number !== request.segment) return null;
   const info = routes.partitionNow(request.partition);
   return info && openSegmentOf(info).number === request.segment ? led : null;

@@ -84,7 +84,7 @@ export async function awaitLocalReplica(
       return await readLocalReplica(routes, request);
     } catch (error) {
       if (!(error instanceof UnavailableError)) throw error;
-      const localEnd = routes.segments.heldMessageCount(request), nowMs = routes.clock.nowMs();
+      const localEnd = routes.segments.localMessageCount(request), nowMs = routes.clock.nowMs();
       const missing = { offset: request.offset, localEnd, nowMs };
       // Other readers can restart the shared measurement, so this read's own wait counts too.
       const lagMs = Math.max(routes.followed.lagMs(logNameOf(request), missing), nowMs - startMs);
@@ -100,7 +100,7 @@ export async function awaitLocalReplica(
 }
 
 /** An open segment and its replica set. */
-interface HeldSegment {
+interface OpenReplicaSet {
   readonly number: number;
   readonly replicas: readonly number[];
   readonly count?: undefined;
@@ -110,7 +110,7 @@ interface HeldSegment {
 /** Tries the local replica, then each other replica, then the bucket. */
 export async function readSegment(
   routes: Routes,
-  segment: HeldSegment | SegmentInfo,
+  segment: OpenReplicaSet | SegmentInfo,
   request: ReadRequest & BlockingMode,
 ): Promise<LocatedMessages> {
   const { replicas } = segment;
@@ -129,7 +129,7 @@ export async function readSegment(
 
 async function readAnyReplica(
   routes: Routes,
-  segment: HeldSegment | SegmentInfo,
+  segment: OpenReplicaSet | SegmentInfo,
   request: ReadRequest,
 ): Promise<LocatedMessages> {
   let failure: unknown = null;
@@ -140,12 +140,12 @@ async function readAnyReplica(
       failure = error;
     }
   }
-  const call = (range: RequestedMessages, memory?: ResponseMemory) =>
+  const readRange = (range: RequestedMessages, memory?: ResponseMemory) =>
     callReplicas(routes, { segment, memory, failure }, { ...request, ...range });
   const { count = null } = segment;
   // Open segments are not cached, because a prefetch could read past the high watermark.
-  if (count === null) return await call(request);
-  return await readFromPeer(routes, { logName: logNameOf(request), count, call }, request);
+  if (count === null) return await readRange(request);
+  return await readFromPeer(routes, { logName: logNameOf(request), count, readRange }, request);
 }
 
 /**
@@ -158,7 +158,7 @@ export async function readLocalReplica(
   request: ReadRequest,
 ): Promise<LocatedMessages> {
   const { segments } = routes;
-  const log = segments.mustHold(request);
+  const log = segments.requireReplica(request);
   if (log.endOffset <= request.offset) {
     throw new UnavailableError(
       `the local replica of segment ${request.segment} of ${request.partition} is lagging: ` +
@@ -191,7 +191,7 @@ export async function readLocalReplica(
 async function callReplicas(
   { nodeId, peers, zones }: Routes,
   { segment, memory, failure }: {
-    segment: HeldSegment | SegmentInfo;
+    segment: OpenReplicaSet | SegmentInfo;
     memory: ResponseMemory | undefined;
     failure: unknown;
   },
@@ -208,13 +208,13 @@ async function callReplicas(
   const others = segment.replicas.filter((id) => id !== nodeId).sort((a, b) => rank(a) - rank(b));
   const options = { timeoutMs: REQUEST_TIMEOUT_MS, memory };
   let rejection: RemoteError | undefined;
-  for (const holder of others) {
+  for (const replica of others) {
     try {
-      const entries = await SEGMENT_READ_RPC.read.call(peers, holder, request, options);
+      const entries = await SEGMENT_READ_RPC.read.call(peers, replica, request, options);
       const { bytes, count, firstOffset } = entries;
-      zones.countReceived(holder, bytes.length);
+      zones.countReceived(replica, bytes.length);
       if (firstOffset <= request.offset && request.offset < firstOffset + count) return entries;
-      failure = new Error(`node ${holder} did not return the requested offset ${request.offset}`);
+      failure = new Error(`node ${replica} did not return the requested offset ${request.offset}`);
     } catch (error) {
       failure = error;
       if (error instanceof RemoteError && errorCodeOf(error) === "unavailable") rejection = error;

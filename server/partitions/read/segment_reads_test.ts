@@ -41,7 +41,7 @@ function segmentsWith(written: () => boolean): Segments {
     endPosition: 1,
     readFromOffset: () => Promise.resolve(written() ? entry : nothing),
   });
-  return fake<Segments>({ mustHold: () => log, emitterOf: () => undefined });
+  return fake<Segments>({ requireReplica: () => log, emitterOf: () => undefined });
 }
 
 /** A node's metadata with one partition. */
@@ -68,7 +68,7 @@ function withSealed({ baseOffset, count }: { baseOffset: number; count: number }
   const replicas = { committedMessageCount: () => 0, transactionsOf: () => null };
   return {
     ...knowing(segments),
-    segments: { led: () => undefined, replicas },
+    segments: { leaderSegment: () => undefined, replicas },
   };
 }
 
@@ -93,14 +93,18 @@ function nodeWithPendingWrites() {
         ? Promise.resolve({ ...batchOf(new Uint8Array(3)), firstPosition: 0, firstOffset: 0 })
         : Promise.reject(new OutOfRangeError("not written yet")),
   });
-  const mustHold = () => {
+  const requireReplica = () => {
     if (disk.isDeleted) throw new UnavailableError("no local replica");
     return log;
   };
   const routes = fake<Routes>({
     ...newReadMemory(),
     followed: new FollowedSegments(),
-    segments: { mustHold, heldMessageCount: () => log.endOffset, emitterOf: () => undefined },
+    segments: {
+      requireReplica,
+      localMessageCount: () => log.endOffset,
+      emitterOf: () => undefined,
+    },
     clock,
   });
   /** Resolves with the outcome and the duration of a read that may wait for 100 ms. */
@@ -225,7 +229,11 @@ async function readerOfOpenSegment() {
       ...memory,
       decompression: new DecompressionBudget(new SimClock()),
       ...knowing(segments),
-      segments: { led: () => led, mustHold: () => (reads++, log), emitterOf: () => undefined },
+      segments: {
+        leaderSegment: () => led,
+        requireReplica: () => (reads++, log),
+        emitterOf: () => undefined,
+      },
     }),
     "t",
   );

@@ -129,8 +129,8 @@ async function largestTimestamp(routes: Routes, partition: string): Promise<numb
   let largestMs = -1;
   for (const entry of segments) {
     const hasTimestamp = entry.timestampMsMax >= 0;
-    const parts = hasTimestamp ? [entry] : await segmentsIn(routes, { partition: info, entry });
-    for (const { baseOffset, count, timestampMsMax } of parts) {
+    const expanded = hasTimestamp ? [entry] : await segmentsIn(routes, { partition: info, entry });
+    for (const { baseOffset, count, timestampMsMax } of expanded) {
       let ms = count === null ? -1 : timestampMsMax;
       const end = count === null ? openEnd : baseOffset + count;
       // The last record stores the largest timestamp of its segment.
@@ -162,11 +162,11 @@ class TimeLookup {
 
   async find(messages: Range, segment: SegmentInfo): Promise<TimedOffset | null> {
     if (messages.start >= messages.end) return null;
-    const likely = isOffloaded(segment) ? await this.#blockIn(segment) : messages;
-    if (likely === null) return null;
-    let start = Math.max(messages.start, likely.start);
+    const candidates = isOffloaded(segment) ? await this.#blockIn(segment) : messages;
+    if (candidates === null) return null;
+    let start = Math.max(messages.start, candidates.start);
     // Check the last record first. If metadata has no timestamp for a segment, its log usually has none either.
-    const last = await this.recordAt(Math.max(start, likely.end - 1));
+    const last = await this.recordAt(Math.max(start, candidates.end - 1));
     if (last.largestMs < this.#timestampMs) return null;
     for (let end = last.start; start < end;) {
       const record = await this.recordAt(Math.floor((start + end) / 2));
@@ -213,7 +213,7 @@ class TimeLookup {
         if (timestampMs >= sinceMs) return { offset, timestampMs };
         first ??= { offset, timestampMs: sinceMs };
       }
-      if (!reader.isCut) return reader.endOffset;
+      if (!reader.isThrottled) return reader.endOffset;
       // ⛔ The batch header claims a matching timestamp that its records don't have. There could be thousands of such
       // batches with megabytes each, so stop here. A consumer that starts at this offset misses nothing.
       if (first !== null) return first;

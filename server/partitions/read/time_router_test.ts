@@ -44,8 +44,8 @@ function routesWith(
     mustFindPartition: () => Promise.resolve(known()),
     segments: {
       emitterOf: () => undefined,
-      led: () => undefined,
-      mustHold: ({ segment }: { segment: number }) => logOf(segment)!,
+      leaderSegment: () => undefined,
+      requireReplica: ({ segment }: { segment: number }) => logOf(segment)!,
       replicas: { transactionsOf: () => null, committedMessageCount: () => 2 },
     },
     callLeader: () => Promise.resolve({ highWatermark: end() }),

@@ -80,7 +80,7 @@ export class ZoneFetch {
     );
     if (nearby.includes(leader)) return leader;
     if (nearby.length > 0) return nearby[info.index % nearby.length]!;
-    // After a rollover the zone may have no replica. Redirect to the leader instead of forwarding every fetch.
+    // After a segment roll the zone may have no replica. Redirect to the leader instead of forwarding every fetch.
     return this.isLocal && isAvailable(leader) ? leader : null;
   }
 
@@ -160,7 +160,7 @@ export class ZoneFetch {
     for (const [partition, requested] of partitions) {
       const { followed } = requested, reported = ends.get(partition);
       followed.pendingCalls--;
-      if (reported?.segment === followed.number && reported.mayBeEnd) {
+      if (reported?.segment === followed.number && reported.isActiveLeader) {
         followed.onConfirmed({ highWatermark: reported.next, transactions: reported.transactions });
         requested.isConfirmed = true;
       } else followed.onUnconfirmed(routes.clock.nowMs());

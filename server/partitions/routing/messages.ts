@@ -104,7 +104,7 @@ const newRecords: Field<RecordBatch> = {
     if (counts !== null && counts.count === counts.entryCount && counts.count > 0) {
       return { bytes, ...counts };
     }
-    throw new MalformedError(`malformed records in an append of ${bytes.length} bytes`);
+    throw new MalformedError(`malformed log records in an append of ${bytes.length} bytes`);
   },
 };
 
@@ -129,7 +129,7 @@ function validateRecords(bytes: Uint8Array, count: number): Uint8Array {
   const counts = countRecords(bytes);
   if (counts?.entryCount === count && counts.count === count) return bytes;
   throw new MalformedError(
-    `malformed records: expected ${count} messages in ${bytes.length} bytes`,
+    `malformed log records: expected ${count} messages in ${bytes.length} bytes`,
   );
 }
 

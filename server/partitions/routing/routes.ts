@@ -130,7 +130,7 @@ export class Routes {
   readonly #random: Random;
   readonly #startMs: number;
   /** Disconnected nodes that requests are waiting for. */
-  readonly #awaited: Set<number> = new Set();
+  readonly #awaitedNodes: Set<number> = new Set();
   /**
    * Open segments for which a request timed out, with the time of the last timeout. A successful request removes the
    * entry.
@@ -182,9 +182,9 @@ export class Routes {
 
   /** Checks after a failed read whether the segment's log was replaced. Refreshes metadata, which may be stale. */
   async isReplaced(partition: PartitionInfo, segment: SegmentInfo): Promise<boolean> {
-    const mayBeRewritten = isCompacted(partition.topic) || segment.stateBytes !== undefined ||
+    const isRewritable = isCompacted(partition.topic) || segment.stateBytes !== undefined ||
       partition.compaction.generation > 0 || partition.queuesSegment !== null;
-    if (!mayBeRewritten) return false;
+    if (!isRewritable) return false;
     const { generation, number } = segment;
     const target = { partition: partition.name, segment: number, generation };
     if (!this.#metadata.state.isGone(target)) {
@@ -225,38 +225,38 @@ export class Routes {
     const deadlineMs = this.clock.nowMs() + REQUEST_TIMEOUT_MS;
     const call = { partition, attempt, isRead, deadlineMs };
     const info = this.partitionNow(partition);
-    if (info === undefined) return this.#callAgain(call, null);
+    if (info === undefined) return this.#retry(call, null);
     const segment = openSegmentOf(info);
-    return this.#callOnce(call, segment, REQUEST_TIMEOUT_MS, () => this.#callAgain(call, segment));
+    return this.#callOnce(call, segment, REQUEST_TIMEOUT_MS, () => this.#retry(call, segment));
   }
 
-  /** Makes one attempt, and calls `otherwise` if it definitely had no effect. */
+  /** Makes one attempt, and calls `onNoEffect` if it definitely had no effect. */
   #callOnce<T, Other>(
     { partition, attempt, isRead }: LeaderCall<T>,
     segment: SegmentInfo,
     timeoutMs: number,
-    otherwise: () => Promise<Other>,
+    onNoEffect: () => Promise<Other>,
   ): Promise<T | Other> {
     // No `await` may separate this from the metadata lookup. See `awaitDrained` in `availability_announcer.ts`.
     this.forwarded.begin(segment.leader);
-    return attempt(segment, timeoutMs).then<T | Other, T | Other>((done) => {
+    return attempt(segment, timeoutMs).then<T | Other, T | Other>((result) => {
       this.forwarded.end(segment.leader);
-      if (done === null) return otherwise();
+      if (result === null) return onNoEffect();
       this.#unavailableFor(isRead).delete(segment);
-      return done;
+      return result;
     }, (error) => {
       this.forwarded.end(segment.leader);
-      if (hadNoEffect(error) || (isRead && isResponseLost(error))) return otherwise();
+      if (hadNoEffect(error) || (isRead && isResponseLost(error))) return onNoEffect();
       throw asRequestError(error, partition, segment);
     });
   }
 
   /** The retry loop. `last` is the segment of the previous attempt, if there was one. */
-  async #callAgain<T>(call: LeaderCall<T>, last: SegmentInfo | null): Promise<T> {
+  async #retry<T>(call: LeaderCall<T>, last: SegmentInfo | null): Promise<T> {
     const { partition, isRead, deadlineMs } = call;
     for (let failures = 1;; failures++) {
-      const now = this.partitionNow(partition);
-      if (last !== null && now && openSegmentOf(now) === last) {
+      const current = this.partitionNow(partition);
+      if (last !== null && current && openSegmentOf(current) === last) {
         const sinceMs = this.clock.nowMs() - (this.#unavailableFor(isRead).get(last) ?? -Infinity);
         if (sinceMs < UNAVAILABLE_FOR_MS || !this.#mayHaveMajority(last)) {
           throw unavailable(
@@ -265,7 +265,7 @@ export class Routes {
             isRead ? "has not responded for" : "has not accepted writes for",
           );
         }
-        await this.#changeFor(partition, last.leader, { failures, deadlineMs });
+        await this.#awaitRetry(partition, last.leader, { failures, deadlineMs });
       }
       const segment = openSegmentOf(await this.mustFindPartition(partition));
       const timeoutMs = deadlineMs - this.clock.nowMs();
@@ -277,8 +277,8 @@ export class Routes {
           isRead ? "did not respond within" : "did not accept the request within",
         );
       }
-      const done = await this.#callOnce(call, segment, timeoutMs, () => Promise.resolve(null));
-      if (done !== null) return done;
+      const result = await this.#callOnce(call, segment, timeoutMs, () => Promise.resolve(null));
+      if (result !== null) return result;
       last = segment;
     }
   }
@@ -291,7 +291,7 @@ export class Routes {
    * Waits for a metadata change, a reconnect to the leader, or the backoff. Requests for thousands of partitions may be
    * waiting for one failed node. If they all retried continuously, they would starve the recovery of those partitions.
    */
-  #changeFor(
+  #awaitRetry(
     partition: string,
     leader: number,
     { failures, deadlineMs }: { failures: number; deadlineMs: number },
@@ -299,10 +299,10 @@ export class Routes {
     if (leader === this.nodeId || this.peers.isConnected(leader)) {
       return this.#metadata.changeOf(partition, BACKOFF.delayMs(failures, this.#random));
     }
-    if (!this.#awaited.has(leader)) {
-      this.#awaited.add(leader);
+    if (!this.#awaitedNodes.has(leader)) {
+      this.#awaitedNodes.add(leader);
       this.peers.connected(leader).then(() => {
-        this.#awaited.delete(leader);
+        this.#awaitedNodes.delete(leader);
         // The promise also resolves if the node's address changed or the node was removed.
         if (this.peers.isConnected(leader)) this.#metadata.wakeAll();
       });
@@ -322,13 +322,13 @@ export class Routes {
   }
 
   /**
-   * Refreshes local metadata to include all committed commands. `why` prefixes the error message.
+   * Refreshes local metadata to include all committed commands. `reason` prefixes the error message.
    *
    * @throws {UnavailableError} if a quorum doesn't respond.
    */
-  async refresh(why: string): Promise<void> {
+  async refresh(reason: string): Promise<void> {
     await this.#metadata.refresh().catch((error) => {
-      throw new UnavailableError(`${why}; ${error.message}`);
+      throw new UnavailableError(`${reason}; ${error.message}`);
     });
   }
 
@@ -360,9 +360,9 @@ export function isNotLeading(error: unknown): boolean {
 }
 
 /** Maps a not-leader error to `null`. */
-export async function ifLeading<T>(done: Promise<T | null>): Promise<T | null> {
+export async function ifLeading<T>(result: Promise<T | null>): Promise<T | null> {
   try {
-    return await done;
+    return await result;
   } catch (error) {
     if (isNotLeading(error)) return null;
     throw error;

@@ -34,7 +34,7 @@ export function viewOf(
 ): PartitionView {
   const open = openSegmentOf(partition);
   const { aborted, name } = partition;
-  const led = segments.led(name);
+  const led = segments.leaderSegment(name);
   if (led?.number === open.number) {
     return {
       partition,

@@ -37,9 +37,9 @@ export interface PollResult {
   /** Whether there is enough data, or nothing to wait for. */
   readonly isSatisfied: boolean;
   /** Whether the poll found some data, but not enough. */
-  readonly isSome: boolean;
+  readonly hasData: boolean;
   /** The offsets at which to wait for more data. */
-  readonly places: readonly DataWaitTarget[];
+  readonly targets: readonly DataWaitTarget[];
   /** Releases the result's memory. Called before the next poll. */
   readonly release?: (() => void) | undefined;
 }
@@ -50,43 +50,43 @@ export interface PollOptions {
   /** Maximum total wait, in milliseconds. */
   readonly waitMs: number;
   /** Starts a wait for new data. */
-  readonly growth: (places: readonly DataWaitTarget[], waitMs: number) => DataWait;
+  readonly startWait: (targets: readonly DataWaitTarget[], waitMs: number) => DataWait;
   /** Blocks until the given wait ends. The implementation may cancel the wait. */
-  readonly wait: (growth: DataWait) => Promise<void>;
+  readonly wait: (dataWait: DataWait) => Promise<void>;
   /** Whether to stop waiting. */
-  readonly isOver: () => boolean;
+  readonly shouldStop: () => boolean;
 }
 
 /** Polls until satisfied or timed out, and returns the last result. No memory is reserved while it waits. */
-export async function longPoll<Found extends PollResult>(
-  poll: () => Promise<Found>,
-  { clock, growth, isOver, wait, waitMs }: PollOptions,
-): Promise<Found> {
+export async function longPoll<Result extends PollResult>(
+  poll: () => Promise<Result>,
+  { clock, startWait, shouldStop, wait, waitMs }: PollOptions,
+): Promise<Result> {
   let deadlineMs = clock.nowMs() + waitMs;
   /** Time at which data was first found. */
-  let foundMs = Infinity;
+  let firstDataMs = Infinity;
   for (let rounds = 0;; rounds++) {
-    const found = await poll();
+    const result = await poll();
     const nowMs = clock.nowMs();
-    if (found.isSatisfied || nowMs >= deadlineMs || isOver()) return found;
-    found.release?.();
+    if (result.isSatisfied || nowMs >= deadlineMs || shouldStop()) return result;
+    result.release?.();
     // A wait may end without new data, for example on a leader change.
-    if (found.isSome || rounds > 0) {
+    if (result.hasData || rounds > 0) {
       // ⛔ Each poll rereads all data, so the delay doubles each time. Otherwise there could be 100 polls per second.
-      if (found.isSome) foundMs = Math.min(foundMs, nowMs);
-      const pauseMs = Math.max(PAUSE_MS, nowMs - foundMs);
+      if (result.hasData) firstDataMs = Math.min(firstDataMs, nowMs);
+      const pauseMs = Math.max(PAUSE_MS, nowMs - firstDataMs);
       await wait(pause(clock, Math.min(deadlineMs - nowMs, pauseMs)));
     }
-    const next = growth(found.places, Math.max(0, deadlineMs - clock.nowMs()));
+    const next = startWait(result.targets, Math.max(0, deadlineMs - clock.nowMs()));
     await wait(next);
     if (next.isLast) deadlineMs = -Infinity;
   }
 }
 
 /** Makes the wait also end when any of the promises resolves. */
-export function orArrival(growth: DataWait, arrivals: Iterable<Promise<void>>): DataWait {
-  for (const arrival of arrivals) arrival.then(() => growth.cancel());
-  return growth;
+export function endOnArrival(dataWait: DataWait, arrivals: Iterable<Promise<void>>): DataWait {
+  for (const arrival of arrivals) arrival.then(() => dataWait.cancel());
+  return dataWait;
 }
 
 /** Returns a wait that ends only by timeout or cancellation. */

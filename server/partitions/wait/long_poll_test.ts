@@ -10,19 +10,19 @@ async function poll(found: number[], { overAfter = Infinity } = {}) {
     seen.looks++;
     seen.held++;
     const bytes = found.shift() ?? 0;
-    const state = { isSatisfied: bytes >= 100, isSome: bytes > 0 };
-    return Promise.resolve({ ...state, bytes, places: [], release: () => void seen.held-- });
+    const state = { isSatisfied: bytes >= 100, hasData: bytes > 0 };
+    return Promise.resolve({ ...state, bytes, targets: [], release: () => void seen.held-- });
   };
   const polled = longPoll(look, {
     clock,
     waitMs: 100,
-    growth: () => ({ done: Promise.resolve(), cancel: () => {} }),
-    wait: (growth) => {
+    startWait: () => ({ done: Promise.resolve(), cancel: () => {} }),
+    wait: (dataWait) => {
       assert.equal(seen.held, 0, "memory is held only during a look");
       seen.waits++;
-      return growth.done;
+      return dataWait.done;
     },
-    isOver: () => seen.looks >= overAfter,
+    shouldStop: () => seen.looks >= overAfter,
   });
   const { bytes } = await clock.settle(polled);
   return { ...seen, bytes, ms: clock.nowMs() };

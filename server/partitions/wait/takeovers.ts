@@ -22,11 +22,11 @@ import type { WatermarkWatcher } from "./watermark_watcher.ts";
  * Maximum delay of metadata responses, in milliseconds. ⛔ It is measured from the leader's disconnect, not per request.
  * A partition may stay leaderless, and the client's other requests are queued behind its metadata request.
  */
-export const SUCCESSOR_MS_MAX = 500;
+export const FAILOVER_WAIT_MS_MAX = 500;
 /** Interval at which a delayed request checks whether the old leader has reconnected, in milliseconds. */
 const POLL_MS = 20;
 /** Time for which a disconnected node stays in the broker list, in milliseconds. */
-export const LISTED_MS = 3000;
+export const DELIST_DELAY_MS = 3000;
 
 /** Dependencies of {@link Takeovers}. */
 export interface TakeoversDeps {
@@ -48,14 +48,14 @@ export class Takeovers {
     this.#deps = deps;
   }
 
-  /** If the partition's leader has just disconnected, waits up to {@link SUCCESSOR_MS_MAX} for a new leader. */
-  async awaitSuccessor(partition: string): Promise<void> {
+  /** If the partition's leader has just disconnected, waits up to {@link FAILOVER_WAIT_MS_MAX} for a new leader. */
+  async awaitNewLeader(partition: string): Promise<void> {
     const { clock, metadata, peers } = this.#deps;
     for (;;) {
       const info = metadata.state.partitions.get(partition);
       if (info === undefined) return;
       const { leader, replicas } = openSegmentOf(info);
-      const leftMs = peers.disconnectedSinceMs(leader) + SUCCESSOR_MS_MAX - clock.nowMs();
+      const leftMs = peers.disconnectedSinceMs(leader) + FAILOVER_WAIT_MS_MAX - clock.nowMs();
       // A partition with a single replica can't fail over.
       if (leftMs === Infinity || leftMs < 1 || replicas.length === 1) return;
       await metadata.changeOf(partition, Math.min(leftMs, POLL_MS));
@@ -65,17 +65,17 @@ export class Takeovers {
   /** Whether a disconnected node should still appear in the broker list. */
   isListed(node: number): boolean {
     const { clock, peers } = this.#deps;
-    const lostMs = clock.nowMs() - peers.disconnectedSinceMs(node);
-    return lostMs >= 0 && lostMs < LISTED_MS;
+    const disconnectedMs = clock.nowMs() - peers.disconnectedSinceMs(node);
+    return disconnectedMs >= 0 && disconnectedMs < DELIST_DELAY_MS;
   }
 
   /** Must be called after each metadata change. */
   changed(): void {
     const { watermarkWatcher, isLeaving, metadata: { state: { leads, nodes } } } = this.#deps;
     for (const id of nodes.keys()) {
-      const before = this.#leads.get(id) ?? 0;
+      const previousCount = this.#leads.get(id) ?? 0;
       this.#leads.set(id, leads.of(id));
-      if (leads.of(id) < before && isLeaving(id)) watermarkWatcher.shortenWaits();
+      if (leads.of(id) < previousCount && isLeaving(id)) watermarkWatcher.shortenWaits();
     }
   }
 }

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { creation, registration, stateAfter } from "../../../tests/helpers/metadata/mod.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { sleep } from "../../../world/mod.ts";
-import { SUCCESSOR_MS_MAX, Takeovers } from "./takeovers.ts";
+import { FAILOVER_WAIT_MS_MAX, Takeovers } from "./takeovers.ts";
 
 /** Returns how long sequential requests wait. Node 1 is the leader, fails just before them, and has no successor. */
 async function waitsMs(replicas: number[]): Promise<number[]> {
@@ -19,13 +19,13 @@ async function waitsMs(replicas: number[]): Promise<number[]> {
   const waits = [];
   for (let i = 0; i < 2; i++) {
     const startMs = clock.nowMs();
-    await clock.settle(takeovers.awaitSuccessor("t"));
+    await clock.settle(takeovers.awaitNewLeader("t"));
     waits.push(clock.nowMs() - startMs);
   }
   return waits;
 }
 
-Deno.test("Takeovers.awaitSuccessor() waits only just after the failure, and not for a sole replica", async () => {
-  assert.deepEqual(await waitsMs([1, 2, 3]), [SUCCESSOR_MS_MAX, 0]);
+Deno.test("Takeovers.awaitNewLeader() waits only just after the failure, and not for a sole replica", async () => {
+  assert.deepEqual(await waitsMs([1, 2, 3]), [FAILOVER_WAIT_MS_MAX, 0]);
   assert.deepEqual(await waitsMs([1]), [0, 0]);
 });

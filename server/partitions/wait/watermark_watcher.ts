@@ -36,7 +36,7 @@ export const REMOTE_POLLS_MAX = 4096;
 const POLL_MS = 1000;
 /** Time that Kafka clients need to find the new leader after a failover, in milliseconds. */
 export const POST_FAILOVER_PERIOD_MS = 1500;
-/** Maximum wait of their fetches during that period, in milliseconds. */
+/** Maximum wait of a Kafka fetch during {@link POST_FAILOVER_PERIOD_MS}, in milliseconds. */
 export const POST_FAILOVER_WAIT_MS = 40;
 
 /** The wait of one fetch, for one or more partitions. */
@@ -119,7 +119,7 @@ class WatchedPartition {
 /** Owns a node's waiting fetches, and the long polls to remote leaders that serve them. */
 export class WatermarkWatcher {
   readonly #routes: Routes;
-  /** Shared, because a tailing consumer starts a new wait after each message. */
+  /** The waits share their timers, because a tailing consumer starts a new wait after each message. */
   readonly #timers: SharedTimers;
   /** The watched partitions for `read_committed` and `read_uncommitted`, respectively. */
   readonly #committed: Map<string, WatchedPartition> = new Map();
@@ -215,7 +215,7 @@ export class WatermarkWatcher {
    */
   #isFollowed(partition: string, { segment, waits }: WatchedPartition): boolean {
     if (waits.size > 0 || segment?.leader !== this.#routes.nodeId) return true;
-    const led = this.#routes.segments.led(partition);
+    const led = this.#routes.segments.leaderSegment(partition);
     return led?.number === segment.number && led.writer.hasLease;
   }
 
@@ -270,7 +270,7 @@ export class WatermarkWatcher {
     watched.advance(firstUnstableOffset ?? segment.baseOffset);
     if (watched.waits.size === 0) return;
     if (segment.leader === nodeId) {
-      const led = segments.led(partition);
+      const led = segments.leaderSegment(partition);
       // The segment is not yet open, or already closed. Retry after a metadata change or the backoff.
       if (led?.number !== segment.number) return await this.#routes.changeOf(partition, RETRY_MS);
       // ⛔ Without a lease, another node may have become leader, so the local high watermark may be stale. Wake the
@@ -302,13 +302,13 @@ export class WatermarkWatcher {
     const { committed } = followed;
     if (committed !== null) watched.advance(visibleEndOffsetOf(committed, watched));
     if (watched.waits.size === 0) return;
-    const nothing = {
+    const emptyRead = {
       offset: watched.end,
       count: 0,
       maxBytes: 0,
       isUncommitted: watched.isUncommitted,
     };
-    const request = { partition, segment: segment.number, ...nothing, waitMs };
+    const request = { partition, segment: segment.number, ...emptyRead, waitMs };
     const timeoutMs = waitMs + REQUEST_TIMEOUT_MS;
     const isWaiting = waitMs > 0;
     if (isWaiting) this.#pendingPolls++;
@@ -336,11 +336,11 @@ export async function longPollAsLeader(
   const { offset, waitMs } = request;
   if (waitMs === 0) return await readAsLeader(routes, request);
   const led = ledBy(routes, request);
-  if (!led?.writer.mayBeEnd) return null;
+  if (!led?.writer.isActiveLeader) return null;
   if (offset >= leaderEndOffsetOf(led, request)) {
     await watermarkWatcher.waitForAny([request], waitMs).done;
   }
-  if (ledBy(routes, request) !== led || !led.writer.mayBeEnd) return null;
+  if (ledBy(routes, request) !== led || !led.writer.isActiveLeader) return null;
   return await readLeaderSegment(routes, led, request);
 }
 

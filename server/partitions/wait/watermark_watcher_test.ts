@@ -32,7 +32,7 @@ class Bench {
       followed: new FollowedSegments(),
       partitionNow: (partition: string) => this.partitions.get(partition),
       changeOf: (partition: string, timeoutMs: number) => this.waiters.wait(partition, timeoutMs),
-      segments: { led: (partition: string) => this.#led(partition) },
+      segments: { leaderSegment: (partition: string) => this.#led(partition) },
       peers: {
         call: (_node: number, _method: number, body: Uint8Array) =>
           this.#answer(decodeField(readOpenRequest, body)),

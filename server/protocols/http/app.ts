@@ -49,11 +49,11 @@ const ROUTES: Readonly<Record<string, readonly Route[]>> = {
 };
 
 /** Paths that require authentication: all except the login, the console's files, OpenAPI and the health checks. */
-const NEEDS_LOGIN = /^\/(v1\/(?!session$)|metrics$)/;
+const PROTECTED_PATH = /^\/(v1\/(?!session$)|metrics$)/;
 /** Health probes. They skip authentication and the host check, because load balancers may send any host name. */
-const IS_HEALTH = /^\/(live|ready)$/;
+const HEALTH_PATH = /^\/(live|ready)$/;
 /** The only route that streams its body line by line. */
-const TAKES_LINES = /^\/v1\/topics\/[^/]+\/messages$/;
+const LINE_STREAM_PATH = /^\/v1\/topics\/[^/]+\/messages$/;
 const SESSION_PATH = "/v1/session";
 const METRICS_PATH = "/metrics";
 const METHODS = ["GET", "POST", "PUT", "PATCH", "DELETE"];
@@ -73,7 +73,7 @@ export function makeApp(deps: HttpDeps): App {
   const admit = async (context: Context<AppEnv>): Promise<unknown> => {
     try {
       const { path, raw: request } = context.req;
-      if (IS_HEALTH.test(path)) return null;
+      if (HEALTH_PATH.test(path)) return null;
       const access = await accessOf(request, context.env.session);
       context.set("access", access);
       // A login carries a password, so it is not treated as anonymous access.
@@ -83,7 +83,7 @@ export function makeApp(deps: HttpDeps): App {
       const isOpen = access.user === null && !mustLogIn && !isLogin;
       const loginOrigin = isLogin ? request.headers.get("origin") : loginOriginOf(request);
       const rejection = rejectionOf(request, { isOpen, loginOrigin, ...deps.names() });
-      if (rejection !== null || !mustLogIn || !NEEDS_LOGIN.test(path)) return rejection;
+      if (rejection !== null || !mustLogIn || !PROTECTED_PATH.test(path)) return rejection;
       return new UnauthenticatedError("authentication required: use curl -u NAME:PASSWORD");
     } catch (error) {
       return error;
@@ -102,7 +102,7 @@ export function makeApp(deps: HttpDeps): App {
   app.use(async (context, next) => {
     const { req } = context;
     // ⛔ Read the body only on paths that require authentication. Anyone could send large bodies to the other paths.
-    const isServed = NEEDS_LOGIN.test(req.path);
+    const isServed = PROTECTED_PATH.test(req.path);
     const rejection = await admit(context) ?? unknownParameterOf(req) ?? rejectionOfEncoding(req) ??
       rejectionOfLines(req) ??
       (isServed ? await rejectionOfJson(req) : null);
@@ -176,7 +176,7 @@ function rejectionOfEncoding(request: HonoRequest): HttpError | null {
 function rejectionOfLines(request: HonoRequest): HttpError | null {
   const hasLines = request.raw.body !== null &&
     mediaTypeOf(request.header("content-type")) === LINES_TYPE;
-  if (!hasLines || TAKES_LINES.test(request.path)) return null;
+  if (!hasLines || LINE_STREAM_PATH.test(request.path)) return null;
   const detail =
     `${request.path} does not accept ${LINES_TYPE}: see /openapi.json for its Content-Type`;
   return new HttpError(415, "invalidRequest", detail);

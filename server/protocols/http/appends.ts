@@ -13,7 +13,7 @@ import { errorCodeOf, explicitValueOf, UnknownTopicError } from "../../common/mo
 import { type BatchProducer, BatchWriter, type Message } from "../../records/mod.ts";
 import { parsePartitionName, partitionName, TOPIC_SETTINGS } from "../../metadata/mod.ts";
 import { problemWithHeaders } from "../../features/queues/mod.ts";
-import { explained, HttpError, invalidRequest, problemOf } from "./problems.ts";
+import { HttpError, invalidRequest, problemOf, withDetail } from "./problems.ts";
 import type { RouteCall } from "./routes.ts";
 import type { LinesPosition, MessagePosition } from "./schemas.ts";
 import { type RoutedMessage, tombstoneCopies, type TombstoneCopy } from "./tombstone_copies.ts";
@@ -74,9 +74,9 @@ export async function appendMessages(
   for (const [index, { headers, key, partition, value }] of messages.entries()) {
     validateHeaders(headers, { dateMs: timestampMs, index });
     // A retry may arrive on another connection and must choose the same partition.
-    const chosenBy = key ??
+    const partitionKey = key ??
       (idempotencyKey ? new TextEncoder().encode(idempotencyKey) : null);
-    const name = await partitionFor(deps, topic, { key: chosenBy, partition });
+    const name = await partitionFor(deps, topic, { key: partitionKey, partition });
     const batch = batches.get(name) ?? [];
     batch.push({ message: { offset: batch.length, timestampMs, key, value, headers }, index });
     batches.set(name, batch);
@@ -84,7 +84,7 @@ export async function appendMessages(
   }
   const copies = await tombstoneCopies(deps, routed);
   const appends = broker.openAppends();
-  const places: MessagePosition[] = new Array(messages.length);
+  const positions: MessagePosition[] = new Array(messages.length);
   let stored = 0;
   const results = await Promise.allSettled([...batches].map(async ([partition, batch]) => {
     const writer = new BatchWriter();
@@ -95,7 +95,7 @@ export async function appendMessages(
     const firstOffset = await appendBatch(deps, { appends, partition, producer, writer });
     stored += batch.length;
     for (const { index, message } of batch) {
-      places[index] = {
+      positions[index] = {
         partition: parsePartitionName(partition).index,
         offset: firstOffset + message.offset,
       };
@@ -104,7 +104,7 @@ export async function appendMessages(
   const errors = results.flatMap((result) => result.status === "rejected" ? [result.reason] : []);
   if (errors.length > 0) throw errorOf(errors, { stored, all: messages.length });
   if (copies.length > 0) await appendCopies(deps, { appends, copies, timestampMs });
-  return places;
+  return positions;
 }
 
 /** @throws {HttpError} if a queue control header is invalid. `index` is the message's index in the request. */
@@ -154,7 +154,7 @@ function errorOf(
   // The key was already used with different messages, so a retry cannot succeed.
   const conflict = errors.find((error) => problemOf(error).code === KEY_REUSED);
   if (conflict !== undefined) {
-    return explained(conflict, `stored ${stored} of ${all} messages`);
+    return withDetail(conflict, `stored ${stored} of ${all} messages`);
   }
   const { detail } = problemOf(errors[0]);
   return new HttpError(
@@ -196,7 +196,7 @@ export async function appendLines(
       : error;
     const { position: { count }, storedAfterFailure } = appender;
     const more = storedAfterFailure === 0 ? "" : `, and ${storedAfterFailure} after it`;
-    throw explained(cause, `${count} lines were stored before the error${more}`);
+    throw withDetail(cause, `${count} lines were stored before the error${more}`);
   }
   return appender.position;
 }
@@ -214,7 +214,7 @@ class LineAppender {
   #bytes = 0;
   #failure: { error: unknown } | null = null;
   /** Resolves when all batches sent so far have completed. */
-  #counted: Promise<void> = Promise.resolve();
+  #settled: Promise<void> = Promise.resolve();
   /** The offset range of the lines that were stored before the first failure. */
   position: LinesPosition = { count: 0, partition: null, firstOffset: null, lastOffset: null };
   /** Number of lines that were in flight when an earlier batch failed, and were stored anyway. */
@@ -237,8 +237,8 @@ class LineAppender {
   }
 
   async add(line: Uint8Array): Promise<void> {
-    const withLine = this.#writer.lengthBytes + line.length + LINE_HEAD_BYTES_MAX;
-    if (this.#lines > 0 && withLine > this.#batchBytesMax) await this.#sendInOrder();
+    const grownBytes = this.#writer.lengthBytes + line.length + LINE_HEAD_BYTES_MAX;
+    if (this.#lines > 0 && grownBytes > this.#batchBytesMax) await this.#sendInOrder();
     if (this.#failure !== null) throw this.#failure.error;
     const { clock } = this.#deps;
     // Lines that arrived in the same read are added before this callback runs.
@@ -271,7 +271,7 @@ class LineAppender {
     const batch = { appends: this.#appends, partition: this.#partition, writer };
     const sent = appendBatch(this.#deps, batch);
     sent.catch(() => {}); // handled below, in order
-    const counted = this.#counted = this.#counted.then(() => sent).then((offset) => {
+    const settled = this.#settled = this.#settled.then(() => sent).then((offset) => {
       if (this.#failure !== null) {
         this.storedAfterFailure += count;
         return;
@@ -286,9 +286,9 @@ class LineAppender {
       this.#failure ??= { error };
     }).finally(() => {
       this.#onStored(bytes);
-      this.#inFlight.delete(counted);
+      this.#inFlight.delete(settled);
     });
-    this.#inFlight.add(counted);
+    this.#inFlight.add(settled);
   }
 }
 
@@ -317,11 +317,11 @@ export function encodeHttpBatch(
   writer: BatchWriter,
   producer: BatchProducer | undefined,
 ): Uint8Array {
-  return mustFit(writer.finish({ leaderEpoch: 0, crc32c: deps.crc32c, producer }), deps);
+  return checkBatchSize(writer.finish({ leaderEpoch: 0, crc32c: deps.crc32c, producer }), deps);
 }
 
 /** Returns the batch. @throws {TooLargeError} if it exceeds the frame limit. */
-export function mustFit(
+export function checkBatchSize(
   batch: Uint8Array,
   { maxFrameBytes }: { maxFrameBytes: number },
 ): Uint8Array {

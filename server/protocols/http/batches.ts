@@ -11,14 +11,14 @@ import type { Broker } from "../../broker/mod.ts";
 import { READ_BYTES_MAX, UnknownTopicError } from "../../common/mod.ts";
 import {
   BatchReader,
+  type BatchReadOptions,
   checkProducedBatch,
   type CommittedBatches,
   committedBatchesOf,
-  type WantedBatches,
 } from "../../records/mod.ts";
 import { longPoll } from "../../partitions/mod.ts";
 import { DELIVER_AFTER } from "../../features/queues/mod.ts";
-import { mustFit, validateHeaders } from "./appends.ts";
+import { checkBatchSize, validateHeaders } from "./appends.ts";
 import type { HttpDeps } from "./open_http.ts";
 import { ReadReservation } from "./read_reservation.ts";
 import { BYTES_TYPE } from "./request_body.ts";
@@ -68,7 +68,7 @@ export const BATCH_ROUTES: readonly Route[] = [
     const name = await broker.partitions.forKey(partitionIn(topic, partition), choice);
     // Wait for the metadata of a topic that another node just created. The append validates against local settings.
     if (!broker.partitions.isKnown(name)) await broker.firstOffset(name);
-    const batch = mustFit(new Uint8Array(await context.req.arrayBuffer()), deps);
+    const batch = checkBatchSize(new Uint8Array(await context.req.arrayBuffer()), deps);
     const { codec } = checkProducedBatch(batch, deps.crc32c);
     if (codec === "none" && Buffer.from(batch.buffer).includes(DELIVER_AFTER)) {
       await deps.decompression.next();
@@ -103,7 +103,7 @@ export const BATCH_ROUTES: readonly Route[] = [
     },
   }, async ({ broker, closed, context, params: { topic }, deps, query, session }) => {
     const { client } = session, { budgets, clock } = client;
-    const ends = [session.finishing, closed];
+    const stopSignals = [session.finishing, closed];
     const partition = await broker.partitions.onlyOf(partitionIn(topic, query.partition));
     const { offset, waitMs } = query;
     let { topicId = null } = query;
@@ -115,14 +115,14 @@ export const BATCH_ROUTES: readonly Route[] = [
       // ⛔ Pin the topic id, so that after a wait the offset doesn't apply to a recreated topic of the same name.
       ({ topicId } = found);
       const isSatisfied = found.nextOffset > offset;
-      return { ...found, isSatisfied, isSome: false, places: [{ partition, offset }] };
+      return { ...found, isSatisfied, hasData: false, targets: [{ partition, offset }] };
     };
     const { bytes, nextOffset } = await longPoll(poll, {
       clock,
       waitMs,
-      growth: (places, leftMs) => broker.growth(places, leftMs),
-      wait: (growth) => untilAborted(ends, growth.done).then(() => growth.cancel()),
-      isOver: () => ends.some(({ aborted }) => aborted),
+      startWait: (targets, leftMs) => broker.growth(targets, leftMs),
+      wait: (dataWait) => untilAborted(stopSignals, dataWait.done).then(() => dataWait.cancel()),
+      shouldStop: () => stopSignals.some(({ aborted }) => aborted),
     });
     return context.body(bytes as Uint8Array<ArrayBuffer>, 200, {
       "content-type": BYTES_TYPE,
@@ -151,7 +151,7 @@ function checkHeaders(
 /** Reads until it finds a committed batch or reaches the end of the partition. Throws as `Broker.fetch` does. */
 async function readBatches(
   broker: Broker,
-  { partition, ...options }: WantedBatches & { partition: string; topicId: string | null },
+  { partition, ...options }: BatchReadOptions & { partition: string; topicId: string | null },
 ): Promise<CommittedBatches & { topicId: string }> {
   const { maxBytes, decompression } = options;
   for (let { offset, topicId } = options, reads = 1;; reads++) {
@@ -162,8 +162,8 @@ async function readBatches(
       found.release,
     );
     topicId = found.topicId!;
-    const isOver = batches.nextOffset === offset || reads === EMPTY_READS_MAX;
-    if (isOver || batches.bytes.length > 0) return { ...batches, topicId };
+    const shouldStop = batches.nextOffset === offset || reads === EMPTY_READS_MAX;
+    if (shouldStop || batches.bytes.length > 0) return { ...batches, topicId };
     offset = batches.nextOffset;
   }
 }

@@ -31,7 +31,7 @@ const CONTENT_SECURITY_POLICY = [
 /** A prepared console file. ⛔ Built once and never copied, because unauthenticated clients can request it at any rate. */
 interface ServedFile {
   readonly etag: string;
-  readonly packed: Uint8Array<ArrayBuffer>;
+  readonly gzipped: Uint8Array<ArrayBuffer>;
   readonly plain: Uint8Array<ArrayBuffer>;
 }
 
@@ -69,16 +69,16 @@ export function consoleRoutes(load: () => Promise<ConsoleFiles>): App {
 }
 
 async function servedFiles(files: ConsoleFiles): Promise<ReadonlyMap<string, ServedFile>> {
-  const served = Object.entries(files).map(async ([name, packed]) => {
-    const etag = `"${createHash("sha256").update(packed).digest("base64url")}"`;
-    const decompressed = new Blob([packed]).stream().pipeThrough(new DecompressionStream("gzip"));
-    return [name, { etag, packed, plain: await new Response(decompressed).bytes() }] as const;
+  const served = Object.entries(files).map(async ([name, gzipped]) => {
+    const etag = `"${createHash("sha256").update(gzipped).digest("base64url")}"`;
+    const decompressed = new Blob([gzipped]).stream().pipeThrough(new DecompressionStream("gzip"));
+    return [name, { etag, gzipped, plain: await new Response(decompressed).bytes() }] as const;
   });
   return new Map(await Promise.all(served));
 }
 
 function responseWith(
-  { etag, packed, plain }: ServedFile,
+  { etag, gzipped, plain }: ServedFile,
   request: Request,
   name: string,
 ): Response {
@@ -94,7 +94,7 @@ function responseWith(
   if (request.headers.get("if-none-match") === etag) {
     return new Response(null, { status: 304, headers });
   }
-  const isPacked = /\bgzip\b/.test(request.headers.get("accept-encoding") ?? "");
-  if (isPacked) headers.set("content-encoding", "gzip");
-  return new SharedResponse(isPacked ? packed : plain, headers);
+  const acceptsGzip = /\bgzip\b/.test(request.headers.get("accept-encoding") ?? "");
+  if (acceptsGzip) headers.set("content-encoding", "gzip");
+  return new SharedResponse(acceptsGzip ? gzipped : plain, headers);
 }

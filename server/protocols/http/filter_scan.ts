@@ -33,7 +33,7 @@ export class FilterScan {
   readonly #decompression: DecompressionBudget;
   #startMs: number | null = null;
   #uncheckedBytes = 0;
-  #isHolding = false;
+  #holdsLock = false;
 
   constructor(
     filter: MessageFilter,
@@ -44,15 +44,15 @@ export class FilterScan {
     this.#decompression = decompression;
   }
 
-  /** Call before `fits`. If it returns a promise, drop the batch, await the promise, and reopen the batch. */
+  /** Call before `matches`. If it returns a promise, drop the batch, await the promise, and reopen the batch. */
   maybeHold(sizeBytes: number): Promise<void> | undefined {
-    if (sizeBytes <= UNHELD_BYTES_MAX || this.#isHolding) return undefined;
-    this.#isHolding = true;
+    if (sizeBytes <= UNHELD_BYTES_MAX || this.#holdsLock) return undefined;
+    this.#holdsLock = true;
     return this.#decompression.hold();
   }
 
   /** Whether the reader's current message matches the filter. */
-  fits(reader: MessageReader): boolean | Promise<boolean> {
+  matches(reader: MessageReader): boolean | Promise<boolean> {
     const { sizeBytes } = reader, steps = this.#filter(reader.message());
     if (sizeBytes > UNHELD_BYTES_MAX) return this.#inTurns(steps);
     this.#startMs ??= this.#decompression.nowMs();
@@ -68,7 +68,7 @@ export class FilterScan {
   }
 
   close(): void {
-    if (this.#isHolding) this.#decompression.endHold();
+    if (this.#holdsLock) this.#decompression.endHold();
   }
 
   async #inTurns(steps: ReturnType<MessageFilter>): Promise<boolean> {

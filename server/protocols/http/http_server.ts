@@ -32,9 +32,9 @@ export class HttpServer implements SessionServer {
   readonly #app: App;
   readonly #bodyBytesMax: number;
 
-  constructor(parts: HttpDeps) {
-    this.#app = makeApp(parts);
-    this.#bodyBytesMax = parts.maxFrameBytes;
+  constructor(chunks: HttpDeps) {
+    this.#app = makeApp(chunks);
+    this.#bodyBytesMax = chunks.maxFrameBytes;
     this.#server = new Server({ maxHeaderSize: HEAD_BYTES_MAX });
     // A server that isn't listening would close each connection after one response.
     Object.defineProperty(this.#server, "listening", { value: true });
@@ -128,13 +128,13 @@ export class HttpServer implements SessionServer {
     }
     // All other bodies are already in memory, so Content-Length is known.
     const bytes = await response.bytes();
-    const parts = largeValues.isEmpty ? [bytes] : await largeValues.expand(bytes);
-    const lengthBytes = parts.reduce((sum, { length }) => sum + length, 0);
+    const chunks = largeValues.isEmpty ? [bytes] : await largeValues.expand(bytes);
+    const lengthBytes = chunks.reduce((sum, { length }) => sum + length, 0);
     guard.detach(closed.then(session.admission.respond(lengthBytes)));
     // A trailing newline makes the output readable in a terminal.
     const end = response.headers.get("content-type") === "application/json" ? "\n" : "";
     outgoing.setHeader("content-length", lengthBytes + end.length);
-    for (const part of parts) outgoing.write(part);
+    for (const chunk of chunks) outgoing.write(chunk);
     outgoing.end(end);
   }
 }
@@ -156,9 +156,9 @@ async function sendEvents(
   // Release the reservation, because a stream can last for days. It covers at most 100 partitions.
   admission.releaseState();
   for await (const event of events) {
-    const parts = largeValues.isEmpty ? [event] : await largeValues.expand(event);
+    const chunks = largeValues.isEmpty ? [event] : await largeValues.expand(event);
     if (outgoing.destroyed) return;
-    const hasCapacity = parts.map((part) => outgoing.write(part)).at(-1);
+    const hasCapacity = chunks.map((chunk) => outgoing.write(chunk)).at(-1);
     if (!hasCapacity) await new Promise<void>((resolve) => onDrained = resolve);
     admission.releaseMessage();
   }

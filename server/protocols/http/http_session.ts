@@ -58,14 +58,14 @@ export class HttpSession implements Session {
   /** Resolves when the most recent request has been handled. */
   #responded: Promise<unknown> = Promise.resolve();
   /** Value of `ConnectionStream.reads` when the most recent request started. */
-  #readsBefore = 0;
+  #startReads = 0;
 
   constructor(
     client: AcceptedClient,
     { load, number }: { load: () => Promise<SessionServer>; number: number },
   ) {
     this.client = client;
-    client.connection.isPacedBySession = true; // see `accessOf()`
+    client.connection.isThrottledBySession = true; // see `accessOf()`
     this.number = number;
     this.#load = load;
     this.admission = new Admission(client, { decompresses: true });
@@ -104,7 +104,7 @@ export class HttpSession implements Session {
   get isMidRequest(): boolean {
     const { isReading, reads } = this.stream;
     return isReading &&
-      (this.#isInBody && !this.mayPause || (this.#open.size === 0 && reads > this.#readsBefore));
+      (this.#isInBody && !this.mayPause || (this.#open.size === 0 && reads > this.#startReads));
   }
 
   get #isInBody(): boolean {
@@ -143,7 +143,7 @@ export class HttpSession implements Session {
       0,
     );
     this.#headChars += headChars;
-    this.#readsBefore = this.stream.reads;
+    this.#startReads = this.stream.reads;
     response.once(
       "close",
       this.client.guard.wrap(() => {
@@ -151,7 +151,7 @@ export class HttpSession implements Session {
         this.mayPause = false;
         this.#open.delete(request);
         this.#headChars -= headChars;
-        this.#readsBefore = this.stream.reads;
+        this.#startReads = this.stream.reads;
         if (this.finishing.aborted && this.#open.size === 0) this.stream.end();
       }),
     );
@@ -164,10 +164,10 @@ export class HttpSession implements Session {
    */
   async inOrder(respond: () => Promise<void>, closed: Promise<void>): Promise<void> {
     if (this.#open.size > PIPELINED_MAX || this.#headChars > HEADS_CHARS_MAX) this.stream.destroy();
-    const before = this.#responded;
+    const previousResponse = this.#responded;
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#responded = promise;
-    await before;
+    await previousResponse;
     const { scheduler } = this.client.budgets;
     // Don't schedule the requests of a closed connection. Thousands could wait in a scheduler lane and hold memory.
     if (!this.stream.destroyed && scheduler.isTimeUp) await scheduler.nextAfter(this.#open.size);

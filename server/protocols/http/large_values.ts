@@ -20,9 +20,9 @@ import { characterStart, controlCharsIn, ESCAPED_FRACTION_MAX } from "./message_
 const STEP_BYTES = WRITE_CHUNK_BYTES - WRITE_CHUNK_BYTES % 3;
 /** Minimum time charged for one step, in milliseconds. */
 const STEP_MS_MIN = 2;
-const MARK = "\ud800";
+const PLACEHOLDER = "\ud800";
 /** Prefix of a placeholder in JSON. It cannot occur inside a string, where quotes are always escaped. */
-const MARK_JSON = ':"\\ud800';
+const PLACEHOLDER_JSON = ':"\\ud800';
 const QUOTE = 0x22;
 
 const ENCODER = new TextEncoder();
@@ -43,7 +43,7 @@ export class LargeValues {
   readonly #closed: AbortSignal;
   /** Values by placeholder number. */
   readonly #values: Map<number, Uint8Array<ArrayBuffer>> = new Map();
-  #added = 0;
+  #lastNumber = 0;
 
   /** @param closed Aborts when the client disconnects. Encoding then stops, because the reservation is released. */
   constructor(scheduler: Scheduler, closed: AbortSignal) {
@@ -57,34 +57,34 @@ export class LargeValues {
 
   /** Copies the bytes and returns their placeholder, which must be used as a property value. */
   add(bytes: Uint8Array): string {
-    this.#values.set(++this.#added, new Uint8Array(bytes));
-    return `${MARK}${this.#added}`;
+    this.#values.set(++this.#lastNumber, new Uint8Array(bytes));
+    return `${PLACEHOLDER}${this.#lastNumber}`;
   }
 
   /** Replaces the placeholders with their encoded values and returns the JSON as chunks. Drops the values. */
   async expand(json: Uint8Array): Promise<Uint8Array[]> {
-    const parts: Uint8Array[] = [];
-    const searched = Buffer.from(json.buffer, json.byteOffset, json.length);
+    const chunks: Uint8Array[] = [];
+    const haystack = Buffer.from(json.buffer, json.byteOffset, json.length);
     let start = 0;
-    for (let at; (at = searched.indexOf(MARK_JSON, start)) >= 0;) {
-      const numberAt = at + MARK_JSON.length, end = json.indexOf(QUOTE, numberAt);
+    for (let at; (at = haystack.indexOf(PLACEHOLDER_JSON, start)) >= 0;) {
+      const numberAt = at + PLACEHOLDER_JSON.length, end = json.indexOf(QUOTE, numberAt);
       const number = Number(DECODER.decode(json.subarray(numberAt, end)));
       const value = this.#values.get(number);
       this.#values.delete(number);
       assertLocal(value !== undefined, "every placeholder has a value");
-      parts.push(json.subarray(start, at + 1));
-      parts.push(...await this.#asText(value) ?? await this.#asBase64(value));
+      chunks.push(json.subarray(start, at + 1));
+      chunks.push(...await this.#asText(value) ?? await this.#asBase64(value));
       // Free the copy now. It has survived several event loop turns, so otherwise only a major GC would free it.
       value.buffer.transfer(0);
       start = end + 1;
     }
-    parts.push(json.subarray(start));
-    return parts;
+    chunks.push(json.subarray(start));
+    return chunks;
   }
 
   /** Encodes the bytes as a JSON string. Returns `null` if they are binary. */
   async #asText(bytes: Uint8Array): Promise<Uint8Array[] | null> {
-    const parts: Uint8Array[] = [Uint8Array.of(QUOTE)];
+    const chunks: Uint8Array[] = [Uint8Array.of(QUOTE)];
     for (let at = 0, controls = 0; at < bytes.length && !this.#closed.aborted;) {
       await this.#beginStep();
       const chunk = bytes.subarray(at, at = characterStart(bytes, at + STEP_BYTES));
@@ -92,18 +92,18 @@ export class LargeValues {
       const lengthBytes = escapedLengthOf(chunk);
       if (lengthBytes > chunk.length) controls += controlCharsIn(chunk);
       if (controls > ESCAPED_FRACTION_MAX * bytes.length) return null;
-      parts.push(escapedCopyOf(chunk, lengthBytes));
+      chunks.push(escapedCopyOf(chunk, lengthBytes));
     }
-    return [...parts, Uint8Array.of(QUOTE)];
+    return [...chunks, Uint8Array.of(QUOTE)];
   }
 
   async #asBase64(bytes: Uint8Array): Promise<Uint8Array[]> {
-    const parts = [ENCODER.encode('{"base64":"')];
+    const chunks = [ENCODER.encode('{"base64":"')];
     for (let at = 0; at < bytes.length && !this.#closed.aborted; at += STEP_BYTES) {
       await this.#beginStep();
-      parts.push(ENCODER.encode(bytes.subarray(at, at + STEP_BYTES).toBase64()));
+      chunks.push(ENCODER.encode(bytes.subarray(at, at + STEP_BYTES).toBase64()));
     }
-    return [...parts, ENCODER.encode('"}')];
+    return [...chunks, ENCODER.encode('"}')];
   }
 
   async #beginStep(): Promise<void> {

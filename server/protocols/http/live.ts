@@ -39,8 +39,8 @@ export interface LiveDeps {
 }
 
 /** Returns the response body. */
-export function liveEvents(parts: LiveDeps): ReadableStream<Uint8Array> {
-  return ReadableStream.from(eventsOf(parts));
+export function liveEvents(deps: LiveDeps): ReadableStream<Uint8Array> {
+  return ReadableStream.from(eventsOf(deps));
 }
 
 async function* eventsOf(
@@ -49,8 +49,8 @@ async function* eventsOf(
   const idLine = () =>
     `id: ${formatPageCursor({ isAllPartitions, places: reader.places }, topic.topicId)}\n`;
   const hasMorePartitions = async () => {
-    const now = isAllPartitions ? await broker.describeTopic(topic.name) : null;
-    return now !== null && now.partitions.length > topic.partitions.length;
+    const current = isAllPartitions ? await broker.describeTopic(topic.name) : null;
+    return current !== null && current.partitions.length > topic.partitions.length;
   };
   // The first event gives the browser its cursor, even if no message ever arrives.
   let text = `retry: ${RECONNECT_MS}\n${idLine()}\n`;

@@ -20,7 +20,7 @@ const ACKNOWLEDGEMENT_URL =
 const SESSION_MS = 12 * 3600 * 1000;
 
 /** Separates the token from the origin in a cookie. It never occurs in a token. */
-const ORIGIN_MARK = "~";
+const ORIGIN_SEPARATOR = "~";
 
 /** Authenticates a request and returns its `Access`. @throws {UnauthenticatedError | UnavailableError} */
 export async function accessOf(request: Request, session: HttpSession): Promise<Access> {
@@ -33,9 +33,9 @@ export async function accessOf(request: Request, session: HttpSession): Promise<
   }
   const last = session.lastLogin;
   // The cached login is invalid if the user was deleted or the password changed.
-  const isSame = last !== null && last.header === header && last.from === from &&
+  const isCached = last !== null && last.header === header && last.from === from &&
     last.access.user !== null;
-  const access = isSame ? last.access : await newAccess(request, { header, session, token });
+  const access = isCached ? last.access : await newAccess(request, { header, session, token });
   // ⛔ Throttle here. Otherwise a client could evade its quota by opening a connection per request.
   if (!isAcknowledgement(request)) await client.connection.awaitQuota();
   return access;
@@ -89,7 +89,7 @@ export async function logIn(
   const access = openAccess(request, session);
   await access.logIn(name, password);
   const token = await access.issueToken(password, session.client.clock.wallMs() + SESSION_MS);
-  const value = `${token}${ORIGIN_MARK}${originOf(request) ?? ""}`;
+  const value = `${token}${ORIGIN_SEPARATOR}${originOf(request) ?? ""}`;
   return { access, cookie: cookieText(request, { isSecure, value }) };
 }
 
@@ -127,7 +127,7 @@ function cookieIn(request: Request): { token: string; origin: string } {
   const start = `${cookieName(request)}=`;
   const cookies = request.headers.get("cookie")?.split(/; */) ?? [];
   const value = cookies.find((cookie) => cookie.startsWith(start))?.slice(start.length) ?? "";
-  const [token = "", origin = ""] = value.split(ORIGIN_MARK);
+  const [token = "", origin = ""] = value.split(ORIGIN_SEPARATOR);
   return { token, origin };
 }
 

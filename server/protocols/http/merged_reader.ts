@@ -99,21 +99,21 @@ export class MergedReader {
 
   /** Refills empty sources. Bucket reads run concurrently, because 50 sequential ones would take seconds. */
   async #fill(): Promise<void> {
-    const late: PartitionSource[] = [];
+    const blocked: PartitionSource[] = [];
     for (const source of this.#sources.filter(({ head }) => head === null)) {
       source.isNonBlocking = this.#sources.length > 1;
       try {
         await source.fill();
       } catch (error) {
         if (!(error instanceof WouldBlockError)) throw error;
-        late.push(source);
+        blocked.push(source);
       } finally {
         source.isNonBlocking = false;
       }
-      if (late.length < AWAITED_PARTITIONS_MAX) continue;
-      for (const each of late.splice(0)) await each.fill();
+      if (blocked.length < AWAITED_PARTITIONS_MAX) continue;
+      for (const each of blocked.splice(0)) await each.fill();
     }
-    for (const source of late) await source.fill();
+    for (const source of blocked) await source.fill();
   }
 
   /** Drops the read-ahead, which is read again on demand. Must not be called while `next` is running. */
@@ -176,7 +176,7 @@ class PartitionSource {
     const next = this.#ready.pop()!;
     this.position = this.#options.isBackward ? next.offset : next.endOffset;
     if (!next.isLarge) return next;
-    const { messages } = await this.#read(next.offset, { count: 1, mayBeLarge: true });
+    const { messages } = await this.#read(next.offset, { count: 1, allowsLarge: true });
     // The message may have been deleted in the meantime.
     return messages[0] ?? { ...next, sizeBytes: 0 };
   }
@@ -188,21 +188,21 @@ class PartitionSource {
     for (let reads = 1;; reads++) {
       const count = reads === 1 ? Math.min(this.#chunkMessages, countMax) : FILTERED_CHUNK_MESSAGES;
       if (scheduler.isTimeUp) await scheduler.nextAfter(++this.#steps.count);
-      const before = this.position;
+      const previous = this.position;
       if (isBackward) await this.#readBefore(count);
       else await this.#readAfter(count);
-      this.isAtEnd = this.#ready.length === 0 && this.position === before;
+      this.isAtEnd = this.#ready.length === 0 && this.position === previous;
       if (this.isAtEnd) return false;
       // If nothing was buffered, continue: readable messages may follow the skipped ones.
       if (this.#ready.length > 0) return true;
       if (reads < EMPTY_READS_MAX) continue;
       // Return an empty entry, as for a filtered message, so that the caller decides whether to continue.
-      const passed = {
+      const skipped = {
         offset: this.position,
         endOffset: this.position,
         timestampMs: isBackward ? Infinity : -Infinity,
       };
-      this.#ready = [{ ...passed, sizeBytes: 0, found: null, unreadable: null, isLarge: false }];
+      this.#ready = [{ ...skipped, sizeBytes: 0, found: null, unreadable: null, isLarge: false }];
       return true;
     }
   }
@@ -220,13 +220,13 @@ class PartitionSource {
     const start = Math.max(first, this.position - count);
     let ready: ReadyMessage[] = [];
     // Track the start of a gap to skip it in one step, because it can span millions of offsets.
-    let allBytes = 0, before = start;
+    let totalBytes = 0, previous = start;
     for (let at = start; at < this.position;) {
       const { bytes, end, gapStart, messages } = await this.#read(at, {
         count: this.position - at,
       });
-      if (at === start) before = Math.max(first, gapStart ?? start);
-      allBytes += bytes;
+      if (at === start) previous = Math.max(first, gapStart ?? start);
+      totalBytes += bytes;
       if (this.#options.scheduler.isTimeUp) {
         await this.#options.scheduler.nextAfter(++this.#steps.count);
       }
@@ -236,11 +236,11 @@ class PartitionSource {
       }
       if (end === at) break;
       at = end;
-      ready = lastOf([...ready, ...messages], this.#maxBytes);
+      ready = tailWithin([...ready, ...messages], this.#maxBytes);
     }
-    this.#adaptChunk(allBytes);
+    this.#adaptChunk(totalBytes);
     this.#ready = ready;
-    if (ready.length === 0) this.position = Math.min(before, this.position);
+    if (ready.length === 0) this.position = Math.min(previous, this.position);
   }
 
   /** @param bytes Size of the previous chunk. */
@@ -253,7 +253,7 @@ class PartitionSource {
   /** Returns the messages, the exclusive `end` offset, and the `bytes` of all scanned messages, filtered or not. */
   async #read(
     offset: number,
-    { count, mayBeLarge = false }: { count: number; mayBeLarge?: boolean },
+    { count, allowsLarge = false }: { count: number; allowsLarge?: boolean },
   ): Promise<{ bytes: number; end: number; gapStart?: number; messages: ReadyMessage[] }> {
     const { broker, topic: { topicId }, decompression } = this.#options;
     const spec = { offset, count, maxBytes: this.#maxBytes, topicId };
@@ -275,7 +275,7 @@ class PartitionSource {
     if (found.count === 0) return { bytes: 0, end: firstOffset, messages: [] };
     const range = { start: offset, end: Math.min(offset + count, firstOffset + found.count) };
     try {
-      const read = await this.#scan({ bytes, firstOffset }, { ...range, mayBeLarge });
+      const read = await this.#scan({ bytes, firstOffset }, { ...range, allowsLarge });
       if (read.messages.length > 0 || !this.#options.isBackward) return read;
       return { ...read, gapStart: this.#gapStart({ bytes, firstOffset }, offset) };
     } finally {
@@ -292,13 +292,13 @@ class PartitionSource {
       decompression: this.#options.decompression,
     });
     while (reader.next() && reader.offset < offset) start = Math.max(start, reader.offset + 1);
-    return reader.isCut ? offset : start;
+    return reader.isThrottled ? offset : start;
   }
 
   /** Scans records up to the limits. It scans at least one readable message, if there is one. */
   async #scan(
     records: StoredRecords,
-    { end, mayBeLarge, start }: { start: number; end: number; mayBeLarge: boolean },
+    { end, allowsLarge, start }: { start: number; end: number; allowsLarge: boolean },
   ): Promise<{ bytes: number; end: number; messages: ReadyMessage[] }> {
     const { filter, decompression } = this.#options;
     const messages: ReadyMessage[] = [];
@@ -338,13 +338,13 @@ class PartitionSource {
             continue;
           }
           bytes += sizeBytes;
-          const fits = scan?.fits(reader) ?? true;
-          const matches = typeof fits === "boolean" ? fits : await fits;
-          const isLarge = !mayBeLarge && sizeBytes > this.#maxBytes;
+          const result = scan?.matches(reader) ?? true;
+          const matches = typeof result === "boolean" ? result : await result;
+          const isLarge = !allowsLarge && sizeBytes > this.#maxBytes;
           messages.push(this.#convert(reader, { isLarge, matches }));
           if (scan?.isOver) break;
         }
-        if (messages.length === 0 && reader.isCut) await decompression.next();
+        if (messages.length === 0 && reader.isThrottled) await decompression.next();
       }
     } finally {
       scan?.close();
@@ -373,7 +373,7 @@ class PartitionSource {
 }
 
 /** Returns the trailing messages that fit in `maxBytes`, and at least one. */
-function lastOf(messages: ReadyMessage[], maxBytes: number): ReadyMessage[] {
+function tailWithin(messages: ReadyMessage[], maxBytes: number): ReadyMessage[] {
   let bytes = 0;
   const tooLarge = messages.findLastIndex(({ sizeBytes }, index) => {
     bytes += sizeBytes;

@@ -39,18 +39,18 @@ export interface FilterQuery {
 /** Builds the filter. Returns `null` if the query has no filter. */
 export function filterOf({ field = [], filter }: FilterQuery): MessageFilter | null {
   const conditions = field.map(parseCondition);
-  const search = filter ? new LinearSearch(folded(filter)) : null;
+  const search = filter ? new LinearSearch(foldCase(filter)) : null;
   if (conditions.length === 0 && search === null) return null;
   return function* ({ key, value }) {
     if (search !== null && !(yield* contains(key, search)) && !(yield* contains(value, search))) {
       return false;
     }
     if (conditions.length === 0) return true;
-    const isParsed = value !== null && value.length <= JSON_BYTES_MAX;
-    const json = isParsed ? parseJson(DECODER.decode(value)) : undefined;
-    for (const holds of conditions) {
+    const isParsable = value !== null && value.length <= JSON_BYTES_MAX;
+    const json = isParsable ? parseJson(DECODER.decode(value)) : undefined;
+    for (const condition of conditions) {
       yield;
-      if (!holds(json)) return false;
+      if (!condition(json)) return false;
     }
     return true;
   };
@@ -61,7 +61,7 @@ function* contains(bytes: Uint8Array | null, search: LinearSearch): Generator<vo
   if (bytes === null) return false;
   for (let start = 0, matched = 0;; yield) {
     const end = characterStart(bytes, start + STEP_BYTES);
-    matched = search.scan(folded(CHUNK_DECODER.decode(bytes.subarray(start, end))), matched);
+    matched = search.scan(foldCase(CHUNK_DECODER.decode(bytes.subarray(start, end))), matched);
     if (matched === search.length) return true;
     if (end >= bytes.length) return false;
     start = end;
@@ -69,7 +69,7 @@ function* contains(bytes: Uint8Array | null, search: LinearSearch): Generator<vo
 }
 
 /** Folds case. Final sigma is normalized, because it depends on the next letter, which may be in the next chunk. */
-function folded(text: string): string {
+function foldCase(text: string): string {
   return text.toLowerCase().replaceAll("ς", "σ");
 }
 

@@ -85,7 +85,7 @@ export function invalidRequest(detail: string): HttpError {
 }
 
 /** Wraps an error, keeping its status and code and appending `more` to its detail. */
-export function explained(error: unknown, more: string): HttpError {
+export function withDetail(error: unknown, more: string): HttpError {
   const { code, detail, status } = problemOf(error);
   return new HttpError(status, code, `${detail}: ${more}`, { cause: error });
 }

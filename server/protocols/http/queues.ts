@@ -48,7 +48,7 @@ const REASON_CHARS_MAX = 200;
 const RECEIPT = /^(\d{1,5})\.(\d{1,15})\.(\w{16})$/;
 const LEASE_LOST =
   "the lease has expired, and the job was redelivered, acknowledged, dead-lettered or requeued";
-const OF_HTTP = { isShareGroup: false };
+const HTTP_QUEUE = { isShareGroup: false };
 
 /** A message that a worker has acquired. */
 export const Job = Message.extend({
@@ -200,7 +200,7 @@ export const QUEUE_ROUTES: readonly Route[] = [
     access.must("read", "topic", name.topic);
     await broker.firstOffset(name.topic);
     if (settingEntries.length > 0) await broker.queues.configure(name.queue, changes);
-    await broker.queues.create(name, OF_HTTP);
+    await broker.queues.create(name, HTTP_QUEUE);
     return await detailsOf(broker, name);
   }),
 
@@ -252,7 +252,7 @@ export const QUEUE_ROUTES: readonly Route[] = [
     });
     if (acquired.length > 0) reservePageBytes(client, closed);
     const jobs = acquired.flatMap((messages) => jobsOf(messages, { holder, largeValues }));
-    const { attemptsMax, leaseMs: defaultMs } = queues.settings(name, OF_HTTP);
+    const { attemptsMax, leaseMs: defaultMs } = queues.settings(name, HTTP_QUEUE);
     const isolated = acquired.some(({ deliveryMax }) => deliveryMax === 1);
     const afterExpiry = acquired.some(({ isAfterExpiry }) => isAfterExpiry);
     return { jobs, leaseMs: leaseMs ?? defaultMs, attemptsMax, isolated, afterExpiry };
@@ -435,6 +435,6 @@ async function detailsOf({ queues }: Broker, name: QueueName): Promise<QueueDeta
     partitions: report.partitions.map((each) => (
       { partition: each.partition, start: each.start, end: each.end, ...numbersOf(each) }
     )),
-    settings: settingsJson(queues.settings(name, OF_HTTP).describe()),
+    settings: settingsJson(queues.settings(name, HTTP_QUEUE).describe()),
   };
 }

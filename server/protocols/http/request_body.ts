@@ -56,7 +56,7 @@ export class RequestBody {
             session.bodyBytes += chunk.length;
             const lineEnd = isLineStream ? chunk.lastIndexOf(LINE_FEED) : -1;
             lineBytes = lineEnd < 0 ? lineBytes + chunk.length : chunk.length - lineEnd - 1;
-            if (lineEnd >= 0) this.#largeRequest.arrived()?.();
+            if (lineEnd >= 0) this.#largeRequest.detachReservation()?.();
             if (isLineStream || session.bodyBytes <= bytesMax) return controller.enqueue(chunk);
             this.problem = new HttpError(
               413,
@@ -70,7 +70,7 @@ export class RequestBody {
         incoming.once(
           "end",
           guard.wrap(() => {
-            this.#largeRequest.received();
+            this.#largeRequest.stopStallTimer();
             this.#isComplete = true;
             if (this.problem === null) controller.close();
           }),
@@ -108,7 +108,7 @@ export class RequestBody {
   /** Releases the reservation. Call it after the handler has returned and the response is sent or dropped. */
   release(): void {
     this.#isReleased = true;
-    this.#largeRequest.arrived()?.();
+    this.#largeRequest.detachReservation()?.();
   }
 }
 

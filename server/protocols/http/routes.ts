@@ -138,11 +138,11 @@ function issueText(issue: z.core.$ZodIssue): string {
 function unionText(forms: readonly (readonly z.core.$ZodIssue[])[]): string {
   const isOtherType = ([issue]: readonly z.core.$ZodIssue[]) =>
     issue?.code === "invalid_type" && issue.path.length === 0;
-  const near = forms.some((form) => !isOtherType(form))
+  const closest = forms.some((form) => !isOtherType(form))
     ? forms.filter((form) => !isOtherType(form))
     : forms;
-  const fewest = Math.min(...near.map(({ length }) => length));
-  const texts = near.filter(({ length }) => length === fewest)
+  const issuesMin = Math.min(...closest.map(({ length }) => length));
+  const texts = closest.filter(({ length }) => length === issuesMin)
     .map((issues) => issues.map(issueText).join("; "));
   return [...new Set(texts)].join(", or ");
 }

@@ -44,18 +44,18 @@ export async function tombstoneCopies(
   const copies: TombstoneCopy[] = [];
   let bytes = 0;
   const byTopic = Map.groupBy(messages, ({ partition }) => parsePartitionName(partition).topic);
-  for (const [topic, ofTopic] of byTopic) {
+  for (const [topic, topicMessages] of byTopic) {
     // Group the messages by key, and keep the keys whose last message is a tombstone.
-    const deleted = [...Map.groupBy(ofTopic, ({ key }) => key?.toBase64()).values()]
-      .filter((ofKey) => isDeletion(ofKey.at(-1)!));
+    const deleted = [...Map.groupBy(topicMessages, ({ key }) => key?.toBase64()).values()]
+      .filter((keyMessages) => isDeletion(keyMessages.at(-1)!));
     if (deleted.length === 0) continue;
     const found = await broker.tables.partitionsWith(topic, deleted.map(([first]) => first!.key!));
     if (found === null) continue;
-    for (const [at, ofKey] of deleted.entries()) {
-      const { key } = ofKey[0]!, own = ofKey.map(indexOf), home = own.at(-1)!;
-      const headers = [{ name: TOMBSTONE_COPY_HEADER, value: ENCODER.encode(`${home}`) }];
+    for (const [at, keyMessages] of deleted.entries()) {
+      const { key } = keyMessages[0]!, own = keyMessages.map(indexOf), origin = own.at(-1)!;
+      const headers = [{ name: TOMBSTONE_COPY_HEADER, value: ENCODER.encode(`${origin}`) }];
       for (const index of new Set([...found[at]!, ...own])) {
-        if (index === home) continue;
+        if (index === origin) continue;
         bytes += key!.length + COPY_OVERHEAD_BYTES;
         if (bytes > maxFrameBytes) throw tooManyCopies(topic, maxFrameBytes);
         copies.push({ partition: partitionName(topic, index), key, value: null, headers });

@@ -169,11 +169,11 @@ export const TOPIC_ROUTES: readonly Route[] = [
   }, async ({ broker, json: { partitions, settings }, params: { topic } }) => {
     const changes = parseSettings(TOPIC_SETTINGS, Object.entries(settings ?? {}));
     const current = await requireTopic(broker, topic);
-    const added = current.partitions.length === partitions ? undefined : partitions;
+    const newCount = current.partitions.length === partitions ? undefined : partitions;
     // Adding partitions is irreversible, so do it last, after every other step has succeeded.
-    if (added !== undefined) await broker.addPartitions(topic, added, { validateOnly: true });
+    if (newCount !== undefined) await broker.addPartitions(topic, newCount, { validateOnly: true });
     if (settings !== undefined) await broker.changeSettings(topic, changes);
-    if (added !== undefined) await broker.addPartitions(topic, added);
+    if (newCount !== undefined) await broker.addPartitions(topic, newCount);
     return await detailsOf(broker, topic);
   }),
 
@@ -208,7 +208,7 @@ export async function requireTopic(broker: Broker, topic: string): Promise<Topic
 }
 
 async function detailsOf(broker: Broker, name: string): Promise<TopicDetails> {
-  const exactly = {
+  const exactMatch = {
     after: "",
     limit: 1,
     search: name,
@@ -216,7 +216,7 @@ async function detailsOf(broker: Broker, name: string): Promise<TopicDetails> {
   };
   // This refreshes the metadata if the topic is not known locally.
   await requireTopic(broker, name);
-  const [found] = (await broker.selectTopics(exactly)).topics;
+  const [found] = (await broker.selectTopics(exactMatch)).topics;
   if (found === undefined) throw new UnknownTopicError(name);
   const stored = broker.storedBytes();
   const settings = settingsJson(broker.settingValues(found.description));

@@ -185,10 +185,10 @@ async function commit(
         ),
       ]),
   });
-  const [committed, ...places]: Result = JSON.parse(result);
+  const [committed, ...positions]: Result = JSON.parse(result);
   if (committed !== digest) throw keyReusedError();
   return {
-    appended: places.map(([message, partition, firstOffset, count]) => (
+    appended: positions.map(([message, partition, firstOffset, count]) => (
       { topic: messages[message]!.topic, partition, firstOffset, count }
     )),
   };
@@ -221,8 +221,8 @@ async function batchesOf(
     const { headers, key, partition, value } = messageOf(json);
     validateHeaders(headers, { dateMs: nowMs, index });
     // Skip repeated lookups, whose cost is linear in the topic's partition count.
-    const named = partition === undefined ? "" : partitionName(topic, partition);
-    const name = batches.has(named) ? named : await partitionFor(deps, topic, { key, partition });
+    const pinned = partition === undefined ? "" : partitionName(topic, partition);
+    const name = batches.has(pinned) ? pinned : await partitionFor(deps, topic, { key, partition });
     const batch = batchOf(name, index);
     const timestampMs = time === undefined ? nowMs : Date.parse(time);
     batch.writer.add({ offset: batch.count++, timestampMs, key, value, headers });

@@ -17,7 +17,7 @@
  */
 
 import { MalformedError, putInt32 } from "../../../world/mod.ts";
-import type { ServedApi } from "./apis/api.ts";
+import type { SupportedApi } from "./apis/api.ts";
 import * as APIS from "./apis/mod.ts";
 import {
   type ApiSchema,
@@ -142,7 +142,7 @@ export function clientIdIn(frame: Uint8Array): string {
  * The APIs and versions that ApiVersions advertises. Produce is advertised from version 0, because librdkafka before
  * 2.11.1 disables compression otherwise. No client that negotiates versions uses those old ones.
  */
-export const SERVED: readonly ServedApi[] = Object.values(APIS).map((
+export const SUPPORTED_APIS: readonly SupportedApi[] = Object.values(APIS).map((
   { key: apiKey, versions: [first, maxVersion] },
 ) => ({ apiKey, minVersion: apiKey === APIS.Produce.key ? 0 : first, maxVersion }));
 

@@ -183,7 +183,7 @@ Deno.test("decodeRequest() rejects an array count that exceeds the request's con
     /limit of 100000 array elements/,
   );
   assert.throws(() => decodeRequest(metadataRequest(ELEMENTS_MAX)), /Truncated input/);
-  assert.throws(() => decodeRequest(metadataRequest(-2)), /Invalid length -2 before byte/);
+  assert.throws(() => decodeRequest(metadataRequest(-2)), /Invalid length -2 near byte/);
 });
 
 Deno.test("decodeRequest() applies the element limit across all arrays", () => {

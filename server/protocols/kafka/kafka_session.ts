@@ -30,7 +30,7 @@ import {
   acksZeroError,
   batchBytesMax,
   errorResult,
-  isStored,
+  isAllAppended,
   recordOmitted,
 } from "./apis/produce.ts";
 import { SaslLogin } from "./apis/sasl_login.ts";
@@ -46,7 +46,7 @@ import {
   type Request,
   type ResponseHeader,
   type ResponseOf,
-  SERVED,
+  SUPPORTED_APIS,
   UnsupportedRequestError,
 } from "./frames.ts";
 import { shortenProduce } from "./oversized_produce.ts";
@@ -59,7 +59,7 @@ const IN_FLIGHT_MAX = 256;
 /** Maximum total size of in-flight Produce requests, in bytes. Above it, the session stops reading. */
 const IN_FLIGHT_BYTES_MAX = 16 * 1024 * 1024;
 /** Maximum size of unsent responses, in bytes. Above it, the session stops reading. */
-const UNREAD_BYTES_MAX = 64 * 1024;
+const UNSENT_BYTES_MAX = 64 * 1024;
 /** Maximum number of bytes to read ahead during a long poll. */
 const READ_AHEAD_BYTES_MAX = 64 * 1024;
 /** Time that a connection may stay open after failed authentication, in milliseconds. */
@@ -97,7 +97,7 @@ export class KafkaSession implements Session {
   /** The part of the handler context that is the same for all requests. */
   readonly #shared: Omit<Call, "broker" | "client" | "mustLogIn" | "onSent" | "version">;
   readonly #single = new SingleProduceReader();
-  readonly #singleParts: SingleProduceDeps;
+  readonly #singleDeps: SingleProduceDeps;
   /** Number of Produce requests in flight. */
   #inFlight = 0;
   #inFlightBytes = 0;
@@ -153,25 +153,25 @@ export class KafkaSession implements Session {
       budgets,
       large,
       delayMs,
-      served: SERVED,
+      supportedApis: SUPPORTED_APIS,
       supportsVectoredWrites: () => client.connection.direct?.sendParts !== undefined,
       may: (...args) => this.#client.access.may(...args),
       appends: () => this.#orderedAppends(),
       shareSessions: () => this.#shareSessions ??= new ShareSessions(allSessions),
-      holdBack: (until) => this.#appendsStarted = until,
+      blockNextRequest: (until) => this.#appendsStarted = until,
       isFinishing: () => this.#isFinishing || this.#isInputClosed,
       // ⛔ Don't retain the name. Any client could send a very long one on each of its connections.
       setLibrary: (name) => this.#isSarama = name === "sarama",
       held: () => ({
         bytes: this.#reader.bytes.length,
-        onCounted: () => {
-          this.#largeRequest.arrived()?.();
+        onCharged: () => {
+          this.#largeRequest.detachReservation()?.();
           this.#admission.releaseState();
         },
       }),
       wait: (dataWait) => this.#waitFor(dataWait),
     };
-    this.#singleParts = {
+    this.#singleDeps = {
       ...deps,
       names: new PartitionNames(),
       delayMs,
@@ -209,7 +209,7 @@ export class KafkaSession implements Session {
       this.#responses.discard();
       this.#retained.release();
       this.#admission.end();
-      this.#largeRequest.arrived()?.();
+      this.#largeRequest.detachReservation()?.();
     }
     if (this.#responses.failure !== null) this.#recordFailure(this.#responses.failure);
     if (this.#failure !== null) throw this.#failure;
@@ -308,14 +308,14 @@ export class KafkaSession implements Session {
       // for minutes and then drop their messages. This node's leader metadata may also be stale.
       if (this.#client.access.broker().isNotServing || this.#isLoggedOut) return;
       this.#isServing = true;
-      this.#limitFrames();
+      this.#updateFrameLimit();
       this.#reader.filled(count);
       while ((status = this.#reader.next()) === "frame") {
         const busy = this.#serve();
         if (busy !== undefined) {
           await busy;
-          this.#limitFrames();
-          this.#largeRequest.arrived()?.();
+          this.#updateFrameLimit();
+          this.#largeRequest.detachReservation()?.();
         }
         if (this.#reader.isMidFrame && scheduler.isTimeUp) await scheduler.next("request");
       }
@@ -336,7 +336,7 @@ export class KafkaSession implements Session {
     if (access.mustLogIn || lengthBytes > OVERSIZED_PRODUCE_BYTES_MAX) {
       throw new DisconnectError(tooLarge);
     }
-    await connection.endPass();
+    await connection.endExemption();
     connection.unread(this.#reader.takeRemainder().subarray(LENGTH_BYTES));
     await this.#largeRequest.begin(maxFrameBytes, 0);
     let receivedBytes = 0;
@@ -355,7 +355,7 @@ export class KafkaSession implements Session {
     });
     this.#isReadingOversized = false;
     if (shortened === null) throw new DisconnectError(tooLarge);
-    const request = await this.#inTurns(this.#decode(shortened.frame)) as Request & {
+    const request = await this.#runSteps(this.#decode(shortened.frame)) as Request & {
       api: "Produce";
     };
     recordOmitted(request.body, shortened.omittedBytes);
@@ -364,7 +364,7 @@ export class KafkaSession implements Session {
     this.#isServing = false;
   }
 
-  #limitFrames(): void {
+  #updateFrameLimit(): void {
     const { maxFrameBytes } = this.#deps;
     const { mustLogIn } = this.#client.access;
     this.#wasServed ||= !mustLogIn;
@@ -381,15 +381,15 @@ export class KafkaSession implements Session {
       return this.#login.nextRawToken(bytes.subarray(start, end)).then(this.#responses.reserve());
     }
     const { connection } = this.#client;
-    if (connection.isPassing && !apiOf(bytes, start)?.isNeverDelayed) {
-      const delay = connection.endPass();
+    if (connection.isExempt && !apiOf(bytes, start)?.isQuotaExempt) {
+      const delay = connection.endExemption();
       if (delay !== undefined) return delay.then(() => this.#serve());
     }
     if (lengthBytes < LARGE_REQUEST_BYTES_MIN && this.#single.read(bytes, start, end)) {
       this.#produceSingle(lengthBytes);
       return this.#mustWait ? this.#awaitCapacity() : undefined;
     }
-    this.#largeRequest.received();
+    this.#largeRequest.stopStallTimer();
     const frame = bytes.subarray(start, end);
     // Throttle before admission, so that a delayed request holds no memory for its response. A large request keeps the
     // reservation for its own bytes. The pool evicts it if other clients are waiting for that memory.
@@ -409,49 +409,49 @@ export class KafkaSession implements Session {
     // ⛔ Skip admission for unauthenticated clients. They receive no partition data and must not delay other clients.
     const estimate = estimateOf(frame, budgets.partitionCount(null));
     const admitted = access.mustLogIn ? undefined : this.#admission.begin(estimate);
-    return admitted?.then(() => this.#inTurns(steps)) ?? this.#inTurns(steps);
+    return admitted?.then(() => this.#runSteps(steps)) ?? this.#runSteps(steps);
   }
 
   #serveDecoded(request: Request | null, lengthBytes: number): Promise<void> | undefined {
     if (request === null) {
       this.#admission.end();
-      return void this.#largeRequest.arrived()?.();
+      return void this.#largeRequest.detachReservation()?.();
     }
-    if (request.api !== "Produce") return this.#handleAfterAll(request);
+    if (request.api !== "Produce") return this.#handleAfterProduces(request);
     this.#produce(request, lengthBytes);
     return this.#mustWait ? this.#awaitCapacity() : undefined;
   }
 
   /** Runs the steps, yielding to the event loop between them. Most messages need one step and no promise. */
-  #inTurns<T>(steps: Steps<T>): T | Promise<T> {
+  #runSteps<T>(steps: Steps<T>): T | Promise<T> {
     const step = steps.next();
     if (step.done) return step.value;
-    return this.#client.budgets.scheduler.next("request").then(() => this.#inTurns(steps));
+    return this.#client.budgets.scheduler.next("request").then(() => this.#runSteps(steps));
   }
 
-  async #handleAfterAll(request: Request): Promise<void> {
+  async #handleAfterProduces(request: Request): Promise<void> {
     if (this.#inFlight > 0) await this.#awaitInFlight();
     await this.#handle(request);
     if (this.#mustWait) await this.#awaitCapacity();
   }
 
   get #mustWait(): boolean {
-    return this.#appendsStarted !== null || this.#isInFlightFull || this.#isUnread;
+    return this.#appendsStarted !== null || this.#isInFlightFull || this.#isSendQueueFull;
   }
 
   get #isInFlightFull(): boolean {
     return this.#inFlight >= IN_FLIGHT_MAX || this.#inFlightBytes > IN_FLIGHT_BYTES_MAX;
   }
 
-  get #isUnread(): boolean {
-    return this.#responses.bufferedBytes > UNREAD_BYTES_MAX;
+  get #isSendQueueFull(): boolean {
+    return this.#responses.bufferedBytes > UNSENT_BYTES_MAX;
   }
 
   async #awaitCapacity(): Promise<void> {
     if (this.#appendsStarted !== null) await this.#appendsStarted;
     this.#appendsStarted = null;
     while (this.#isInFlightFull) await this.#awaitCompletion();
-    if (this.#isUnread) await this.#responses.send();
+    if (this.#isSendQueueFull) await this.#responses.send();
   }
 
   /** Decodes a request. Returns `null` if it has already queued the response. */
@@ -468,7 +468,7 @@ export class KafkaSession implements Session {
       // Return the supported versions, so that the client can retry with one of them.
       const { correlationId } = error.header;
       const header = { api: "ApiVersions", version: 0, correlationId } as const;
-      const response = { errorCode: ERROR_CODES.UNSUPPORTED_VERSION, apiKeys: SERVED };
+      const response = { errorCode: ERROR_CODES.UNSUPPORTED_VERSION, apiKeys: SUPPORTED_APIS };
       this.#responses.reserve()(encodeResponse(header, response));
       return null;
     }
@@ -477,7 +477,7 @@ export class KafkaSession implements Session {
   /** Starts the request's appends, which copy its batches. */
   #produce(request: Request, lengthBytes: number): void {
     this.#addInFlight(lengthBytes);
-    const onHandled = this.#largeRequest.arrived();
+    const onHandled = this.#largeRequest.detachReservation();
     const handled = this.#handle(request)
       // With acks=0, closing the connection is the only way to report an error.
       .catch(this.#fail)
@@ -491,8 +491,8 @@ export class KafkaSession implements Session {
   #produceSingle(lengthBytes: number): void {
     this.#addInFlight(lengthBytes);
     const { recordsEnd, recordsStart } = this.#single;
-    const request = new SingleProduce(this.#single, lengthBytes, this.#singleParts);
-    request.onHandled = this.#largeRequest.arrived();
+    const request = new SingleProduce(this.#single, lengthBytes, this.#singleDeps);
+    request.onHandled = this.#largeRequest.detachReservation();
     if (request.expectsResponse) this.#responses.add(request);
     const batch = this.#reader.bytes.subarray(recordsStart, recordsEnd);
     request.append(batch, this.#orderedAppends());
@@ -528,7 +528,7 @@ export class KafkaSession implements Session {
 
   async #handle(request: Request): Promise<void> {
     const { api, body, correlationId, version } = request;
-    const { handle, isLookup, isNeverDelayed, isPrompt = false } = schemaOf(api);
+    const { handle, isLookup, isQuotaExempt, isPrompt = false } = schemaOf(api);
     const isProduce = request.api === "Produce";
     const expectsResponse = !isProduce || request.body.acks !== 0;
     const respond: Respond | null = expectsResponse ? this.#responses.reserve(isPrompt) : null;
@@ -538,17 +538,17 @@ export class KafkaSession implements Session {
     try {
       const response = await handle(body, this.#callOf(request, releases));
       if (response === null || respond === null) return release();
-      if (this.#isLoggedOut && !(isProduce && isStored(response as ResponseOf<"Produce">))) {
+      if (this.#isLoggedOut && !(isProduce && isAllAppended(response as ResponseOf<"Produce">))) {
         release();
         return this.finish();
       }
-      const encoded = this.#inTurns(this.#encode({ api, version, correlationId }, response));
-      const deps = encoded instanceof Promise ? await encoded : encoded;
+      const encoded = this.#runSteps(this.#encode({ api, version, correlationId }, response));
+      const slices = encoded instanceof Promise ? await encoded : encoded;
       if (api === "Fetch") releases.push(this.#admission.detachState());
-      else if (!isProduce) releases.push(this.#admission.respond(lengthOf(deps)));
-      if (isLookup) this.#client.connection.countLookup(lengthOf(deps));
-      respond(deps, release);
-      if (isNeverDelayed) this.#client.connection.letPass();
+      else if (!isProduce) releases.push(this.#admission.respond(lengthOf(slices)));
+      if (isLookup) this.#client.connection.countLookup(lengthOf(slices));
+      respond(slices, release);
+      if (isQuotaExempt) this.#client.connection.beginExemption();
       if (this.#login.hasFailed) this.#isFinishing = true;
     } catch (error) {
       release();
@@ -564,10 +564,10 @@ export class KafkaSession implements Session {
     header: ResponseHeader<ApiName>,
     response: ResponseOf<ApiName>,
   ): Steps<readonly Uint8Array[]> {
-    const deps = yield* encodeInSteps(header, response);
-    if (schemaOf(header.api).isNeverDelayed) return deps;
-    const throttleTimeMs = this.#client.connection.delayMs(lengthOf(deps));
-    if (throttleTimeMs === 0) return deps;
+    const slices = yield* encodeInSteps(header, response);
+    if (schemaOf(header.api).isQuotaExempt) return slices;
+    const throttleTimeMs = this.#client.connection.delayMs(lengthOf(slices));
+    if (throttleTimeMs === 0) return slices;
     return yield* encodeInSteps(header, { ...response, throttleTimeMs });
   }
 

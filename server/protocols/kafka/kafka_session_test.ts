@@ -409,7 +409,7 @@ Deno.test("KafkaSession reports the throttle time to clients", async () => {
   let passed = 0;
   const client = new TestClient(broker, {
     delayMs: (bytes) => bytes > 10 ? 1234 : 0,
-    letPass: () => passed++,
+    beginExemption: () => passed++,
   });
   const { throttleTimeMs, responses } = await client.ask("Fetch", 11, { topics: [fetchFrom(0)] });
   assert.deepEqual([throttleTimeMs, responses.length, passed], [1234, 1, 0]);
@@ -498,10 +498,10 @@ Deno.test("KafkaSession releases a large JoinGroup's reservation once the coordi
     protocolType: "consumer",
     protocols: [{ name: "range", metadata: new Uint8Array(LARGE_REQUEST_BYTES_MIN) }],
   });
-  const { bytes, onCounted } = await held.promise;
+  const { bytes, onCharged } = await held.promise;
   assert.ok(bytes > LARGE_REQUEST_BYTES_MIN);
   assert.ok(largeRequests.usedBytes > 0);
-  onCounted();
+  onCharged();
   assert.equal(largeRequests.usedBytes, 0);
   joined.reject(new UnavailableError("it ends"));
   await response;

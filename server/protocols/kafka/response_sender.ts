@@ -24,24 +24,24 @@ export abstract class ReservedResponse {
 }
 
 /** Fills a reserved slot. Call it once. `release` is called when the slices are no longer needed. */
-export type Respond = (parts: readonly Uint8Array[], release?: () => void) => void;
+export type Respond = (slices: readonly Uint8Array[], release?: () => void) => void;
 
 /** A response that is already encoded. */
 class EncodedResponse extends ReservedResponse {
-  #parts: readonly Uint8Array[] = [];
+  #slices: readonly Uint8Array[] = [];
   #release: (() => void) | undefined;
 
   get lengthBytes(): number {
-    return lengthOf(this.#parts);
+    return lengthOf(this.#slices);
   }
 
-  set(parts: readonly Uint8Array[], release: (() => void) | undefined): void {
-    this.#parts = parts;
+  set(slices: readonly Uint8Array[], release: (() => void) | undefined): void {
+    this.#slices = slices;
     this.#release = release;
   }
 
   writeTo(writer: WireWriter): void {
-    for (const part of this.#parts) writer.raw(part);
+    for (const slice of this.#slices) writer.raw(slice);
   }
 
   override release(): void {
@@ -77,8 +77,8 @@ export class ResponseSender {
   reserve(isPrompt = false): Respond {
     const response = new EncodedResponse();
     this.add(response);
-    return (parts, release) => {
-      response.set(parts, release);
+    return (slices, release) => {
+      response.set(slices, release);
       this.ready(response, isPrompt);
     };
   }
@@ -140,20 +140,20 @@ export class ResponseSender {
       this.#written.push(response);
       response.writeTo(writer);
     }
-    const parts = writer.parts();
-    const isShort = parts.length === 1 && parts[0]!.length <= WRITE_BYTES;
-    return isShort ? this.#connection.write(parts[0]!) : this.#sendLarge(parts);
+    const slices = writer.parts();
+    const isShort = slices.length === 1 && slices[0]!.length <= WRITE_BYTES;
+    return isShort ? this.#connection.write(slices[0]!) : this.#sendLarge(slices);
   }
 
-  async #sendLarge(parts: readonly Uint8Array[]): Promise<void> {
+  async #sendLarge(slices: readonly Uint8Array[]): Promise<void> {
     const connection = this.#connection;
-    for (let rest = parts; rest.length > 0;) {
-      rest = after(rest, connection.sendParts(rest));
+    for (let rest = slices; rest.length > 0;) {
+      rest = skipBytes(rest, connection.sendParts(rest));
       if (rest.length === 0) return;
       // `sendParts` doesn't block, so use `write` to wait for space in the socket buffer.
       const chunk = firstChunk(rest);
       await connection.write(chunk);
-      rest = after(rest, chunk.length);
+      rest = skipBytes(rest, chunk.length);
     }
   }
 
@@ -174,17 +174,17 @@ export class ResponseSender {
 }
 
 /** Returns the slices that remain after skipping `bytes` bytes. */
-function after(parts: readonly Uint8Array[], bytes: number): Uint8Array[] {
+function skipBytes(slices: readonly Uint8Array[], bytes: number): Uint8Array[] {
   let index = 0;
-  while (index < parts.length && bytes >= parts[index]!.length) bytes -= parts[index++]!.length;
-  const rest = parts.slice(index);
+  while (index < slices.length && bytes >= slices[index]!.length) bytes -= slices[index++]!.length;
+  const rest = slices.slice(index);
   if (bytes > 0) rest[0] = rest[0]!.subarray(bytes);
   return rest;
 }
 
 /** Returns the first slice, joined with the following ones up to `WRITE_BYTES` to reduce the number of writes. */
-function firstChunk(parts: readonly Uint8Array[]): Uint8Array {
-  let count = 1, bytes = parts[0]!.length;
-  while (count < parts.length && (bytes += parts[count]!.length) <= WRITE_BYTES) count++;
-  return joinBytes(parts.slice(0, count));
+function firstChunk(slices: readonly Uint8Array[]): Uint8Array {
+  let count = 1, bytes = slices[0]!.length;
+  while (count < slices.length && (bytes += slices[count]!.length) <= WRITE_BYTES) count++;
+  return joinBytes(slices.slice(0, count));
 }

@@ -140,8 +140,8 @@ function isTextAt(bytes: Uint8Array, start: number, length: number, text: string
   return true;
 }
 
-/** Returns the size of the response that {@link writeProduced} writes, in bytes. */
-export function producedBytes({ topic, version }: ProduceHeader): number {
+/** Returns the size of the response that {@link writeProduceResponse} writes, in bytes. */
+export function responseBytesOf({ topic, version }: ProduceHeader): number {
   const hasStart = version >= START_OFFSET_SINCE;
   const hasErrors = version >= RECORD_ERRORS_SINCE;
   // Length prefix, correlation id, partition, error code, base offset, append time, log start offset, throttle time.
@@ -151,7 +151,7 @@ export function producedBytes({ topic, version }: ProduceHeader): number {
 }
 
 /** Writes the response for a successfully appended batch. */
-export function writeProduced(
+export function writeProduceResponse(
   writer: WireWriter,
   header: ProduceHeader,
   { appendMs = -1, firstOffset, startOffset, throttleTimeMs }: {
@@ -164,7 +164,7 @@ export function writeProduced(
 ): void {
   const { correlationId, index, topic, version } = header;
   const isFlexible = version >= FLEXIBLE;
-  writer.int32(producedBytes(header) - 4);
+  writer.int32(responseBytesOf(header) - 4);
   writer.int32(correlationId);
   if (isFlexible) {
     writer.int8(0); // tagged fields of the header
@@ -276,7 +276,7 @@ export class SingleProduce extends ReservedResponse implements AppendWaiter, Pro
   }
 
   get lengthBytes(): number {
-    return this.#errorResponse === null ? producedBytes(this) : lengthOf(this.#errorResponse);
+    return this.#errorResponse === null ? responseBytesOf(this) : lengthOf(this.#errorResponse);
   }
 
   writeTo(writer: WireWriter): void {
@@ -286,6 +286,6 @@ export class SingleProduce extends ReservedResponse implements AppendWaiter, Pro
     const throttleTimeMs = this.#deps.delayMs(this.lengthBytes);
     const firstOffset = this.#firstOffset, appendMs = this.#appendMs;
     const startOffset = this.#appends!.startOffset(this.#partition);
-    writeProduced(writer, this, { appendMs, firstOffset, startOffset, throttleTimeMs });
+    writeProduceResponse(writer, this, { appendMs, firstOffset, startOffset, throttleTimeMs });
   }
 }

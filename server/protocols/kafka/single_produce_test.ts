@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { concatBytes } from "../../../world/mod.ts";
 import { encodeRequest, type SentRequest } from "./client/mod.ts";
 import { decodeRequest, encodeResponse, type RequestOf } from "./frames.ts";
-import { producedBytes, SingleProduceReader, writeProduced } from "./single_produce.ts";
+import { responseBytesOf, SingleProduceReader, writeProduceResponse } from "./single_produce.ts";
 import { WireWriter } from "./codec/mod.ts";
 
 const VERSIONS = [3, 4, 5, 6, 7, 8, 9];
@@ -99,13 +99,13 @@ Deno.test("SingleProduceReader.read() doesn't misparse truncated, padded or corr
   }
 });
 
-Deno.test("writeProduced() matches the generic encoder in all versions", () => {
+Deno.test("writeProduceResponse() matches the generic encoder in all versions", () => {
   for (const version of VERSIONS) {
     for (const topic of ["logs", "l".repeat(126), "l".repeat(127), "l".repeat(249)]) {
       const header = { version, correlationId: -3, topic, index: 70_000 };
       const place = { firstOffset: 2 ** 40 + 7, startOffset: 2 ** 33, throttleTimeMs: 12 };
       const writer = new WireWriter();
-      writeProduced(writer, header, place);
+      writeProduceResponse(writer, header, place);
       const expected = encodeResponse({ api: "Produce", version, correlationId: -3 }, {
         responses: [{
           name: topic,
@@ -119,7 +119,7 @@ Deno.test("writeProduced() matches the generic encoder in all versions", () => {
         throttleTimeMs: place.throttleTimeMs,
       });
       assert.deepEqual(concatBytes(writer.parts()), concatBytes(expected), `${version} ${topic}`);
-      assert.equal(producedBytes(header), writer.lengthBytes);
+      assert.equal(responseBytesOf(header), writer.lengthBytes);
     }
   }
 });

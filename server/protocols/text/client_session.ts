@@ -51,12 +51,12 @@ const COMMAND_MS = 0.25;
 /** Maximum number of `GET`s in a batch that needs no reservation. */
 const SMALL_GETS_MAX = 16;
 /**
- * A `PING` is a handshake if it is the first request and arrives within this time, in milliseconds. A later one is a
+ * A `PING` is a handshake if it is the first request and arrives within this many milliseconds. A later one is a
  * health check, which clients send after 5 idle seconds (client/dispatcher.ts).
  */
 const FIRST_PING_MS = 4_000;
 
-/** After an oversized frame, input is discarded until the client is idle for this time, in milliseconds. */
+/** After an oversized frame, input is discarded until the client has been idle for this many milliseconds. */
 const DISCARD_IDLE_MS = 500;
 /** Maximum time to discard input, in milliseconds. */
 const DISCARD_MS_MAX = 30_000;
@@ -157,7 +157,7 @@ export class ClientSession implements Session {
     } finally {
       this.#connection.close();
       this.#retained.release();
-      this.#largeRequest.arrived()?.();
+      this.#largeRequest.detachReservation()?.();
     }
   }
 
@@ -195,7 +195,7 @@ export class ClientSession implements Session {
       this.#lastTopic = null;
       let status = this.#reader.next();
       const hasFrames = status === "frame";
-      if (hasFrames) this.#largeRequest.received();
+      if (hasFrames) this.#largeRequest.stopStallTimer();
       while (status === "frame") {
         const busy = this.#handleFrame();
         if (busy !== undefined) await busy;
@@ -203,7 +203,7 @@ export class ClientSession implements Session {
       }
       const flushed = this.#flushBatches();
       if (flushed !== undefined) await flushed;
-      if (hasFrames) this.#largeRequest.arrived()?.();
+      if (hasFrames) this.#largeRequest.detachReservation()?.();
       if (status === "impossible") return await this.#endStream(this.#tooLargeMessage());
       await this.#send();
       if (this.#scheduler.isTimeUp) await this.#scheduler.rest();

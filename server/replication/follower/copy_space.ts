@@ -11,11 +11,11 @@ import type { ReplicasDeps } from "./replicas_parts.ts";
 
 /**
  * Free space that rehydration (copying an offloaded segment back from the bucket) must leave: the larger of `bytes` and
- * the fraction `share` of the used space.
+ * the fraction `ratio` of the used space.
  */
-const REHYDRATION_FREE_SPACE = { bytes: 1024 ** 3, share: 0.1 } as const;
+const REHYDRATION_FREE_SPACE = { bytes: 1024 ** 3, ratio: 0.1 } as const;
 /** Fraction of the volume that even the most urgent copy leaves free for appends. */
-export const FREE_SHARE_FLOOR_MIN = 0.02;
+export const FREE_DISK_RATIO_MIN = 0.02;
 
 type CopySpaceDeps = Pick<ReplicasDeps, "measure" | "metadata" | "nodeId" | "store">;
 
@@ -34,11 +34,11 @@ export async function requireSpaceToRehydrate(deps: CopySpaceDeps, bytes: number
   const { measure, nodeId, store } = deps;
   const free = (await measure?.())?.freeBytes ?? Infinity;
   const usedBytes = store.stats.fileBytes - store.unusedBytes;
-  const needed = bytes +
-    Math.max(REHYDRATION_FREE_SPACE.bytes, Math.ceil(REHYDRATION_FREE_SPACE.share * usedBytes));
-  if (free >= needed) return;
+  const requiredBytes = bytes +
+    Math.max(REHYDRATION_FREE_SPACE.bytes, Math.ceil(REHYDRATION_FREE_SPACE.ratio * usedBytes));
+  if (free >= requiredBytes) return;
   throw new UnavailableError(
-    `not enough disk space on node ${nodeId} to rehydrate a segment: ${free} bytes free, ${needed} required`,
+    `not enough disk space on node ${nodeId} to rehydrate a segment: ${free} bytes free, ${requiredBytes} bytes required`,
   );
 }
 
@@ -49,10 +49,10 @@ export async function requireSpaceToRehydrate(deps: CopySpaceDeps, bytes: number
 export async function requireSpaceToComplete(deps: CopySpaceDeps, bytes: number): Promise<void> {
   const volume = bytes > READ_BYTES_MAX ? await deps.measure?.() : null;
   if (!volume?.sizeBytes) return;
-  const floorBytes = Math.ceil(FREE_SHARE_FLOOR_MIN * volume.sizeBytes);
+  const floorBytes = Math.ceil(FREE_DISK_RATIO_MIN * volume.sizeBytes);
   if (volume.freeBytes - bytes >= floorBytes) return;
   throw new UnavailableError(
     `not enough disk space on node ${deps.nodeId}: ${volume.freeBytes} bytes free, but the copy needs ${bytes} ` +
-      `and ${floorBytes} are reserved for appends. Add disk space or nodes, or delete data`,
+      `bytes, and ${floorBytes} bytes are reserved for appends. Add disk space or nodes, or delete data`,
   );
 }

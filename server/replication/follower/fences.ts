@@ -72,9 +72,9 @@ export class Fences {
   readonly #durable: Set<string> = new Set();
   readonly #writing: Map<string, Promise<void>> = new Map();
   /** The fences that the next microtask writes as one batch. */
-  #next: { batch: RecordBatchBuilder; names: string[]; written: Promise<void> } | null = null;
+  #nextWrite: { batch: RecordBatchBuilder; names: string[]; written: Promise<void> } | null = null;
   /** A log created by a `renew()` that failed on a full disk. The next call reuses it. */
-  #begun: Log | null = null;
+  #pendingLog: Log | null = null;
 
   private constructor(store: LogStore, log: Log) {
     this.#store = store;
@@ -165,11 +165,11 @@ export class Fences {
     for (const target of uncertain) {
       this.#uncertain.set(logNameOf(target), target);
     }
-    const old = fenceLogsOf(this.#store).filter((log) => log !== this.#begun);
+    const old = fenceLogsOf(this.#store).filter((log) => log !== this.#pendingLog);
     const number = Number(this.#log.name.slice(LOG_PREFIX.length)) + 1;
-    const log = this.#begun ??
+    const log = this.#pendingLog ??
       this.#store.create(`${LOG_PREFIX}${number}`, { durability: "each" });
-    this.#begun = log;
+    this.#pendingLog = log;
     const batch = new RecordBatchBuilder();
     const kinds = [[this.#fenced, KIND_FENCED], [this.#uncertain, KIND_UNCERTAIN]] as const;
     for (const [targets, kind] of kinds) {
@@ -186,7 +186,7 @@ export class Fences {
     const written = [...this.#fenced.keys()];
     if (batch.count > 0) await log.append(batch);
     else await log.sync();
-    this.#begun = null;
+    this.#pendingLog = null;
     for (const name of written) this.#durable.add(name);
     for (const each of [...old, ...powerLossLogsOf(this.#store)]) {
       await this.#store.delete(each.name);
@@ -200,14 +200,14 @@ export class Fences {
    * per segment. `isEnded` has the same contract as `isSealed` in {@link renew}, which must not run concurrently.
    */
   async shrink(isEnded: (target: SegmentTarget) => boolean): Promise<void> {
-    let ended = 0;
-    for (const target of this.#fenced.values()) if (isEnded(target)) ended++;
-    if (2 * ended > this.#fenced.size) await this.renew([], isEnded);
+    let endedCount = 0;
+    for (const target of this.#fenced.values()) if (isEnded(target)) endedCount++;
+    if (2 * endedCount > this.#fenced.size) await this.renew([], isEnded);
   }
 
   /** Batches concurrent fences into one append, because a failover may fence thousands of segments. */
   #write(name: string, target: SegmentTarget): Promise<void> {
-    const { batch, names, written } = this.#next ??= this.#beginWrite();
+    const { batch, names, written } = this.#nextWrite ??= this.#beginWrite();
     batch.add(encode(target, KIND_FENCED));
     names.push(name);
     this.#writing.set(name, written);
@@ -218,7 +218,7 @@ export class Fences {
     const batch = new RecordBatchBuilder(FENCES_BYTES);
     const names: string[] = [];
     const written = Promise.resolve().then(async () => {
-      this.#next = null;
+      this.#nextWrite = null;
       try {
         await this.#log.append(batch);
         for (const name of names) this.#durable.add(name);

@@ -12,7 +12,7 @@
  * @module
  */
 
-export { FREE_SHARE_FLOOR_MIN } from "./copy_space.ts";
+export { FREE_DISK_RATIO_MIN } from "./copy_space.ts";
 export * from "./fences.ts";
 export * from "./chunk_streams.ts";
 export * from "./replica.ts";

@@ -65,7 +65,7 @@ export class Replica {
   #committed = 0;
   #transactions: TransactionSummary | null = null;
   /** The pending sync of recovered records, which must complete before they are acknowledged. `null` if none. */
-  #opening: Promise<void> | null = null;
+  #recoverySync: Promise<void> | null = null;
   /** ⛔ Whether the log has records that this object didn't append, and that may therefore not be synced. */
   #hasRecoveredRecords = false;
   readonly generation: number | undefined;
@@ -74,12 +74,12 @@ export class Replica {
   readonly #durability: Durability | null;
   readonly #diskSpace: Pick<DiskSpace, "rejectedLocally"> | undefined;
   /** Serializes all changes to the log end, except the leader's appends. */
-  #repairs: Promise<unknown> = Promise.resolve();
-  #repairing = 0;
+  #lastRepair: Promise<unknown> = Promise.resolve();
+  #repairCount = 0;
 
   constructor(
     store: LogStore,
-    parts: {
+    deps: {
       partition: string;
       segment: number;
       generation?: number | undefined;
@@ -91,13 +91,13 @@ export class Replica {
     },
   ) {
     this.#store = store;
-    this.#name = parts.name ?? logNameOf(parts);
-    this.partition = parts.partition;
-    this.segment = parts.segment;
-    this.generation = parts.generation;
-    this.#durability = parts.durability;
-    this.emit = parts.emit;
-    this.#diskSpace = parts.diskSpace;
+    this.#name = deps.name ?? logNameOf(deps);
+    this.partition = deps.partition;
+    this.segment = deps.segment;
+    this.generation = deps.generation;
+    this.#durability = deps.durability;
+    this.emit = deps.emit;
+    this.#diskSpace = deps.diskSpace;
     this.#log = store.get(this.#name);
   }
 
@@ -206,22 +206,22 @@ export class Replica {
 
   /** If the sync fails, the next append retries it, because a full disk may have free space by then. */
   #syncRecovered(): Promise<void> {
-    return this.#opening ??= this.settle()
+    return this.#recoverySync ??= this.settle()
       .then(() => void (this.#hasRecoveredRecords = false))
-      .finally(() => this.#opening = null);
+      .finally(() => this.#recoverySync = null);
   }
 
   /** Runs `work`, which changes the log end during a recovery or after a seal. Calls run one at a time, in order. */
   repair<T>(work: () => Promise<T>): Promise<T> {
-    this.#repairing++;
-    const result = this.#repairs.then(work);
-    this.#repairs = result.catch(() => {}).finally(() => this.#repairing--);
+    this.#repairCount++;
+    const result = this.#lastRepair.then(work);
+    this.#lastRepair = result.catch(() => {}).finally(() => this.#repairCount--);
     return result;
   }
 
   /** Whether the log has exactly `length` records, all synced and intact, and no repair is in progress. */
   isComplete(length: number): boolean {
-    if (this.#repairing > 0 || this.isDeleted) return false;
+    if (this.#repairCount > 0 || this.isDeleted) return false;
     if (this.#log === undefined) return length === 0;
     const { damage, durablePosition, endPosition } = this.#log;
     return endPosition === length && durablePosition === length && damage.length === 0;

@@ -134,7 +134,7 @@ export class ReplicaCopier {
     try {
       for await (const located of this.#chunks(replica, { ...slice, start, appends })) {
         bytes += located.batch.bytes.length;
-        appends.push(handled(this.#appendChunk(replica, located, slice)));
+        appends.push(markHandled(this.#appendChunk(replica, located, slice)));
         if (appends.length > this.#inFlightMax / 2) await appends.shift();
       }
     } finally {
@@ -157,7 +157,7 @@ export class ReplicaCopier {
     for (let position = start, bytes = 0, chunk = 0, ahead = 1; position < end;) {
       while (requests.length < Math.min(ahead, this.#inFlightMax - appends.length)) {
         const place = from === BUCKET ? { position } : { position: start, chunk: chunk++ };
-        requests.push(handled(this.#deps.others.copy(from, { ...target, ...place, end })));
+        requests.push(markHandled(this.#deps.others.copy(from, { ...target, ...place, end })));
       }
       if (requests.length === 0) return;
       const located = await requests.shift()!;
@@ -199,7 +199,7 @@ export class ReplicaCopier {
     const sealed = segmentWith(metadata, replica)?.length ?? null;
     if (sealed !== null && position + batch.count > sealed) {
       throw new UnavailableError(
-        `segment ${segment} of ${partition} is already sealed at ${sealed} records`,
+        `segment ${segment} of ${partition} is already sealed at ${sealed} log records`,
       );
     }
     return replica.append(located, { copiedFrom: from });
@@ -285,12 +285,12 @@ function validateChunkStart(
   if (located.position === position && located.batch.count > 0) return;
   const { partition, segment } = replica;
   throw new Error(
-    `node ${from} has no records at position ${position} in segment ${segment} of ${partition}`,
+    `node ${from} has no log records at position ${position} in segment ${segment} of ${partition}`,
   );
 }
 
 /** Suppresses the unhandled rejection of a promise that may never be awaited. */
-function handled<T>(promise: Promise<T>): Promise<T> {
+function markHandled<T>(promise: Promise<T>): Promise<T> {
   promise.catch(() => {});
   return promise;
 }
@@ -320,14 +320,14 @@ export function requireNotDeleted(metadata: MetadataState, target: SegmentTarget
  */
 export class CopyLimiter {
   readonly #clock: Clock;
-  readonly #scheduler: Semaphore;
+  readonly #permits: Semaphore;
   /** When the next chunk may be tried on a full disk. `null` while the disk has free space. */
   #nextTryMs: number | null = null;
 
   /** @param chunksMax Maximum number of chunks that are copied concurrently. */
   constructor(clock: Clock, chunksMax: number) {
     this.#clock = clock;
-    this.#scheduler = new Semaphore(chunksMax);
+    this.#permits = new Semaphore(chunksMax);
   }
 
   /**
@@ -336,9 +336,9 @@ export class CopyLimiter {
    * @throws {DiskFullError} also without running `copy`, during the backoff after a full disk.
    */
   take(copy: () => Promise<void>): Promise<void> {
-    return this.#scheduler.take(async () => {
+    return this.#permits.take(async () => {
       const isProbe = this.#nextTryMs !== null;
-      if (isProbe) this.#mayTry();
+      if (isProbe) this.#beginRetry();
       try {
         await copy();
         this.#nextTryMs = null;
@@ -352,7 +352,7 @@ export class CopyLimiter {
     });
   }
 
-  #mayTry(): void {
+  #beginRetry(): void {
     if (this.#clock.nowMs() < this.#nextTryMs!) {
       throw new DiskFullError("The replica copy was postponed because the local disk is full.");
     }

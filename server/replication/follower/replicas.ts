@@ -57,7 +57,7 @@ const COMPLETE_BACKOFF = new Backoff({ minMs: 200, maxMs: 5000 });
 const READY_WAIT_MS = 3000;
 
 /** Minimum interval between scans for the logs of deleted segments and topics, in milliseconds. */
-const REMOVAL_EVERY_MS = 250;
+const SCAN_INTERVAL_MS = 250;
 
 /** Maximum number of logs that are deleted concurrently. */
 const DELETES_MAX = 256;
@@ -106,9 +106,9 @@ export class Replicas {
   readonly #copier: ReplicaCopier;
   readonly #digests: SharedDigests;
   /** Partitions with deleted segments whose replicas the next scan deletes. `null` stands for all partitions. */
-  readonly #shrunk: Set<string | null> = new Set();
-  #removal: Promise<void> | null = null;
-  #removedMs = -Infinity;
+  readonly #partitionsToScan: Set<string | null> = new Set();
+  #pendingScan: Promise<void> | null = null;
+  #lastScanMs = -Infinity;
   /** Logs that are being deleted, by name. */
   readonly #deletions: Map<string, Promise<void>> = new Map();
   /** ⛔ False until the node has determined its uncertain segments. While false, all replicas count as uncertain. */
@@ -117,7 +117,7 @@ export class Replicas {
   /** Shared by waiting probes. Resolves when the node is ready, or after {@link READY_WAIT_MS}. */
   #readyWait: Promise<void> | null = null;
   /** Sealed segments whose alignment has started, with their replica set at that time. */
-  readonly #seen: WeakMap<SegmentInfo, readonly number[]> = new WeakMap();
+  readonly #aligning: WeakMap<SegmentInfo, readonly number[]> = new WeakMap();
   #isStopped = false;
 
   /** Tracks failures per segment. */
@@ -152,7 +152,7 @@ export class Replicas {
   }
 
   /** Number of replicas on the local disk. */
-  get heldCount(): number {
+  get replicaCount(): number {
     let count = 0;
     for (const { name } of this.#deps.store.list()) if (isSegmentLogName(name)) count++;
     return count;
@@ -220,7 +220,7 @@ export class Replicas {
     await durable;
     const replica = this.#replicaOf(target);
     replica.emit?.({ kind: "fence" });
-    const responded = replica.repair(async () => {
+    const result = replica.repair(async () => {
       const { durable } = await replica.settle();
       const { log } = replica;
       const control = await lastControlOf(log);
@@ -231,7 +231,7 @@ export class Replicas {
         );
       }
       // If the control record is unreadable locally, it may still be readable on another replica.
-      const mayHaveAny = log !== undefined && log.endPosition > log.endOffset;
+      const hasControl = log !== undefined && log.endPosition > log.endOffset;
       const response = {
         length: durable,
         entries: replica.entries,
@@ -239,8 +239,8 @@ export class Replicas {
         extraBytes: control?.extraBytes ?? 0,
         isCertain: this.#isCertain(logNameOf(target)),
         cursor: control && control.cursor,
-        hasProducers: control === null ? mayHaveAny : control.tableAt !== null,
-        hasQueues: control === null ? mayHaveAny : control.queuesAt !== null,
+        hasProducers: control === null ? hasControl : control.tableAt !== null,
+        hasQueues: control === null ? hasControl : control.queuesAt !== null,
         listsFrom: control && control.listsFrom,
         transactions: control && control.transactions,
       };
@@ -253,7 +253,7 @@ export class Replicas {
       });
       return response;
     });
-    return await responded.finally(() => this.#maybeAlignWithSeal(target));
+    return await result.finally(() => this.#maybeAlignWithSeal(target));
   }
 
   /** Copies missing records up to `end` from another node, for a segment recovery (step 4) or for compaction. */
@@ -263,7 +263,7 @@ export class Replicas {
       if (isSealed) return this.#copier.complete(replica, options);
       if (target.generation) {
         // ⛔ Clients have priority over compaction, so this copy never uses the log store's reserved space.
-        await this.#deps.mustHaveSpaceForRewrite?.(target.partition);
+        await this.#deps.requireSpaceForRewrite?.(target.partition);
         return this.#copier.copyUpTo(replica, options);
       }
       // Until the segment is sealed, its partition can't be written, read or trimmed.
@@ -278,7 +278,7 @@ export class Replicas {
   /** Copies the next slice of a sealed segment, for a repair or a replica move. Local metadata may lack the seal. */
   copySlice(target: SegmentTarget, slice: CopySlice): Promise<CopiedSlice> {
     return this.#copyTo(target, async (replica) => {
-      // A stale replica that was removed from the replica set was never aligned with the seal. A corrupt frame, or
+      // A stale replica, removed from the replica set earlier, was never aligned with the seal. A corrupt frame, or
       // records beyond the sealed length, would fail every digest comparison.
       if (this.#infoOf(target)?.length === slice.end) await this.#copier.prepare(replica, slice);
       return this.#copier.copySlice(replica, slice);
@@ -311,11 +311,11 @@ export class Replicas {
    */
   partitionChanged(partition: PartitionInfo, segment: number | null): void {
     if (segment === null) {
-      for (const info of partition.segments) this.#inspect(partition, info);
+      for (const info of partition.segments) this.#alignIfSealed(partition, info);
       return;
     }
     const info = segmentOf(partition, segment);
-    if (info) this.#inspect(partition, info);
+    if (info) this.#alignIfSealed(partition, info);
     // ⛔ While a node replays old commands, it may see a segment as folded (see `metadata/folds.ts`) although it has
     // since been assigned a replica again. Only `collectGarbage` deletes the logs of folded segments.
     else if (foldedRangeOf(partition, segment) === undefined) {
@@ -327,18 +327,18 @@ export class Replicas {
   recheck(partition: PartitionInfo, segment: number): void {
     const info = segmentOf(partition, segment);
     if (!info) return;
-    this.#seen.delete(info);
-    this.#inspect(partition, info);
+    this.#aligning.delete(info);
+    this.#alignIfSealed(partition, info);
   }
 
-  #inspect(partition: PartitionInfo, info: SegmentInfo): void {
-    if (info.count === null || this.#seen.get(info) === info.replicas) return;
+  #alignIfSealed(partition: PartitionInfo, info: SegmentInfo): void {
+    if (info.count === null || this.#aligning.get(info) === info.replicas) return;
     const target = targetOf(partition.name, info);
     if (!info.replicas.includes(this.#deps.nodeId)) {
-      this.#seen.delete(info);
+      this.#aligning.delete(info);
       this.#live.delete(logNameOf(target));
     } else if (!this.#isAligned(logNameOf(target), info)) {
-      this.#seen.set(info, info.replicas);
+      this.#aligning.set(info, info.replicas);
       this.#alignWithSeal(target, info);
     }
   }
@@ -360,11 +360,11 @@ export class Replicas {
    * topic would block the node until its peers declare it down.
    */
   segmentsRemoved(partition: string | null): Promise<void> {
-    this.#shrunk.add(partition);
-    return this.#removal ??= this.#awaitRemovalScan().then(() => {
-      const [first = null, ...others] = this.#shrunk;
-      this.#shrunk.clear();
-      this.#removal = null;
+    this.#partitionsToScan.add(partition);
+    return this.#pendingScan ??= this.#awaitRemovalScan().then(() => {
+      const [first = null, ...others] = this.#partitionsToScan;
+      this.#partitionsToScan.clear();
+      this.#pendingScan = null;
       const partition = others.length === 0 ? first : null;
       return this.#deleteObsolete(this.#obsoleteLogsOf(partition), partition);
     });
@@ -373,9 +373,9 @@ export class Replicas {
   /** Rate-limits the scans. Otherwise each of thousands of sequential topic deletions would wait for a full scan. */
   async #awaitRemovalScan(): Promise<void> {
     const { clock } = this.#deps;
-    const delayMs = this.#removedMs + REMOVAL_EVERY_MS - clock.nowMs();
+    const delayMs = this.#lastScanMs + SCAN_INTERVAL_MS - clock.nowMs();
     if (delayMs > 0) await sleep(clock, delayMs);
-    this.#removedMs = clock.nowMs();
+    this.#lastScanMs = clock.nowMs();
   }
 
   #obsoleteLogsOf(partition: string | null): string[] {
@@ -440,7 +440,7 @@ export class Replicas {
     // Only this loop removes two kinds of entries from `#live`: copies that were never registered, and replicas without
     // a log that a late fence created.
     await clock.scheduler.forEach(this.#live, ([name, target]) => {
-      const isUnneeded = this.#isHeldByOthers(target) && !this.#unregisteredCopies.has(name);
+      const isUnneeded = this.#isOnOtherNodes(target) && !this.#unregisteredCopies.has(name);
       if (isUnneeded || this.#deps.metadata().isGone(target)) this.#live.delete(name);
     });
     await clock.scheduler.forEach(
@@ -459,7 +459,7 @@ export class Replicas {
     if (target === null) return false;
     if (this.#deps.metadata().isGone(target)) return !this.#deps.isDeleteDeferred?.(name);
     return !this.#live.has(name) && !this.#unregisteredCopies.has(name) &&
-      this.#isHeldByOthers(target);
+      this.#isOnOtherNodes(target);
   }
 
   async #deleteUnneeded(name: string): Promise<void> {
@@ -473,7 +473,7 @@ export class Replicas {
   }
 
   /** Whether a sealed segment is assigned to other nodes, or only to the bucket. */
-  #isHeldByOthers(target: SegmentTarget): boolean {
+  #isOnOtherNodes(target: SegmentTarget): boolean {
     const partition = this.#deps.metadata().partitions.get(target.partition);
     if (partition !== undefined && foldedRangeOf(partition, target.segment) !== undefined) {
       // A later generation belongs to a compaction run that started after an unfold.
@@ -530,8 +530,8 @@ export class Replicas {
   /** Also called after a late fence or copy. Otherwise the replica would stay in `#live` and never be repaired. */
   #maybeAlignWithSeal(target: SegmentTarget): void {
     const info = this.#infoOf(target);
-    const isHeld = info?.replicas.includes(this.#deps.nodeId);
-    if (isHeld && info!.count !== null) this.#alignWithSeal(target, info!);
+    const isAssigned = info?.replicas.includes(this.#deps.nodeId);
+    if (isAssigned && info!.count !== null) this.#alignWithSeal(target, info!);
   }
 
   /** Truncates or completes a replica to its sealed length. Retries until it succeeds or the node stops. */

@@ -52,7 +52,7 @@ export interface ReplicasDeps {
   onFenced: (partition: string, segment: number) => void;
   diskSpace: Pick<DiskSpace, "rejectedLocally">;
   /** Rejects if there is not enough free space to extend a compacted segment. */
-  mustHaveSpaceForRewrite?: (partition: string) => Promise<void>;
+  requireSpaceForRewrite?: (partition: string) => Promise<void>;
   /** Measures the local volume. If absent, or if it returns `null`, free space is assumed to be sufficient. */
   measure?: () => Promise<{ sizeBytes: number; freeBytes: number } | null>;
   /** Memory for chunks in flight, in bytes. Default: the `copies` part of the default memory budget. */

@@ -221,7 +221,7 @@ Deno.test("Replicas.complete() copies for a recovery, but nothing beyond a known
   holder.replicas.partitionChanged(holder.state.partitions.get("t")!, null);
   await assert.rejects(
     holder.replicas.complete(target, { from: 3, end: 3 }),
-    /sealed at 2 records/,
+    /sealed at 2 log records/,
   );
   assert.equal((await holder.replicas.digest(target)).length, 2);
 });

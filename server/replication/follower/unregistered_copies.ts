@@ -22,14 +22,14 @@ export class UnregisteredCopies {
   /** By log name: the number of copies in progress, and the expiry time after the last one has finished. */
   readonly #copies: Map<string, { running: number; untilMs: number }> = new Map();
   /** ⛔ All logs of the previous process: any of them may be a copy that is about to be registered. */
-  #old: readonly string[];
-  readonly #oldUntilMs: number;
+  #startupLogs: readonly string[];
+  readonly #startupExpiryMs: number;
 
-  /** @param held The names of all logs that exist at startup. */
-  constructor(clock: Pick<Clock, "nowMs">, held: readonly string[]) {
+  /** @param logNames The names of all logs that exist at startup. */
+  constructor(clock: Pick<Clock, "nowMs">, logNames: readonly string[]) {
     this.#clock = clock;
-    this.#old = held.toSorted(); // A set would use five times the memory.
-    this.#oldUntilMs = clock.nowMs() + RETENTION_MS;
+    this.#startupLogs = logNames.toSorted(); // A set would use five times the memory.
+    this.#startupExpiryMs = clock.nowMs() + RETENTION_MS;
   }
 
   /** Protects a log during a copy. Call the returned function when the copy has finished. */
@@ -44,8 +44,9 @@ export class UnregisteredCopies {
   }
 
   has(name: string): boolean {
-    const old = this.#old;
-    return this.#copies.has(name) || old[bisect(old.length, (at) => old[at]! < name)] === name;
+    const names = this.#startupLogs;
+    return this.#copies.has(name) ||
+      names[bisect(names.length, (at) => names[at]! < name)] === name;
   }
 
   /** Removes expired entries. */
@@ -54,6 +55,6 @@ export class UnregisteredCopies {
     for (const [name, { running, untilMs }] of this.#copies) {
       if (running === 0 && untilMs <= nowMs) this.#copies.delete(name);
     }
-    if (this.#oldUntilMs <= nowMs) this.#old = [];
+    if (this.#startupExpiryMs <= nowMs) this.#startupLogs = [];
   }
 }

@@ -22,7 +22,7 @@ export class AcceptedAppend implements AppendWaiter, SegmentPoint {
   readonly lengthBytes: number;
   firstOffset = 0;
   acceptedMs = Infinity;
-  /** The caller, and those of `SegmentWriter.allCommitted`. Empty once the append has completed. */
+  /** The append's caller, and any callers of `SegmentWriter.allCommitted`. Empty once the append has completed. */
   waiters: AppendWaiter[];
   readonly #writer: AppendOwner;
   /** The position after the append, or -1 if the log accepted nothing. */

@@ -56,13 +56,13 @@ const TABLE_EVERY_BYTES = 16 * 1024 * 1024;
 /** Number of aborts after which one record lists all their ranges, so that reads can skip the individual records. */
 const ABORT_BATCH_SIZE = 256;
 
-/** Maximum interval between an active table's reports to the budget, in milliseconds. A size change also reports. */
+/** Interval at which an active table reports its use to the budget, in milliseconds. It also reports size changes. */
 const USE_REPORT_MS = 1000;
 
 /** A table up to this size may be evicted without saving its producers' tags. It is far below `PRODUCERS_MAX`. */
 export const UNTAGGED_PRODUCERS_MAX = 1000;
 /** A larger table is written when this fraction of its tags is unsaved. A failover loses at most those tags. */
-const UNSAVED_TAGS_SHARE = 1 / 8;
+const UNSAVED_TAGS_RATIO = 1 / 8;
 /** Minimum time between a snapshot and a following one that only saves the producers' tags, in milliseconds. */
 export const TAGS_SAVE_MS_MIN = 60_000;
 
@@ -115,7 +115,7 @@ export type VerifyTransaction = (batch: SequencedBatch) => Promise<TransactionNu
 /** Owns the producer table of one open segment on its leader. Created by `OpenSegment`. */
 export class BatchAppender {
   readonly #deps: BatchAppenderDeps;
-  readonly #everyBytes: number;
+  readonly #intervalBytes: number;
   /** `null` if not loaded. */
   #table: ProducerTable | null = null;
   #loading: Promise<void> | null = null;
@@ -138,7 +138,7 @@ export class BatchAppender {
 
   constructor(deps: BatchAppenderDeps) {
     this.#deps = deps;
-    this.#everyBytes = deps.tableEveryBytes ?? TABLE_EVERY_BYTES;
+    this.#intervalBytes = deps.tableEveryBytes ?? TABLE_EVERY_BYTES;
   }
 
   /**
@@ -165,7 +165,7 @@ export class BatchAppender {
     const now = writer.rollbacks;
     const isSequenced = hasSequences(records.bytes);
     const hasProducerState = this.#table !== null && this.#rollbacks === now;
-    const isReady = writer.mayBeEnd && !writer.mustWaitForStore && now >= 0 &&
+    const isReady = writer.isActiveLeader && !writer.mustWaitForStore && now >= 0 &&
       now === (rollbacks ?? now) && (hasProducerState || !isSequenced);
     try {
       if (isReady) this.#appendFor(caller, records, { isSequenced });
@@ -192,7 +192,7 @@ export class BatchAppender {
       const wait = this.#mustWait(true);
       if (wait === null) {
         const table = this.#table!;
-        if (!headers.some((header) => table.isFirst(header))) {
+        if (!headers.some((header) => table.beginsTransaction(header))) {
           return await this.#appendNow(records, true);
         }
         if (transaction !== null) {
@@ -252,7 +252,7 @@ export class BatchAppender {
     };
     let aborts: AbortList | null = null;
     if (openFrom !== null && !end.isCommit) {
-      aborts = this.#listWith({ producerId: end.producerId, first: openFrom, last: offset });
+      aborts = this.#abortListWith({ producerId: end.producerId, first: openFrom, last: offset });
       const abortedFrom = Math.min(openFrom, transactions.abortedFrom ?? Infinity);
       transactions = { ...transactions, abortedFrom, abortsAt: log.endPosition };
     }
@@ -270,7 +270,7 @@ export class BatchAppender {
   }
 
   /** Returns the abort list for the next abort record. */
-  #listWith(range: AbortedRange): AbortList {
+  #abortListWith(range: AbortedRange): AbortList {
     const single = { ranges: [range], beforeAt: this.#deps.writer.control.transactions.abortsAt };
     const recent = this.#recentAborts;
     const all = recent === null ? single : { ...recent, ranges: [...recent.ranges, range] };
@@ -315,10 +315,10 @@ export class BatchAppender {
     { begins, isSequenced }: { begins?: ProducerTransaction | undefined; isSequenced: boolean },
   ): void {
     const { writer } = this.#deps;
-    writer.mustHaveCapacityFor(records.bytes.length);
+    writer.requireCapacityFor(records.bytes.length);
     const rejection = isSequenced && this.#isTableDue ? this.#writeTable() : null;
     if (rejection !== null) return pass(rejection, caller);
-    const { results, accepted } = this.#decide(records);
+    const { results, accepted } = this.#validateAll(records);
     caller.results = results;
     const before = writer.log.endPosition;
     // A duplicate is acknowledged once the original is committed, which precedes the current log end.
@@ -358,7 +358,7 @@ export class BatchAppender {
     if (writer.control.tableAt === null || !this.#isTableDue) return;
     try {
       for (let wait = this.#loadIfNeeded(); wait !== null; wait = this.#loadIfNeeded()) await wait;
-      writer.mustAccept();
+      writer.ensureWritable();
       await this.#writeTable();
     } catch {
       // Either the next call retries, or the segment is closed.
@@ -436,10 +436,11 @@ export class BatchAppender {
 
   get #isTableDue(): boolean {
     const { control, log } = this.#deps.writer, unsaved = this.#table?.unsavedTags ?? 0;
-    if (unsaved >= UNTAGGED_PRODUCERS_MAX && unsaved >= UNSAVED_TAGS_SHARE * this.#table!.size) {
+    if (unsaved >= UNTAGGED_PRODUCERS_MAX && unsaved >= UNSAVED_TAGS_RATIO * this.#table!.size) {
       return true;
     }
-    return control.tableAt === null || log.payloadBytes - this.#writtenAtBytes >= this.#everyBytes;
+    return control.tableAt === null ||
+      log.payloadBytes - this.#writtenAtBytes >= this.#intervalBytes;
   }
 
   /** Returns a promise if the table must be loaded first. The table may be stale again when the promise resolves. */
@@ -461,7 +462,8 @@ export class BatchAppender {
     else {
       await log.sync();
       const durable = new BoundedLog(log, log.durablePosition);
-      // The log has no last-use times. If each load reset them, a frequently evicted table would expire no producer.
+      // The log has no last-use times. If each load reset them, producers in a frequently evicted table would never
+      // expire.
       const nowMs = this.#isDropped ? this.#usedMs : clock.nowMs();
       const tableMs = this.#isDropped ? this.#writtenMs ?? nowMs : nowMs;
       this.#table = await replayProducers(durable, { tableAt, baseOffset, nowMs, tableMs })
@@ -472,8 +474,8 @@ export class BatchAppender {
         });
       // A new snapshot persists the producers' ages and shortens the next load.
       const isOld = clock.nowMs() - (this.#writtenMs ?? -Infinity) >= SWEEP_MS;
-      const isFar = log.payloadBytes - this.#writtenAtBytes > this.#table.memoryBytes;
-      if (this.#isDropped && (isOld || isFar)) this.#writtenAtBytes = -Infinity;
+      const isLongReplay = log.payloadBytes - this.#writtenAtBytes > this.#table.memoryBytes;
+      if (this.#isDropped && (isOld || isLongReplay)) this.#writtenAtBytes = -Infinity;
     }
     this.#isDropped = false;
     this.#markUsed();
@@ -497,7 +499,7 @@ export class BatchAppender {
   }
 
   /** Validates each batch, and returns those to append. They are a view of `records` unless a batch is skipped. */
-  #decide(records: RecordBatch): { results: readonly BatchResult[]; accepted: RecordBatch } {
+  #validateAll(records: RecordBatch): { results: readonly BatchResult[]; accepted: RecordBatch } {
     const { baseOffset, clock, crc32c, hasAppendTime, number: leaderEpoch, writer } = this.#deps;
     const nowMs = clock.nowMs();
     const appendMs = hasAppendTime?.() ? Math.round(clock.wallMs()) : -1;
@@ -512,7 +514,7 @@ export class BatchAppender {
         setLogAppendTime(bytes, { at: reader.start, end: reader.end, appendMs }, crc32c);
         reader.largestTimestampMs = appendMs;
       }
-      const result = this.#decideOne(reader, { offset, nowMs });
+      const result = this.#validateBatch(reader, { offset, nowMs });
       if (appendMs < 0 || typeof result !== "number") results = withItem(results, result);
       else if (result === offset) results = withItem(results, { offset, appendMs });
       else results = withItem(results, this.#duplicateResult(reader, result));
@@ -534,7 +536,7 @@ export class BatchAppender {
     return appendMs < 0 ? offset : { offset, appendMs };
   }
 
-  #decideOne(reader: RecordReader, at: { offset: number; nowMs: number }): number | Error {
+  #validateBatch(reader: RecordReader, at: { offset: number; nowMs: number }): number | Error {
     if (!isSequencedBatch(reader.bytes, reader.start)) return at.offset;
     try {
       return this.#table!.accept(decodeBatchHeader(reader.bytes, reader.start), at);

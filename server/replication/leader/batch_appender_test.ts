@@ -167,7 +167,7 @@ Deno.test("BatchAppender.append() stores a retried batch if the log rolled back 
 
 Deno.test("BatchAppender.carryOver() preserves producer state when its segment is deleted", async () => {
   const { batches, clock, inherited, writer } = await setUp();
-  inherited.found({ producerId: 7n, producerEpoch: 0, baseSequence: 4, recordCount: 2 }, {
+  inherited.replay({ producerId: 7n, producerEpoch: 0, baseSequence: 4, recordCount: 2 }, {
     offset: 50,
     nowMs: 0,
   });
@@ -412,7 +412,7 @@ Deno.test("BatchAppender seals its segment if an evicted table can't be reloaded
   assert.ok(await idle());
   writer.log.read = () => Promise.reject(new Error("a corrupt frame"));
   await assert.rejects(append(of(0)), SegmentClosedError);
-  assert.equal(writer.mayBeEnd, false);
+  assert.equal(writer.isActiveLeader, false);
 });
 
 Deno.test("BatchAppender retains its table while an append is in flight", async () => {
@@ -482,7 +482,7 @@ Deno.test("BatchAppender saves the user tags of a large table before it evicts t
       baseSequence: 0,
       recordCount: 1,
     };
-    inherited.found(batch, { offset: 0, nowMs: clock.nowMs() });
+    inherited.replay(batch, { offset: 0, nowMs: clock.nowMs() });
   }
   await append({});
   const tag = 0x12345678, records = packed(of(0));

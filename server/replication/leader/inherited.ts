@@ -76,10 +76,10 @@ async function readFromAnyReplica<T>(
 ): Promise<T | null | undefined> {
   const target = { partition, segment: sealed.number };
   const end = { length: sealed.length!, baseOffset: sealed.baseOffset };
-  const isOwn = (id: number) => Number(id === nodeId);
+  const isLocal = (id: number) => Number(id === nodeId);
   // ⛔ Never treat an offloaded segment as lost: the bucket may be misconfigured, or its directory not mounted.
   let isLost = !isOffloaded(sealed);
-  for (const node of [...sealed.replicas].sort((a, b) => isOwn(b) - isOwn(a))) {
+  for (const node of [...sealed.replicas].sort((a, b) => isLocal(b) - isLocal(a))) {
     try {
       if (node !== nodeId) return await readRemote(node, target, end);
       const replica = store.get(segmentLogName(partition, sealed.number));

@@ -17,12 +17,12 @@ export const LEADERSHIP_POLL_MS_MIN = 10;
 export const LEADERSHIP_POLL_MS_MAX = 250;
 
 /**
- * Delay before the next check if at least {@link SHARED_BY_MIN} reads shared the last one, in milliseconds. A check
- * costs as much CPU as several empty polls. The delay ends early when {@link SHARED_BY_MAX} reads are waiting.
+ * Delay before the next check if at least {@link WAITERS_MIN} reads shared the last one, in milliseconds. A check
+ * costs as much CPU as several empty polls. The delay ends early when {@link WAITERS_MAX} reads are waiting.
  */
 const DELAY_MS = 1;
-const SHARED_BY_MIN = 4;
-const SHARED_BY_MAX = 24;
+const WAITERS_MIN = 4;
+const WAITERS_MAX = 24;
 
 /** One leadership check. It covers all of the node's partitions, and all requests that arrived before it was sent. */
 export interface LeadershipCheck {
@@ -65,7 +65,7 @@ export class LeadershipChecks {
   request(): LeadershipCheck {
     const { clock, isSoleVoter } = this.#deps;
     if (this.#next !== null) {
-      if (++this.#waiters === SHARED_BY_MAX && this.#delay !== null) clock.soon(this.#endDelay);
+      if (++this.#waiters === WAITERS_MAX && this.#delay !== null) clock.soon(this.#endDelay);
       return this.#next;
     }
     if (isSoleVoter()) return CONFIRMED;
@@ -83,12 +83,12 @@ export class LeadershipChecks {
     if (check === null || check !== this.#next) return;
     this.#next = null;
     this.#inFlight++;
-    const isShared = this.#waiters >= SHARED_BY_MIN;
+    const isShared = this.#waiters >= WAITERS_MIN;
     this.#waiters = 0;
     const end = (isConfirmed: boolean) => {
       this.#inFlight--;
       check.end(isConfirmed);
-      if (isShared && this.#waiters < SHARED_BY_MAX) {
+      if (isShared && this.#waiters < WAITERS_MAX) {
         this.#delay ??= this.#deps.clock.after(DELAY_MS, this.#endDelay);
         return;
       }

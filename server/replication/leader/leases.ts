@@ -32,7 +32,7 @@ export class Leases {
   readonly #deps: LeasesDeps;
   #isValid = false;
   /** The last logged state of quorum contact, or `null` if there has been no contact since startup. */
-  #logged: "contact" | "lost" | null = null;
+  #loggedState: "contact" | "lost" | null = null;
   #timer: Timer | null = null;
 
   constructor(deps: LeasesDeps) {
@@ -49,28 +49,28 @@ export class Leases {
     this.check();
     this.#logChange(wasValid);
     const { clock, quorumContactMs } = this.#deps;
-    const leftMs = LEASE_MS - quorumContactMs();
-    const nextMs = this.#isValid ? Math.max(leftMs, 0) + LEASE_RESOLUTION_MS : LEASE_CHECK_MS;
+    const remainingMs = LEASE_MS - quorumContactMs();
+    const nextMs = this.#isValid ? Math.max(remainingMs, 0) + LEASE_RESOLUTION_MS : LEASE_CHECK_MS;
     this.#timer = clock.after(nextMs, () => this.start());
   }
 
   /** Re-evaluates the leases. Called when the Raft state changes. */
   check(): void {
     const isValid = this.#deps.quorumContactMs() <= LEASE_MS;
-    if (isValid !== this.#isValid) this.#become(isValid);
+    if (isValid !== this.#isValid) this.#setValid(isValid);
   }
 
   /** Re-evaluates the leases after a metadata change, which may change the segments that they cover. */
   metadataChanged(): void {
     const isValid = this.#deps.quorumContactMs() <= LEASE_MS;
-    if (isValid || this.#isValid) this.#become(isValid);
+    if (isValid || this.#isValid) this.#setValid(isValid);
   }
 
   /** Invalidates all leases. */
   stop(): void {
     this.#timer?.cancel();
     this.#timer = null;
-    if (this.#isValid) this.#become(false);
+    if (this.#isValid) this.#setValid(false);
   }
 
   /**
@@ -80,17 +80,17 @@ export class Leases {
   #logChange(wasValid: boolean): void {
     const { logger } = this.#deps;
     if (this.#isValid) {
-      if (this.#logged === "lost") {
+      if (this.#loggedState === "lost") {
         logger.log("info", "regained contact with the quorum");
       }
-      this.#logged = "contact";
-    } else if (!wasValid && this.#logged === "contact") {
+      this.#loggedState = "contact";
+    } else if (!wasValid && this.#loggedState === "contact") {
       logger.log("warn", "lost contact with the quorum; rejecting writes");
-      this.#logged = "lost";
+      this.#loggedState = "lost";
     }
   }
 
-  #become(isValid: boolean): void {
+  #setValid(isValid: boolean): void {
     this.#isValid = isValid;
     this.#deps.events?.emit({ kind: "refreshLease", isHeld: isValid });
   }

@@ -1,6 +1,6 @@
 /**
  * An open segment on its leader: the writer, the streams to the followers, the shared cursor that `GET` requests
- * advance, and the rollover to the next segment.
+ * advance, and the roll to the next segment.
  *
  * @module
  */
@@ -59,13 +59,13 @@ export class OpenSegment {
   #sealing: Promise<void> | null = null;
   #isEnded = false;
   /** Wall-clock time at which `isOlderThan()` first observed a message, in milliseconds. `null` until then. */
-  #filledMs: number | null;
+  #firstMessageMs: number | null;
 
   private constructor(context: SegmentContext, partition: string, opened: OpenedReplica) {
     this.#context = context;
     this.#partition = partition;
     this.#info = opened.info;
-    this.#filledMs = opened.filledMs;
+    this.#firstMessageMs = opened.firstMessageMs;
     this.#emit = emitterOf(context.events, this.#target);
     this.#streams = new ReplicaStreams(opened.log.endPosition);
     this.writer = this.#makeWriter(opened);
@@ -88,9 +88,9 @@ export class OpenSegment {
   static async open(
     context: SegmentContext,
     partition: PartitionInfo,
-    own: { log: Log; onBusy: (segment: OpenSegment) => void },
+    deps: { log: Log; onBusy: (segment: OpenSegment) => void },
   ): Promise<OpenSegment> {
-    const { log, onBusy } = own;
+    const { log, onBusy } = deps;
     // ⛔ Look this up before the first await: afterwards the partition may have a newer open segment with another log.
     const info = openSegmentOf(partition);
     const inherited = partition.cursor;
@@ -116,7 +116,7 @@ export class OpenSegment {
       timestampMsMax: await largestTimestampOf(log),
       control,
       // An earlier node epoch wrote the first message, at some time after the previous seal.
-      filledMs: log.endPosition > 0 ? partition.segments.at(-2)?.sealedMs ?? 0 : null,
+      firstMessageMs: log.endPosition > 0 ? partition.segments.at(-2)?.sealedMs ?? 0 : null,
       onBusy,
     });
   }
@@ -216,7 +216,7 @@ export class OpenSegment {
   }
 
   /**
-   * Performs a rollover. Closes the writer, waits until every accepted append is committed or rejected, and proposes a
+   * Rolls the segment. Closes the writer, waits until every accepted append is committed or rejected, and proposes a
    * seal at exactly the committed count. Retries until metadata has the seal. `nextLeader` is the preferred leader of
    * the next segment; with `null`, replica placement chooses one.
    */
@@ -251,8 +251,8 @@ export class OpenSegment {
   /** Whether the segment's first message is at least `ageMs` old. Call it periodically, with the wall-clock time. */
   isOlderThan(ageMs: number, nowMs: number): boolean {
     if (this.writer.committed.offset === 0) return false;
-    this.#filledMs = Math.min(this.#filledMs ?? nowMs, nowMs);
-    return nowMs - this.#filledMs >= ageMs;
+    this.#firstMessageMs = Math.min(this.#firstMessageMs ?? nowMs, nowMs);
+    return nowMs - this.#firstMessageMs >= ageMs;
   }
 
   /**
@@ -334,7 +334,7 @@ export class OpenSegment {
     const next = placeNext(metadata.state.partitions.get(this.#partition)!, nextLeader);
     const { committed, control, isSealedEarly } = this.writer;
     const { bytes, offset: count, position: length } = committed;
-    const cursor = isSealedEarly ? control.cursor : this.#cursor?.carriedOver ?? this.#cursorStart;
+    const cursor = isSealedEarly ? control.cursor : this.#cursor?.finalOffset ?? this.#cursorStart;
     this.#emit?.({ kind: "takeCount", count, length, cursor });
     return metadata.propose({
       kind: "sealSegment",
@@ -354,7 +354,7 @@ export class OpenSegment {
       listsFrom: control.listsFrom,
       firstUnstableOffset: control.transactions.firstUnstableOffset,
       abortedFrom: control.transactions.abortedFrom,
-      sealedMs: wallStamp(clock),
+      sealedMs: wallTimestampMs(clock),
       timestampMsMax: isSealedEarly ? -1 : this.writer.timestampMsMax,
     });
   }
@@ -417,7 +417,7 @@ export function earliestWallMs(clock: SegmentClock): number {
 }
 
 /** The timestamp for a seal, in milliseconds since the Unix epoch. 0 if the clock is unset. */
-export function wallStamp(clock: Clock): number {
+export function wallTimestampMs(clock: Clock): number {
   const wallMs = Math.round(clock.wallMs());
   return wallMs < VALID_WALL_MS_MIN ? 0 : wallMs;
 }
@@ -432,7 +432,7 @@ interface OpenedReplica {
   /** The state in the last control record. */
   control: Control;
   /** Estimated wall-clock time of the first message, or `null` if the log is empty. */
-  filledMs: number | null;
+  firstMessageMs: number | null;
   /** Called when the segment needs `maintain()` again. */
   onBusy: (segment: OpenSegment) => void;
 }

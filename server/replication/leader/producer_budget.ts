@@ -43,12 +43,12 @@ export class ProducerBudget {
   /** Least recently used first. */
   readonly #entries: Map<TableOwner, Entry> = new Map();
   #usedBytes = 0;
-  #droppedTables = 0;
+  #evictions = 0;
   readonly metrics: Metrics = [
     defineMetrics({
       walrus_producer_state_evictions_total: counter(
         "Times that an idle partition's producer state was evicted from memory. It is reloaded on demand.",
-        () => this.#droppedTables,
+        () => this.#evictions,
       ),
     }),
     {
@@ -86,7 +86,7 @@ export class ProducerBudget {
     this.#usedBytes += memoryBytes - entry.memoryBytes;
     entry.memoryBytes = memoryBytes;
     entry.size = size;
-    if (this.#usedBytes > this.#bytesMax) this.#dropIdle();
+    if (this.#usedBytes > this.#bytesMax) this.#evictIdle();
   }
 
   /** Stops tracking the owner's table. */
@@ -101,7 +101,7 @@ export class ProducerBudget {
     this.#entries.set(owner, entry);
   }
 
-  #dropIdle(): void {
+  #evictIdle(): void {
     const idleBeforeMs = this.#clock.nowMs() - TABLE_IDLE_MS_MIN;
     let scanned = 0;
     for (const [owner, entry] of this.#entries) {
@@ -109,7 +109,7 @@ export class ProducerBudget {
       if (isDone || ++scanned > SCANNED_MAX) return;
       if (owner.maybeDropTable()) {
         this.remove(owner);
-        this.#droppedTables++;
+        this.#evictions++;
       } else this.#moveToEnd(owner, entry);
     }
   }

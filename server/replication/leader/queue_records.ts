@@ -9,8 +9,8 @@
 import { type PartitionInfo, segmentOf, topicOfPartition } from "../../metadata/mod.ts";
 import {
   BoundedLog,
+  type DelayListRefs,
   encodeQueuesRecords,
-  type NamedLists,
   readQueues,
   type SegmentTarget,
 } from "../segment/mod.ts";
@@ -34,10 +34,10 @@ export class QueueRecords {
   readonly #target: SegmentTarget;
   readonly #writer: SegmentWriter;
 
-  constructor(context: SegmentContext, own: { target: SegmentTarget; writer: SegmentWriter }) {
+  constructor(context: SegmentContext, deps: { target: SegmentTarget; writer: SegmentWriter }) {
     this.#context = context;
-    this.#target = own.target;
-    this.#writer = own.writer;
+    this.#target = deps.target;
+    this.#writer = deps.writer;
   }
 
   /**
@@ -50,14 +50,16 @@ export class QueueRecords {
     for (;;) {
       writer.recordRollback();
       const { queuesAt } = writer.control;
-      const found = queuesAt === null ? await this.#inherited() : await this.#own(queuesAt);
+      const record = queuesAt === null
+        ? await this.#readInherited()
+        : await this.#readOwn(queuesAt);
       // ⛔ During the read, the record may have been carried over and its segment deleted. The result is then invalid.
-      writer.mustAccept();
-      if (writer.control.queuesAt === queuesAt) return found;
+      writer.ensureWritable();
+      if (writer.control.queuesAt === queuesAt) return record;
     }
   }
 
-  async #own(position: number): Promise<Uint8Array> {
+  async #readOwn(position: number): Promise<Uint8Array> {
     await this.#writer.allCommitted();
     return await this.#readLocal(position);
   }
@@ -66,15 +68,15 @@ export class QueueRecords {
     return readQueues(new BoundedLog(this.#writer.log, position + 1), position);
   }
 
-  async #inherited(): Promise<Uint8Array> {
+  async #readInherited(): Promise<Uint8Array> {
     const { metadata } = this.#context;
-    const found = await this.#sealed(({ queuesSegment }) => queuesSegment, null);
-    if (found !== null) return found;
+    const record = await this.#readSealed(({ queuesSegment }) => queuesSegment, null);
+    if (record !== null) return record;
     const { queuesSegment = null } = metadata.state.partitions.get(this.#target.partition) ?? {};
     return queuesSegment === null ? new Uint8Array(0) : Uint8Array.of(LOST_QUEUES);
   }
 
-  #sealed(
+  #readSealed(
     segmentIn: (partition: PartitionInfo) => number | null,
     position: number | null,
   ): Promise<Uint8Array | null> {
@@ -97,7 +99,7 @@ export class QueueRecords {
   ): Promise<Uint8Array | null> {
     if (segment === this.#target.segment) return this.#readLocal(position);
     // In a compacted log, these positions refer to different records.
-    return this.#sealed(
+    return this.#readSealed(
       (info) => segmentOf(info, segment)?.generation === 0 ? segment : null,
       position,
     );
@@ -130,7 +132,7 @@ export class QueueRecords {
   /**
    * Appends a record synchronously, and resolves when it is committed. Throws like `SegmentWriter.appendAtomically`.
    */
-  append(queues: Uint8Array, { isChange = false, listsFrom, parts }: NamedLists): Promise<void> {
+  append(queues: Uint8Array, { isChange = false, listsFrom, parts }: DelayListRefs): Promise<void> {
     return this.#writer.appendControl((before, position) =>
       encodeQueuesRecords(before, { isChange, listsFrom, parts, queues, position })
     );

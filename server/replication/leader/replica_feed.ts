@@ -25,7 +25,7 @@ import { StreamWindow, type WaitingStream } from "./stream_window.ts";
 /** Target size of a replication request, in bytes. A larger append is sent unsplit. */
 const MESSAGE_BYTES = 1024 * 1024;
 /** Maximum number of requests in flight to one follower. */
-const WINDOW_MESSAGES = 8;
+const WINDOW_REQUESTS = 8;
 /** With this many requests in flight, the appends of an event loop turn are batched into one request. */
 const UNBATCHED_MAX = 2;
 /** Maximum bytes in flight to one follower. */
@@ -118,7 +118,7 @@ export interface FeedDeps {
   /** The follower's node id. */
   node: number;
   target: SegmentTarget;
-  writer: Pick<SegmentWriter, "acknowledge" | "committed" | "isAwaited" | "log">;
+  writer: Pick<SegmentWriter, "acknowledge" | "committed" | "hasWaitingReader" | "log">;
   link: Pick<ReplicaLink, "connected" | "probe" | "send">;
   tail: TailBuffer;
   clock: Clock;
@@ -151,15 +151,15 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
   /** Whether the segment is new and nothing has been sent yet. */
   #isNew = false;
   /** Whether a call of `endTurn` is scheduled. */
-  #isDue = false;
+  #isScheduled = false;
   /** The follower's durable position when the last stream started. */
-  #reached = -1;
+  #lastDurable = -1;
   /** Whether the last stream made no progress, for example because the follower's disk is full. */
   #isStuck = false;
   /** Position of the next record to send. All earlier records are on the follower or in flight. */
   #next = 0;
-  #messages = 0;
-  #bytes = 0;
+  #requestCount = 0;
+  #inFlightBytes = 0;
   /** The committed message count that was last sent to the follower. */
   #sentCommitted = 0;
   /** Incremented for each new stream. */
@@ -200,7 +200,7 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
    */
   offer(position: number, batch: RecordBatch): boolean {
     if (!this.#isStreaming) return true;
-    const isNext = position === this.#next && !this.#isNew && this.#messages < UNBATCHED_MAX;
+    const isNext = position === this.#next && !this.#isNew && this.#requestCount < UNBATCHED_MAX;
     if (!isNext || this.#isWindowFull || !this.#window.hasCapacityFor(this)) return false;
     this.#send(batch);
     return true;
@@ -212,22 +212,22 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
    */
   wake(): void {
     this.#wasWoken = true;
-    if (this.#isDue || !this.#isStreaming || this.#next === this.#log.endPosition) return;
-    this.#isDue = true;
+    if (this.#isScheduled || !this.#isStreaming || this.#next === this.#log.endPosition) return;
+    this.#isScheduled = true;
     this.#deps.turn.add(this);
   }
 
   /** Called by {@link TurnTasks}. */
   endTurn(): void {
-    this.#isDue = false;
+    this.#isScheduled = false;
     if (this.#isStopped) return;
     if (this.#isNew) this.#beginNew();
-    this.#continue();
+    this.#sendPending();
   }
 
   /** Called by {@link StreamWindow} when it has capacity. */
   resume(): void {
-    this.#continue();
+    this.#sendPending();
   }
 
   /** Whether the follower has been sent the high watermark, or is currently unreachable. */
@@ -252,7 +252,7 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
     const connected = this.#deps.link.connected(this.#deps.node);
     if (connected === null) {
       this.#begin({ end: 0, durable: 0 });
-      this.#reached = -1; // the follower wasn't probed
+      this.#lastDurable = -1; // the follower wasn't probed
     } else {
       this.#isStreaming = false;
       this.#window.awaitConnection(connected, this);
@@ -283,7 +283,7 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
       if (typeof extent !== "string") {
         this.#begin(extent);
         this.#deps.writer.acknowledge(this.#deps.node, extent.durable);
-        return this.#continue();
+        return this.#sendPending();
       }
     } catch {
       // There was no connection, or the response was lost. Probe again after the backoff.
@@ -300,29 +300,29 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
     const log = this.#log;
     if (end > log.endPosition) {
       throw new Error(
-        `node ${this.#deps.node} has ${end} records in ${log.name}, but the leader has only ${log.endPosition}`,
+        `node ${this.#deps.node} has ${end} log records in ${log.name}, but the leader has only ${log.endPosition}`,
       );
     }
-    this.#isStuck = durable === this.#reached;
+    this.#isStuck = durable === this.#lastDurable;
     if (!this.#isStuck) this.#failures = 0;
-    this.#reached = durable;
+    this.#lastDurable = durable;
     this.#epoch++;
     this.#next = end;
-    this.#messages = this.#bytes = 0;
+    this.#requestCount = this.#inFlightBytes = 0;
     this.#sentCommitted = 0;
     this.#isStreaming = true;
     this.#deps.onCommitUnpropagated?.();
   }
 
   /** Restarts the stream after a backoff, because the follower may have missed records. */
-  #break(): void {
+  #restartStream(): void {
     if (!this.#isStreaming) return;
     this.#isStreaming = false;
     this.#retryAfterBackoff();
   }
 
   /** Sends pending records while the window has capacity. */
-  #continue(): void {
+  #sendPending(): void {
     while (this.#isStreaming && this.#next < this.#log.endPosition && !this.#isWindowFull) {
       if (!this.#window.hasCapacityFor(this)) return;
       const run = this.#deps.tail.from(this.#next, this.#maxBytes);
@@ -333,8 +333,8 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
 
   /** A stuck follower gets one append at a time until it makes progress. */
   get #isWindowFull(): boolean {
-    if (this.#isStuck) return this.#messages > 0;
-    return this.#messages >= WINDOW_MESSAGES || this.#bytes >= WINDOW_BYTES;
+    if (this.#isStuck) return this.#requestCount > 0;
+    return this.#requestCount >= WINDOW_REQUESTS || this.#inFlightBytes >= WINDOW_BYTES;
   }
 
   get #maxBytes(): number {
@@ -345,13 +345,13 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
     if (this.#isReading) return; // the read in progress continues the stream
     this.#isReading = true;
     this.#wasWoken = false;
-    this.#deps.writer.isAwaited = true;
+    this.#deps.writer.hasWaitingReader = true;
     const epoch = this.#epoch;
-    const wantedBytes = this.#maxBytes;
-    this.#window.acquire(wantedBytes);
+    const readBytes = this.#maxBytes;
+    this.#window.acquire(readBytes);
     let isWaiting = false;
     try {
-      const run = await readWholeBatches(this.#log, this.#next, { maxBytes: wantedBytes });
+      const run = await readWholeBatches(this.#log, this.#next, { maxBytes: readBytes });
       if (epoch === this.#epoch && this.#isStreaming) {
         if (run.count > 0) this.#send(run);
         // The records are still being written. `wake` is called when they are on disk, which may already have happened
@@ -359,17 +359,17 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
         else isWaiting = !this.#wasWoken;
       }
     } catch {
-      if (epoch === this.#epoch) this.#break();
+      if (epoch === this.#epoch) this.#restartStream();
     }
     this.#isReading = false;
-    this.#window.release(wantedBytes);
-    if (!isWaiting) this.#continue();
+    this.#window.release(readBytes);
+    if (!isWaiting) this.#sendPending();
   }
 
   #send(batch: RecordBatch): void {
     const lengthBytes = batch.bytes.length;
-    this.#messages++;
-    this.#bytes += lengthBytes;
+    this.#requestCount++;
+    this.#inFlightBytes += lengthBytes;
     this.#window.acquire(lengthBytes);
     this.#sendMessage(batch);
   }
@@ -393,25 +393,25 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
   ): void {
     if (lengthBytes === 0) {
       // A new stream starts when the node is reachable, and resends the high watermark.
-      if (response === "failed" && epoch === this.#epoch) this.#break();
+      if (response === "failed" && epoch === this.#epoch) this.#restartStream();
       return;
     }
-    const isBroken = this.#isLost(response, end);
+    const isBroken = this.#hasMissedRecords(response, end);
     this.#window.release(lengthBytes);
     // A late response from an earlier stream must not change the current window.
     if (epoch !== this.#epoch) return;
-    this.#messages--;
-    this.#bytes -= lengthBytes;
-    if (isBroken) this.#break();
-    else this.#continue();
+    this.#requestCount--;
+    this.#inFlightBytes -= lengthBytes;
+    if (isBroken) this.#restartStream();
+    else this.#sendPending();
   }
 
   /** Handles the response to a request that ends at `end`. Returns whether the follower may have missed its records. */
-  #isLost(response: ReplicateResponse, end: number): boolean {
+  #hasMissedRecords(response: ReplicateResponse, end: number): boolean {
     this.#isRejected ||= response === "rejected";
     if (typeof response === "string") return true;
     this.#deps.writer.acknowledge(this.#deps.node, response.durable);
-    if (response.durable > this.#reached) this.#isStuck = false;
+    if (response.durable > this.#lastDurable) this.#isStuck = false;
     return response.end < end; // the follower is missing earlier records
   }
 }
@@ -483,9 +483,9 @@ export class TailBuffer {
   /** Drops the batches before `position`, which no follower needs. Shrinks the buffer if it is mostly empty. */
   trim(position: number): void {
     this.#drop(this.#bisect((index) => this.#positions[index + 1]! <= position));
-    const kept = this.#end - this.#start;
-    if (kept < this.#buffer.length / 4) {
-      this.#moveTo(kept === 0 ? NO_BYTES : new Uint8Array(2 * kept));
+    const usedBytes = this.#end - this.#start;
+    if (usedBytes < this.#buffer.length / 4) {
+      this.#moveTo(usedBytes === 0 ? NO_BYTES : new Uint8Array(2 * usedBytes));
     }
   }
 
@@ -503,10 +503,10 @@ export class TailBuffer {
   #freeCapacity(length: number): void {
     if (this.#end + length <= this.#buffer.length) return;
     if (this.#end - this.#start + length > this.#capacityBytes) this.#dropOldest(length);
-    const need = this.#end - this.#start + length;
+    const neededBytes = this.#end - this.#start + length;
     const size = Math.min(
-      Math.max(this.#capacityBytes, need),
-      Math.max(2 * need, this.#buffer.length),
+      Math.max(this.#capacityBytes, neededBytes),
+      Math.max(2 * neededBytes, this.#buffer.length),
     );
     // Allocate a larger buffer, or move the batches to the front of the current one.
     this.#moveTo(size > this.#buffer.length ? new Uint8Array(size) : this.#buffer);
@@ -523,8 +523,8 @@ export class TailBuffer {
 
   /** Drops batches until half of the buffer, and at least `length` bytes, are free. This keeps moves rare. */
   #dropOldest(length: number): void {
-    const keep = Math.max(0, Math.min(this.#capacityBytes >> 1, this.#capacityBytes - length));
-    this.#drop(this.#bisect((index) => this.#end - this.#offsets[index]! > keep));
+    const keepBytes = Math.max(0, Math.min(this.#capacityBytes >> 1, this.#capacityBytes - length));
+    this.#drop(this.#bisect((index) => this.#end - this.#offsets[index]! > keepBytes));
   }
 
   /** Drops the oldest `count` batches. */

@@ -30,7 +30,7 @@ function feedOf({ committed, connected, log, onDurable, probe, send, ...deps }: 
     target: { partition: "t", segment: 1 },
     writer: {
       log,
-      isAwaited: false,
+      hasWaitingReader: false,
       get committed() {
         return { position: 0, offset: committed(), bytes: 0, control: NO_CONTROL };
       },

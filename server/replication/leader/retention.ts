@@ -48,7 +48,7 @@ const LOCAL_SEAL_BYTES_MIN = 1024 * 1024;
 const SMALL_SEGMENTS = { bytes: 16 * 1024 * 1024, count: 100, ageMs: 1000 } as const;
 
 /** The committed part of the open segment. */
-export interface OpenPart {
+export interface OpenSize {
   /** See {@link entryBytesOf}. */
   openBytes: number;
   openEntries: number;
@@ -62,8 +62,8 @@ export interface MetadataPressure {
   isMetadataLarge?: boolean;
 }
 
-/** The inputs of a retention decision: the {@link OpenPart} and the wall-clock time. */
-export interface RetentionView extends OpenPart {
+/** The inputs of a retention decision: the {@link OpenSize} and the wall-clock time. */
+export interface RetentionView extends OpenSize {
   /** Milliseconds since the Unix epoch. */
   wallMs: number;
   /** Default: the topic's retention. */
@@ -127,7 +127,7 @@ export function firstRetainedLocally(partition: PartitionInfo, view: RetentionVi
  */
 export function localSealAgeMs(
   partition: PartitionInfo,
-  { isMetadataLarge = false, openBytes }: OpenPart & MetadataPressure,
+  { isMetadataLarge = false, openBytes }: OpenSize & MetadataPressure,
 ): number {
   const { bytes, ms } = localRetentionOf(partition.topic) ?? KEEP_ALL;
   const isFull = openBytes >= Math.max(bytes ?? Infinity, LOCAL_SEAL_BYTES_MIN);
@@ -183,7 +183,10 @@ function firstVisible({ deleteRecordsOffset, segments }: PartitionInfo): number 
  * The segment must already reach the retention limits for bytes and messages. Otherwise sealing would allow no
  * deletion, and a slow partition would get a new segment every few messages.
  */
-export function isSealedByAge(retention: Retention, { openBytes, openEntries }: OpenPart): boolean {
+export function shouldSealByAge(
+  retention: Retention,
+  { openBytes, openEntries }: OpenSize,
+): boolean {
   const { bytes, entries } = retention;
   return openEntries >= (entries ?? 0) && openBytes >= (bytes ?? 0);
 }
@@ -208,16 +211,18 @@ export function openAgeMsMax(
  * Whether to seal an open segment before it is full, so that it can be deleted. That applies if the topic's segment
  * size was lowered, or if DeleteRecords has deleted all of its messages.
  */
-export function isSealedBySize(
+export function shouldSealBySize(
   partition: PartitionInfo,
-  { openBytes, openEntries }: OpenPart,
+  { openBytes, openEntries }: OpenSize,
 ): boolean {
   if (openBytes >= (segmentBytesOf(partition.topic, Infinity))) return true;
   return openBytes >= DELETED_BYTES_MIN && isBelowLogStart(partition, { openEntries });
 }
 
 /** Whether to seal an open segment so that a rewrite can remove its obsolete queue state. */
-export function isSealedForState({ bytes, control }: { bytes: number; control: Control }): boolean {
+export function shouldSealForState(
+  { bytes, control }: { bytes: number; control: Control },
+): boolean {
   const { extraBytes, queuesAt } = control;
   return extraBytes >= OPEN_STATE_BYTES_MAX &&
     isMostlyState({ bytes: bytes - extraBytes, extraBytes, hasQueues: queuesAt !== null });
@@ -226,7 +231,7 @@ export function isSealedForState({ bytes, control }: { bytes: number; control: C
 /** Whether the open segment has messages, and all of them are below the log start offset. */
 export function isBelowLogStart(
   partition: PartitionInfo,
-  { openEntries }: Pick<OpenPart, "openEntries">,
+  { openEntries }: Pick<OpenSize, "openEntries">,
 ): boolean {
   const end = openSegmentOf(partition).baseOffset + openEntries;
   return openEntries > 0 && partition.deleteRecordsOffset >= end;

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import type { Retention } from "../../metadata/mod.ts";
-import { firstRetained, isSealedBySize, localSealAgeMs, openAgeMsMax } from "./retention.ts";
+import { firstRetained, localSealAgeMs, openAgeMsMax, shouldSealBySize } from "./retention.ts";
 import { creation, sealing, stateAfter } from "../../../tests/helpers/metadata/mod.ts";
 
 const SEGMENT_MS = 1000;
@@ -87,11 +87,11 @@ Deno.test("firstRetained() drops segments below the log start offset, even witho
   assert.deepEqual([0, 9, 10, 29, 30, 33].map(firstWith), [1, 1, 2, 3, 4, 4]);
 });
 
-Deno.test("isSealedBySize() seals a large segment that is entirely below the log start offset", () => {
+Deno.test("shouldSealBySize() seals a large segment that is entirely below the log start offset", () => {
   const partition = partitionWith([10], {});
   const isSealed = (deleteRecordsOffset: number, openBytes: number) => {
     partition.deleteRecordsOffset = deleteRecordsOffset;
-    return isSealedBySize(partition, { openBytes, openEntries: 5 });
+    return shouldSealBySize(partition, { openBytes, openEntries: 5 });
   };
   assert.deepEqual([14, 15].map((offset) => isSealed(offset, 20e6)), [false, true]);
   assert.equal(isSealed(15, 1e6), false);

@@ -14,8 +14,8 @@ import type {
   DiskSpace,
   Manifests,
   ProducerTable,
+  QueueRecordQuery,
   SealedEnd,
-  SealedQueues,
   SegmentEvents,
   SegmentTarget,
   StoredLogs,
@@ -63,7 +63,7 @@ export interface ReplicaLink {
   /** Sends records. Calls in the same event loop turn may be batched. */
   send: (node: number, append: ReplicatedAppend, listener: ReplicateListener) => void;
   producers: (node: number, target: SegmentTarget, sealed: SealedEnd) => Promise<ProducerTable>;
-  queues: (node: number, target: SegmentTarget, query: SealedQueues) => Promise<Uint8Array>;
+  queues: (node: number, target: SegmentTarget, query: QueueRecordQuery) => Promise<Uint8Array>;
 }
 
 /** Dependencies that all open segments of a node share. */
@@ -114,7 +114,7 @@ export interface SegmentContext {
    * Called when the committed messages before `endOffset` become readable locally, or the transaction state changes.
    */
   onReadable: (partition: string, endOffset: number, lastStableOffset: number) => void;
-  /** Called just before a segment is closed for a rollover. The segment may still accept a record. */
+  /** Called just before a segment is closed for a segment roll. The segment may still accept a record. */
   onSealing?: (partition: string) => void;
   events?: SegmentEvents | undefined;
 }

@@ -1,6 +1,6 @@
 /**
  * The writer of an open segment. It is the only component that appends to the segment, and it determines what is
- * committed. `open_segment.ts` connects it to the replication streams and the rollover.
+ * committed. `open_segment.ts` connects it to the replication streams and the segment roll.
  *
  * @module
  */
@@ -44,7 +44,7 @@ import { DISK_STALL_MS, StallDetector, STALLED_MS } from "./stall_detector.ts";
 /** How long a leader with a full disk retains leadership of a replicated segment, in milliseconds. */
 export const DISK_FULL_GRACE_MS = 2000;
 
-const STALL = `no acknowledgement from a write quorum for ${STALLED_MS} ms`;
+const STALLED_QUORUM = `no acknowledgement from a write quorum for ${STALLED_MS} ms`;
 const STALLED_DISK = `the local disk has stalled for ${DISK_STALL_MS} ms`;
 
 /** Dependencies that all segment writers of a node share. */
@@ -105,7 +105,7 @@ export class SegmentWriter {
    */
   #abandoned: string | null = null;
   /** Whether a stream is reading from the log, and must be woken after the next local write. */
-  isAwaited = false;
+  hasWaitingReader = false;
   /** Number of appends in flight to the local disk. */
   #inFlight = 0;
   readonly log: Log;
@@ -222,7 +222,7 @@ export class SegmentWriter {
    * it. False once the segment is closed, because the next segment may accept appends before this node applies the
    * seal.
    */
-  get mayBeEnd(): boolean {
+  get isActiveLeader(): boolean {
     return this.#context.leases.isValid && !this.#isClosed;
   }
 
@@ -231,10 +231,10 @@ export class SegmentWriter {
    * acknowledged before this call. Returns false if that can't be confirmed now, or if `isWanted` returned false.
    */
   async confirmHighWatermark(isWanted: () => boolean): Promise<boolean> {
-    if (!this.mayBeEnd) return false;
+    if (!this.isActiveLeader) return false;
     const check = this.#context.leadershipChecks.request();
     const isConfirmed = check.isConfirmed ||
-      await check.wait(() => this.mayBeEnd && isWanted());
+      await check.wait(() => this.isActiveLeader && isWanted());
     // ⛔ The check may have applied a seal to local metadata.
     return isConfirmed && !this.#isClosed;
   }
@@ -256,7 +256,7 @@ export class SegmentWriter {
    * @throws {NotLeaderError | SegmentClosedError}
    */
   mustWait(): Promise<void> | null {
-    this.mustAccept();
+    this.ensureWritable();
     return this.#context.store.backlogged ? this.#waitForStore() : null;
   }
 
@@ -298,7 +298,7 @@ export class SegmentWriter {
    * `GET` cursor moves until a recovery copied it into the reserved space of the full disks. Also rejects the batch if
    * the partition has run out of segment numbers.
    */
-  mustHaveCapacityFor(lengthBytes: number): void {
+  requireCapacityFor(lengthBytes: number): void {
     requireWritable(this.#deps.partition, this.#deps.number);
     if (
       this.#isSoleReplica || this.#context.diskSpace.mayFit(lengthBytes) || !this.isClusterDiskFull
@@ -345,7 +345,7 @@ export class SegmentWriter {
   ): Promise<void> {
     return this.appendControl((before, position) => {
       const record = encodeTable(before, { table, position, nowMs });
-      if (!isUrgent) this.mustHaveCapacityFor(record.length);
+      if (!isUrgent) this.requireCapacityFor(record.length);
       return [record];
     });
   }
@@ -354,15 +354,15 @@ export class SegmentWriter {
    * Appends the record that begins or ends a transaction. Call it only when {@link mustWait} returns `null`. ⛔ The
    * record and the batches after it form one append, so no replica has one without the other.
    *
-   * @param behind The transaction's first batches, its marker, or `null`.
+   * @param batches The transaction's first batches, its marker, or `null`.
    */
-  appendStep(payload: Uint8Array, behind: RecordBatch | null): Promise<number> {
+  appendStep(payload: Uint8Array, batches: RecordBatch | null): Promise<number> {
     const caller = Promise.withResolvers<number>();
     const record = batchOf(payload, "control");
-    const batch = behind === null ? record : {
-      bytes: joinBytes([record.bytes, behind.bytes]),
-      count: 1 + behind.count,
-      entryCount: behind.entryCount,
+    const batch = batches === null ? record : {
+      bytes: joinBytes([record.bytes, batches.bytes]),
+      count: 1 + batches.count,
+      entryCount: batches.entryCount,
     };
     this.#append(batch, caller, decodeControl(payload));
     if (this.isFull) this.#closeNow();
@@ -373,7 +373,7 @@ export class SegmentWriter {
   async appendControl(
     encode: (before: Control, position: number) => readonly Uint8Array[],
   ): Promise<void> {
-    this.mustAccept();
+    this.ensureWritable();
     this.recordRollback();
     const payloads = encode(this.control, this.log.endPosition);
     const bytes = payloads.reduce((sum, { length }) => sum + RECORD_HEADER_BYTES + length, 0);
@@ -407,7 +407,7 @@ export class SegmentWriter {
     if (endPosition !== this.#endPosition) {
       if (!this.#isSoleReplica) {
         this.abandon("a local disk write failed");
-        this.mustAccept();
+        this.ensureWritable();
       }
       this.#tracker.retract(endPosition);
       this.#endPosition = endPosition;
@@ -422,7 +422,7 @@ export class SegmentWriter {
   }
 
   /** @throws {NotLeaderError | SegmentClosedError} if the segment can't accept appends now. */
-  mustAccept(): void {
+  ensureWritable(): void {
     if (this.#isClosed) {
       throw new SegmentClosedError(`${this.#name} is closed: retry on the next segment`);
     }
@@ -442,7 +442,7 @@ export class SegmentWriter {
   /** Records a follower's durable position. */
   acknowledge(replica: number, position: number): void {
     this.#acknowledge(replica, position);
-    this.#maybeClosed();
+    this.#maybeFinishClose();
   }
 
   /** Records that calls of {@link expire} have stopped. The next append calls `onBusy` to resume them. */
@@ -453,7 +453,7 @@ export class SegmentWriter {
   /** Times out appends that wait for the write quorum or a disk. Abandons the segment if commits have stalled. */
   expire(nowMs: number): void {
     this.#maybeHandleStall(nowMs);
-    const late = () =>
+    const timeoutError = () =>
       new OutcomeUnknownError(
         `timed out after ${REQUEST_TIMEOUT_MS} ms waiting for a write quorum of ${this.#name} ` +
           `(nodes ${this.#deps.replicas.join(", ")}): the outcome is unknown`,
@@ -461,7 +461,7 @@ export class SegmentWriter {
     for (const next of this.#tracker.waiting) {
       if (next.deadlineMs < 0 || next.deadlineMs > nowMs) continue;
       next.deadlineMs = -1; // it may still be committed
-      next.fail(late());
+      next.fail(timeoutError());
     }
   }
 
@@ -475,7 +475,7 @@ export class SegmentWriter {
     if (!this.#isClosed) this.#deps.emit?.({ kind: "close" });
     this.#isClosed = true;
     this.#closing ??= Promise.withResolvers();
-    this.#maybeClosed();
+    this.#maybeFinishClose();
     return this.#closing.promise;
   }
 
@@ -508,7 +508,7 @@ export class SegmentWriter {
       } else next.fail(unknown ??= new OutcomeUnknownError(this.#abandoned));
     }
     for (const wake of this.#storeWaits ?? []) wake();
-    this.#maybeClosed();
+    this.#maybeFinishClose();
     this.#deps.onAbandoned(this.#abandoned);
   }
 
@@ -524,13 +524,15 @@ export class SegmentWriter {
     if (stall === null) return;
     if (!stall.isLocalDisk) this.#markStalled();
     if (stall.action === "sealEarly") return this.#sealEarly();
-    if (stall.action === "abandon") return this.abandon(stall.isLocalDisk ? STALLED_DISK : STALL);
+    if (stall.action === "abandon") {
+      return this.abandon(stall.isLocalDisk ? STALLED_DISK : STALLED_QUORUM);
+    }
     const error = new OutcomeUnknownError(`${STALLED_DISK}: the outcome is unknown`);
     for (const next of this.#tracker.waiting) next.fail(error);
   }
 
   /**
-   * Ends the segment at the commit position, like a rollover. The seal proves that the later appends are discarded, so
+   * Ends the segment at the commit position, as a roll does. The seal proves that the later appends are discarded, so
    * they can be retried on the next segment instead of failing with an unknown outcome. If the seal isn't committed
    * soon, the writer abandons the segment.
    */
@@ -538,7 +540,7 @@ export class SegmentWriter {
     this.#isSealedEarly = true;
     this.#tracker.finish();
     this.#closeNow();
-    this.#maybeClosed();
+    this.#maybeFinishClose();
   }
 
   /**
@@ -611,11 +613,11 @@ export class SegmentWriter {
     append.deadlineMs = Math.floor(this.#context.clock.nowMs()) + REQUEST_TIMEOUT_MS;
     this.#deps.emit?.({ kind: "acknowledge", length: position });
     this.#acknowledge(this.#context.nodeId, position);
-    if (this.isAwaited) {
-      this.isAwaited = false;
+    if (this.hasWaitingReader) {
+      this.hasWaitingReader = false;
       this.#streams?.wake();
     }
-    this.#maybeClosed();
+    this.#maybeFinishClose();
   }
 
   /** Called when the local write has failed. */
@@ -636,7 +638,7 @@ export class SegmentWriter {
       this.abandon(`a local disk write failed (${error.message})`);
       append.fail(new OutcomeUnknownError(this.#abandoned!));
     }
-    this.#maybeClosed();
+    this.#maybeFinishClose();
   }
 
   #succeed(append: AcceptedAppend): void {
@@ -670,7 +672,7 @@ export class SegmentWriter {
     this.#deps.onClosed();
   }
 
-  #maybeClosed(): void {
+  #maybeFinishClose(): void {
     if (this.#closing === null) return;
     const isDrained = this.#inFlight === 0 && this.committed.position === this.log.endPosition;
     if (this.#abandoned) this.#closing.reject(new OutcomeUnknownError(this.#abandoned));

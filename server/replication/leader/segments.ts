@@ -32,12 +32,12 @@ import {
   entryBytesOf,
   firstRetained,
   isBelowLogStart,
-  isSealedByAge,
-  isSealedBySize,
-  isSealedForState,
   localSealAgeMs,
   openAgeMsMax,
-  type OpenPart,
+  type OpenSize,
+  shouldSealByAge,
+  shouldSealBySize,
+  shouldSealForState,
   type Unpinning,
   unpinningOf,
 } from "./retention.ts";
@@ -65,14 +65,14 @@ const MAINTENANCE_MS = 250;
  * Maximum number of segments that propagate their high watermark per interval. A follower that lacks the high watermark
  * queries the leader instead. With thousands of active partitions, unlimited updates would cost as much as the records.
  */
-const PROPAGATED_MAX = 64;
+const PROPAGATIONS_MAX = 64;
 /** Maximum number of busy segments that are maintained per interval. Above that, they are served round-robin. */
 const MAINTAINED_MAX = 1024;
 /**
  * Estimated cost of opening a segment, in milliseconds. A node may be assigned thousands at once. If it opened them
  * without yielding, its peers would declare it down.
  */
-const OPENING_MS = 1 / 16;
+const OPEN_COST_MS = 1 / 16;
 /**
  * Maximum number of concurrent seals during a check or a shutdown. The other segments keep accepting appends. A joining
  * node can trigger thousands of seals, and Raft applies all seals of one commit in one event loop turn.
@@ -96,7 +96,7 @@ export class Segments {
   readonly #fences: Fences;
   /** Tracks failures per partition. */
   readonly #retentionJob: BackgroundJob;
-  readonly #led: Map<string, OpenSegment> = new Map();
+  readonly #leaderSegments: Map<string, OpenSegment> = new Map();
   /** A writer whose segment has ended with local writes still pending, which indicates a stalled disk. */
   #stalledWriter: SegmentWriter | null = null;
   /** Partitions whose segment is being opened. */
@@ -116,7 +116,7 @@ export class Segments {
     defineMetrics({
       walrus_leader_partitions: gauge(
         "Partitions that this node leads.",
-        () => this.#led.size,
+        () => this.#leaderSegments.size,
       ),
       walrus_leader_lease_valid: gauge(
         "1 if this node holds the lease that it needs to accept writes as a leader.",
@@ -124,7 +124,7 @@ export class Segments {
       ),
       walrus_segment_replicas: gauge(
         "Segment replicas on this node's disk.",
-        () => this.replicas.heldCount,
+        () => this.replicas.replicaCount,
       ),
     }),
     defineRowMetrics({
@@ -143,7 +143,7 @@ export class Segments {
       SegmentContext,
       "rolloverJob" | "values" | "turn" | "warnings" | "windowOf"
     >,
-    parts: { replicas: Replicas; fences: Fences; jobs: BackgroundJobs },
+    deps: { replicas: Replicas; fences: Fences; jobs: BackgroundJobs },
   ) {
     const { clock } = context;
     const windows = new Map<number, StreamWindow>();
@@ -157,19 +157,19 @@ export class Segments {
         return window;
       },
       warnings: new AggregatedLog(context, SEGMENT_WARNINGS),
-      rolloverJob: parts.jobs.register({
+      rolloverJob: deps.jobs.register({
         name: "rollover",
         impact: "a segment can't be sealed or opened, so its partition accepts no appends",
         advice: "Check the node's disk, and its connections to the other nodes",
       }),
     };
-    this.#retentionJob = parts.jobs.register({
+    this.#retentionJob = deps.jobs.register({
       name: "retention",
       impact: "expired messages are not deleted",
       advice: "Monitor the free disk space. See docs/operating/retention.md",
     });
-    this.replicas = parts.replicas;
-    this.#fences = parts.fences;
+    this.replicas = deps.replicas;
+    this.#fences = deps.fences;
   }
 
   /** Opens the segments that metadata currently assigns to this node. */
@@ -181,25 +181,25 @@ export class Segments {
     this.#isStopped = true;
     this.#timer?.cancel();
     this.replicas.stop();
-    for (const segment of this.#led.values()) segment.end("the node is shutting down");
-    this.#led.clear();
+    for (const segment of this.#leaderSegments.values()) segment.end("the node is shutting down");
+    this.#leaderSegments.clear();
     this.#context.warnings.flush();
   }
 
   /** The partition's open segment, if this node leads it and has opened it. */
-  led(partition: string): OpenSegment | undefined {
-    return this.#led.get(partition);
+  leaderSegment(partition: string): OpenSegment | undefined {
+    return this.#leaderSegments.get(partition);
   }
 
   /** All open segments that this node leads, by partition. */
   get allLeaderSegments(): ReadonlyMap<string, OpenSegment> {
-    return this.#led;
+    return this.#leaderSegments;
   }
 
   /** For each follower, its maximum lag in log records over the segments that this node leads. */
   get replicationLag(): Record<number, number> {
     const lag: Record<number, number> = {};
-    for (const { replicas, writer } of this.#led.values()) {
+    for (const { replicas, writer } of this.#leaderSegments.values()) {
       for (const id of replicas) {
         if (id !== this.#context.nodeId) lag[id] = Math.max(lag[id] ?? 0, writer.lagOf(id));
       }
@@ -213,7 +213,7 @@ export class Segments {
   }
 
   /** Returns the log of the local replica of a segment. @throws {UnavailableError} if there is none. */
-  mustHold(target: SegmentTarget): Log {
+  requireReplica(target: SegmentTarget): Log {
     const log = this.#context.store.get(logNameOf(target));
     if (log) return log;
     throw new UnavailableError(
@@ -222,7 +222,7 @@ export class Segments {
   }
 
   /** Number of messages in the local replica, whether committed or not. */
-  heldMessageCount(target: SegmentTarget): number {
+  localMessageCount(target: SegmentTarget): number {
     return this.#context.store.get(logNameOf(target))?.endOffset ?? 0;
   }
 
@@ -245,7 +245,7 @@ export class Segments {
   metadataChanged(): void {
     const { partitions } = this.#context.metadata.state;
     // ⛔ A snapshot doesn't list deleted partitions, so also check the partitions that this node leads.
-    for (const name of [...this.#led.keys()]) {
+    for (const name of [...this.#leaderSegments.keys()]) {
       if (!partitions.has(name)) this.partitionChanged(name, null);
     }
     for (const name of partitions.keys()) this.partitionChanged(name, null);
@@ -255,14 +255,14 @@ export class Segments {
   partitionChanged(name: string, segment: number | null): void {
     const partition = this.#context.metadata.state.partitions.get(name);
     if (!partition) {
-      this.#led.get(name)?.end("the partition was deleted");
-      this.#led.delete(name);
+      this.#leaderSegments.get(name)?.end("the partition was deleted");
+      this.#leaderSegments.delete(name);
       return;
     }
     const open = openSegmentOf(partition);
-    const led = this.#led.get(name);
+    const led = this.#leaderSegments.get(name);
     if (led && (led.number !== open.number || !this.#isOwnedLocally(open))) {
-      this.#led.delete(name);
+      this.#leaderSegments.delete(name);
       if (led.number === open.number || !led.isSealingLocally) this.#logLeadershipLost(name, led);
       led.end("another node started to seal it");
       if (led.writer.isDiskLagging && !this.#stalledWriter?.isDiskLagging) {
@@ -272,39 +272,41 @@ export class Segments {
       this.replicas.recheck(partition, led.number);
     }
     this.replicas.partitionChanged(partition, segment);
-    if (this.#led.has(name) || this.#opening.has(name) || !this.#isOwnedLocally(open)) return;
+    if (this.#leaderSegments.has(name) || this.#opening.has(name) || !this.#isOwnedLocally(open)) {
+      return;
+    }
     this.#opening.add(name);
-    this.#openInTurn(name);
+    this.#scheduleOpen(name);
   }
 
   /** Opens a waiting segment when the scheduler admits it. */
-  #openInTurn(name: string): void {
+  #scheduleOpen(name: string): void {
     this.#toOpen.push(name);
     const open = () => {
-      // Newest first: the rollover of a busy partition must not wait for thousands of new partitions.
+      // Newest first: a busy partition's next segment must not wait for thousands of new partitions.
       const name = this.#toOpen.pop()!;
       const partition = this.#context.metadata.state.partitions.get(name);
       if (partition && !this.#isStopped && this.#isOwnedLocally(openSegmentOf(partition))) {
         this.#open(partition);
       } else this.#opening.delete(name);
     };
-    const turn = this.#context.clock.scheduler.admit("takeover", OPENING_MS);
+    const turn = this.#context.clock.scheduler.admit("takeover", OPEN_COST_MS);
     if (turn === undefined) open();
     else turn.then(open);
   }
 
   /**
-   * The periodic check. Retries failed opens and seals. Rolls over segments that are misplaced, or that must be sealed
+   * The periodic check. Retries failed opens and seals. Rolls segments that are misplaced, or that must be sealed
    * before they can be deleted. It yields to the event loop, so partitions may be created or deleted meanwhile.
    *
-   * Returns the number of rollovers that only transfer leadership. The most recently acquired partitions are
+   * Returns the number of segment rolls that only transfer leadership. The most recently acquired partitions are
    * transferred first, so idle partitions keep their leader while busy ones move.
    */
   async check(advice: PlacementAdvice): Promise<number> {
     const { clock, metadata } = this.#context;
     const names = metadata.state.partitions.keys();
     await clock.scheduler.forEach(names, (name) => this.#checkLeader(name));
-    this.#retentionJob.retain((name) => this.#led.has(name));
+    this.#retentionJob.retain((name) => this.#leaderSegments.has(name));
     this.#context.rolloverJob.retain((name) => {
       const partition = metadata.state.partitions.get(name);
       return partition !== undefined && this.#isOwnedLocally(openSegmentOf(partition));
@@ -313,8 +315,8 @@ export class Segments {
     const isMetadataLarge = estimatedSnapshotBytes(metadata.state) >= METADATA_SOFT_LIMIT_BYTES;
     const seals: Promise<void>[] = [];
     let transferred = 0;
-    await clock.scheduler.forEach([...this.#led.keys()].reverse(), (name) => {
-      const segment = this.#led.get(name);
+    await clock.scheduler.forEach([...this.#leaderSegments.keys()].reverse(), (name) => {
+      const segment = this.#leaderSegments.get(name);
       if (segment === undefined) return;
       const wasSealed = segment.isSealingLocally;
       if (this.#checkSegment(name, segment, { dateMs, advice, isMetadataLarge })) {
@@ -332,11 +334,11 @@ export class Segments {
     const partition = this.#context.metadata.state.partitions.get(name);
     if (partition === undefined || this.#isStopped) return;
     const open = openSegmentOf(partition);
-    const isLedLocally = this.#led.get(name)?.number === open.number;
+    const isLedLocally = this.#leaderSegments.get(name)?.number === open.number;
     if (isLedLocally !== this.#isOwnedLocally(open)) this.partitionChanged(name, null);
   }
 
-  /** Checks one segment. Returns whether it started a rollover only to transfer leadership. */
+  /** Checks one segment. Returns whether it started a segment roll only to transfer leadership. */
   #checkSegment(
     name: string,
     segment: OpenSegment,
@@ -348,19 +350,19 @@ export class Segments {
   ): boolean {
     segment.check();
     const partition = this.#context.metadata.state.partitions.get(name)!;
-    const open = openPartOf(segment);
+    const open = openSizeOf(segment);
     // Always call `isOlderThan`: it records when the first message arrived.
     const retention = retentionOf(partition.topic);
     const isOld = segment.isOlderThan(retention.ms ?? Infinity, dateMs) &&
-      isSealedByAge(retention, open);
-    const isOversize = isSealedBySize(partition, open);
+      shouldSealByAge(retention, open);
+    const isOversize = shouldSealBySize(partition, open);
     const hasBucket = this.#context.storedLogs !== undefined;
     const ageMsMax = Math.min(
       openAgeMsMax(partition.topic, { hasBucket, isMetadataLarge }),
       hasBucket ? localSealAgeMs(partition, { ...open, isMetadataLarge }) : Infinity,
     );
     const isDue = segment.isOlderThan(ageMsMax, dateMs) ||
-      isSealedForState(segment.writer.committed);
+      shouldSealForState(segment.writer.committed);
     const isDeleted = this.#hasStayedBelowLogStart(partition, segment);
     // Placement advice is rate-limited, so don't request it for a segment that is being sealed.
     const isMisplaced = () =>
@@ -381,7 +383,7 @@ export class Segments {
 
   /** Counts one check. See {@link DELETED_CHECKS_MIN}. */
   #hasStayedBelowLogStart(partition: PartitionInfo, segment: OpenSegment): boolean {
-    if (!isBelowLogStart(partition, openPartOf(segment))) {
+    if (!isBelowLogStart(partition, openSizeOf(segment))) {
       this.#deletedChecks.delete(segment);
       return false;
     }
@@ -450,7 +452,7 @@ export class Segments {
 
   /** Called when the local replica is fenced. Stops the segment's writer if this node is the leader. */
   fenced(partition: string, segment: number): void {
-    const led = this.#led.get(partition);
+    const led = this.#leaderSegments.get(partition);
     if (led?.number !== segment) return;
     this.#logLeadershipLost(partition, led);
     led.end("it was fenced by a recovery");
@@ -472,17 +474,19 @@ export class Segments {
    */
   async handOver({ isLast = false }: { isLast?: boolean } = {}): Promise<void> {
     this.#isHandingOver = true;
-    if (isLast) { for (const { writer } of this.#led.values()) writer.close().catch(() => {}); }
+    if (isLast) {
+      for (const { writer } of this.#leaderSegments.values()) writer.close().catch(() => {});
+    }
     const { clock, metadata } = this.#context;
     const seals: Promise<void>[] = [];
     // Seal internal topics first: their leader coordinates groups and transactions.
-    for (const [name, segment] of this.#led) {
+    for (const [name, segment] of this.#leaderSegments) {
       if (isInternal(name) && this.#hasSuccessor(metadata.state.partitions.get(name)!)) {
         segment.seal();
       }
     }
-    const led = this.#led.entries();
-    const sealInTurn = async () => {
+    const led = this.#leaderSegments.entries();
+    const sealWorker = async () => {
       for (const [name, segment] of led) {
         if (!this.#hasSuccessor(metadata.state.partitions.get(name)!)) return;
         const sealed = segment.seal();
@@ -490,7 +494,7 @@ export class Segments {
         await withLimit(clock, SEAL_WAIT_MS_MAX, sealed);
       }
     };
-    await Promise.all(Array.from({ length: SEAL_BATCH_SIZE }, sealInTurn));
+    await Promise.all(Array.from({ length: SEAL_BATCH_SIZE }, sealWorker));
     await Promise.all(seals);
   }
 
@@ -527,7 +531,7 @@ export class Segments {
           this.#armMaintenance();
         },
       });
-      this.#led.set(partition.name, segment);
+      this.#leaderSegments.set(partition.name, segment);
       rolloverJob.succeeded(partition.name);
       this.#emitOpened(target, segment);
       segment.loadFirstUnstableOffset();
@@ -544,8 +548,8 @@ export class Segments {
     // During the open, the segment may have been fenced, or metadata may have changed. A snapshot replaces the
     // `PartitionInfo` object.
     if (this.#fences.has(logNameOf(target))) this.fenced(partition.name, info.number);
-    const now = this.#context.metadata.state.partitions.get(partition.name);
-    if (!now || openSegmentOf(now) !== info || !this.#isOwnedLocally(info)) {
+    const current = this.#context.metadata.state.partitions.get(partition.name);
+    if (!current || openSegmentOf(current) !== info || !this.#isOwnedLocally(info)) {
       this.partitionChanged(partition.name, null);
     }
   }
@@ -608,7 +612,7 @@ export class Segments {
   #propagateCommits(): void {
     let propagated = 0;
     for (const segment of this.#toPropagate) {
-      if (propagated === PROPAGATED_MAX) return;
+      if (propagated === PROPAGATIONS_MAX) return;
       this.#toPropagate.delete(segment);
       // A later append may have carried the high watermark already.
       if (segment.hasEnded || segment.isCommitPropagated) continue;
@@ -622,7 +626,7 @@ export class Segments {
  * Returns the size of the open segment for retention. ⛔ Counts only committed messages, because retention must not
  * delete older messages on account of newer messages that may still be lost.
  */
-export function openPartOf({ writer }: OpenSegment): OpenPart {
+export function openSizeOf({ writer }: OpenSegment): OpenSize {
   const { offset: count, position: length } = writer.committed;
   const bytes = writer.committed.bytes - writer.control.extraBytes;
   return { openBytes: entryBytesOf({ bytes, length, count }), openEntries: count };

@@ -154,10 +154,10 @@ const STORED_BYTES = payloadBytesOf(storedValues([new Uint8Array(10)]))!;
 Deno.test("Segments.metadataChanged() ends the segment of a partition that is missing from a snapshot", async () => {
   const lone = await Lone.start();
   const { clock, segments } = lone;
-  const { writer } = segments.led("t")!;
+  const { writer } = segments.leaderSegment("t")!;
   await clock.settle(appendTo(writer, entry));
   await lone.restoreBehind([DELETE]);
-  assert.ok(segments.led("t") === undefined);
+  assert.ok(segments.leaderSegment("t") === undefined);
   await clock.settle(assert.rejects(appendTo(writer, entry), /closed/));
   segments.check({ isMisplaced: () => true, nextLeaderOf: () => null });
 });
@@ -165,12 +165,12 @@ Deno.test("Segments.metadataChanged() ends the segment of a partition that is mi
 Deno.test("Segments.metadataChanged() leads a recreated partition if a snapshot skipped the deletion", async () => {
   const lone = await Lone.start();
   const { clock, segments } = lone;
-  const { writer } = segments.led("t")!;
+  const { writer } = segments.leaderSegment("t")!;
   await clock.settle(appendTo(writer, entry));
   await lone.restoreBehind([DELETE, creation([1], { firstSegment: 2 })]);
   await clock.settle(assert.rejects(appendTo(writer, entry), /closed/));
-  assert.equal(segments.led("t")?.number, 2);
-  await clock.settle(appendTo(segments.led("t")!.writer, entry));
+  assert.equal(segments.leaderSegment("t")?.number, 2);
+  await clock.settle(appendTo(segments.leaderSegment("t")!.writer, entry));
 });
 
 Deno.test("Segments closes a segment at the topic's configured size", async () => {
@@ -178,7 +178,7 @@ Deno.test("Segments closes a segment at the topic's configured size", async () =
   const { clock, segments } = lone;
   const settings = { "segment.bytes": `${2 * STORED_BYTES - 1}` };
   await lone.restoreBehind([DELETE, creation([1], { firstSegment: 2, settings })]);
-  const { writer } = segments.led("t")!;
+  const { writer } = segments.leaderSegment("t")!;
   for (let i = 0; i < 2; i++) await clock.settle(appendTo(writer, entry));
   await clock.settle(assert.rejects(appendTo(writer, entry), /closed/));
 });
@@ -186,7 +186,9 @@ Deno.test("Segments closes a segment at the topic's configured size", async () =
 Deno.test("Segments.check() seals a segment that exceeds the topic's lowered segment size", async () => {
   const lone = await Lone.start();
   const { clock, segments } = lone;
-  for (let i = 0; i < 2; i++) await clock.settle(appendTo(segments.led("t")!.writer, entry));
+  for (let i = 0; i < 2; i++) {
+    await clock.settle(appendTo(segments.leaderSegment("t")!.writer, entry));
+  }
   const numberWith = async (segmentBytes: number) => {
     const { settings: before } = lone.machine.state.topics.get("t")!;
     const settings = { ...before, "segment.bytes": `${segmentBytes}` };
@@ -199,7 +201,7 @@ Deno.test("Segments.check() seals a segment that exceeds the topic's lowered seg
     });
     await clock.settle(segments.check({ isMisplaced: () => false, nextLeaderOf: () => null }));
     await clock.runFor(100);
-    return segments.led("t")!.number;
+    return segments.leaderSegment("t")!.number;
   };
   assert.equal(await numberWith(2 * STORED_BYTES + 1), 1);
   assert.equal(await numberWith(2 * STORED_BYTES), 2);
@@ -212,12 +214,12 @@ Deno.test("Segments detects a duplicate after a client has trimmed the original'
     const batch = new RecordBatchBuilder();
     const bytes = producedBatch({ producerId, sequence: 0, values: ["x"] });
     batch.addBatch(bytes, { messages: 1, timestampMs: 0 });
-    return clock.settle(segments.led("t")!.batches.append(batch));
+    return clock.settle(segments.leaderSegment("t")!.batches.append(batch));
   };
   assert.deepEqual(await append(7n), [0]);
-  await clock.settle(segments.led("t")!.seal());
+  await clock.settle(segments.leaderSegment("t")!.seal());
   await clock.runFor(100);
-  assert.equal(segments.led("t")!.number, 2);
+  assert.equal(segments.leaderSegment("t")!.number, 2);
   lone.apply({ kind: "trimPartition", partition: "t", firstSegment: 2, firstOffset: 1 });
   segments.check({ isMisplaced: () => false, nextLeaderOf: () => null });
   await clock.runFor(100);
@@ -244,7 +246,7 @@ Deno.test("Segments propagates the high watermark once per follower, even after 
   segments.metadataChanged();
   await clock.runFor(1000);
   const names = [...lone.machine.state.partitions.keys()].filter((name) => name !== "t");
-  const appended = names.map((name) => appendTo(segments.led(name)!.writer, entry));
+  const appended = names.map((name) => appendTo(segments.leaderSegment(name)!.writer, entry));
   await clock.settle(Promise.all(appended));
   await clock.runFor(60_000);
   assert.deepEqual(names.filter((name) => told.get(name)?.join() !== "0,1"), []);
@@ -275,7 +277,7 @@ Deno.test("Segments logs a loss of leadership, but not a planned transfer", asyn
   segments.fenced("many-1", 1);
   take("many-1");
   take("many-2");
-  segments.led("many-3")!.writer.abandon("this node's disk doesn't response");
+  segments.leaderSegment("many-3")!.writer.abandon("this node's disk doesn't response");
   take("many-3");
   await clock.runFor(1000);
   assert.deepEqual(lone.log.filter((line) => isTaken.test(line)).length, 2, lone.log.join("\n"));
@@ -299,7 +301,7 @@ Deno.test("Segments.handOver() seals in batches, and stuck seals don't block the
   let isDone = false;
   segments.handOver().then(() => isDone = true);
   assert.equal(
-    segments.led("many-500")!.writer.mustWait(),
+    segments.leaderSegment("many-500")!.writer.mustWait(),
     null,
     "it accepts appends until its seal starts",
   );
@@ -314,7 +316,7 @@ Deno.test("The final Segments.handOver() closes the segments that can no longer 
   lone.isStuck = () => true;
   segments.handOver();
   await clock.runFor(100);
-  const { writer } = segments.led("many-500")!;
+  const { writer } = segments.leaderSegment("many-500")!;
   assert.equal(writer.mustWait(), null);
   segments.handOver({ isLast: true });
   assert.throws(() => writer.mustWait(), /is closed/);
@@ -325,7 +327,7 @@ Deno.test("Segments.handOver() seals nothing if all other nodes are also stoppin
   const { clock, segments } = lone;
   lone.nextLeader = 1;
   await clock.settle(segments.handOver());
-  assert.equal(segments.led("many-0")?.number, 1);
+  assert.equal(segments.leaderSegment("many-0")?.number, 1);
 });
 
 Deno.test("Segments.check() transfers partitions to their preferred leaders, newest first", async () => {
@@ -416,8 +418,8 @@ Deno.test("Segments reports a trim that keeps failing, and a seal that hangs", a
   const settings = { ...before, "retention.bytes": "1" };
   lone.apply({ kind: "changeSettings", topic: "t", topicEpoch: 1, before, settings });
   for (let i = 0; i < 2; i++) {
-    await clock.settle(appendTo(segments.led("t")!.writer, entry));
-    await clock.settle(segments.led("t")!.seal());
+    await clock.settle(appendTo(segments.leaderSegment("t")!.writer, entry));
+    await clock.settle(segments.leaderSegment("t")!.seal());
     await clock.runFor(100);
   }
   lone.refusesTrims = true;
@@ -425,7 +427,7 @@ Deno.test("Segments reports a trim that keeps failing, and a seal that hangs", a
   assert.deepEqual(problems(), ["retention failing: t: rejected"]);
   lone.refusesTrims = false;
   lone.isStuck = () => true;
-  segments.led("t")!.seal();
+  segments.leaderSegment("t")!.seal();
   await checkFor(11);
   assert.deepEqual(problems(), ["rollover stalled: t: the job is not making progress"]);
 });

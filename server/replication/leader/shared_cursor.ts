@@ -39,7 +39,7 @@ interface ServedConsumer {
   entries: ConsumedEntries;
 }
 
-const NOTHING: ConsumedEntries = { bytes: new Uint8Array(0), count: 0, isExhausted: true };
+const EMPTY_RESULT: ConsumedEntries = { bytes: new Uint8Array(0), count: 0, isExhausted: true };
 
 /** Owns the shared cursor of one open segment, and serves its `GET` requests. Created by `OpenSegment`. */
 export class SharedCursor {
@@ -59,7 +59,7 @@ export class SharedCursor {
   #moving: Promise<void> | null = null;
   #failure: unknown = null;
 
-  constructor(parts: {
+  constructor(deps: {
     writer: SegmentWriter;
     source: MessageSource;
     /** Offset of the segment's first message in the partition. */
@@ -70,12 +70,12 @@ export class SharedCursor {
     /** Returns the partition's log start offset. */
     firstOffset: () => number;
   }) {
-    this.#writer = parts.writer;
-    this.#source = parts.source;
-    this.#baseOffset = parts.baseOffset;
-    this.#emit = parts.emit;
-    this.#firstOffset = parts.firstOffset;
-    this.#next = this.#committed = this.#recorded = parts.position;
+    this.#writer = deps.writer;
+    this.#source = deps.source;
+    this.#baseOffset = deps.baseOffset;
+    this.#emit = deps.emit;
+    this.#firstOffset = deps.firstOffset;
+    this.#next = this.#committed = this.#recorded = deps.position;
   }
 
   /** Whether the cursor has reached the last stable offset. */
@@ -93,13 +93,13 @@ export class SharedCursor {
    * last move in the log, which a recovery would also use. That move is committed once the writer is drained, even if
    * its consumers got an unknown outcome.
    */
-  get carriedOver(): number {
+  get finalOffset(): number {
     return this.#recorded;
   }
 
   /**
    * Resolves when the move in flight, if any, has been applied. ⛔ A seal must await this. The writer drains in the
-   * event loop turn that commits the last move, before `carriedOver` is updated. Without the wait, the next segment
+   * event loop turn that commits the last move, before `finalOffset` is updated. Without the wait, the next segment
    * would deliver the same messages again.
    */
   async settled(): Promise<void> {
@@ -140,7 +140,7 @@ export class SharedCursor {
     this.#waiting = [];
     let reading = Infinity;
     try {
-      this.#writer.mustAccept();
+      this.#writer.ensureWritable();
       // Skip messages below the log start offset. The next move makes that durable.
       const from = this.#next = Math.max(this.#next, this.#firstOffset());
       const lastStableOffset = this.#lastStableOffset;
@@ -163,7 +163,7 @@ export class SharedCursor {
       // The previous move failed. Its messages must be delivered first, so discard this read.
       if (this.#next !== from) throw this.#failure;
       this.#next = entries.firstOffset + entries.count;
-      const served = share(entries, consumers, { isAll: this.#next >= lastStableOffset });
+      const served = distribute(entries, consumers, { isAll: this.#next >= lastStableOffset });
       this.#waiting = consumers.slice(served.length).concat(this.#waiting);
       this.#moving = this.#move(served);
     } catch (error) {
@@ -187,7 +187,7 @@ export class SharedCursor {
     const end = this.#lastStableOffset;
     const isEmpty = () => this.#lastStableOffset === end;
     if (await this.#writer.confirmHighWatermark(isEmpty)) {
-      for (const { resolve } of consumers) resolve(NOTHING);
+      for (const { resolve } of consumers) resolve(EMPTY_RESULT);
     } else if (isEmpty()) {
       const error = new NotLeaderError("another node may have opened the next segment");
       for (const { reject } of consumers) reject(error);
@@ -240,7 +240,7 @@ function rejectOversized(
  * Distributes messages to consumers in order. The last consumer served may get fewer than it requested. The remaining
  * consumers wait for the next read, or get an empty result if `isAll` indicates that no more messages are committed.
  */
-function share(
+function distribute(
   entries: Entries,
   consumers: readonly WaitingConsumer[],
   options: { isAll: boolean },

@@ -13,7 +13,7 @@ class FakeWriter {
   isClosed = false;
   readonly moves: { offset: number; commit: () => void; fail: (error: Error) => void }[] = [];
 
-  mustAccept(): void {
+  ensureWritable(): void {
     if (this.isClosed) throw new SegmentClosedError("closed");
   }
 
@@ -205,17 +205,17 @@ Deno.test("SharedCursor carries over the last move in the log, even if its outco
   await settle();
   writer.moves[0]!.fail(new OutcomeUnknownError("no majority confirmed it in time"));
   await assert.rejects(unknown);
-  assert.deepEqual([cursor.committed, cursor.carriedOver], [0, 3]);
+  assert.deepEqual([cursor.committed, cursor.finalOffset], [0, 3]);
   // Undelivered messages are consumed again, and their move follows the earlier one in the log.
   const taken = cursor.consume(1);
   await settle();
   writer.moves[1]!.commit();
   assert.deepEqual(textsOf(await taken), ["0"]);
-  assert.deepEqual([cursor.committed, cursor.carriedOver], [1, 1]);
+  assert.deepEqual([cursor.committed, cursor.finalOffset], [1, 1]);
   // A rejected move is not in the log.
   const refused = cursor.consume(1);
   await settle();
   writer.moves[2]!.fail(new Error("the disk is full"));
   await assert.rejects(refused);
-  assert.equal(cursor.carriedOver, 1);
+  assert.equal(cursor.finalOffset, 1);
 });

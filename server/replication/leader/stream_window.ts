@@ -29,7 +29,7 @@ export class StreamWindow {
   readonly #waiting: Set<WaitingStream> = new Set();
   /** Streams waiting for a connection. */
   readonly #disconnected: Set<WaitingStream> = new Set();
-  #isAwaited = false;
+  #isConnecting = false;
 
   /** Whether the stream may send another request. If not, it is queued and resumed later. */
   hasCapacityFor(stream: WaitingStream): boolean {
@@ -64,10 +64,10 @@ export class StreamWindow {
    */
   awaitConnection(connected: Promise<void>, stream: WaitingStream): void {
     this.#disconnected.add(stream);
-    if (this.#isAwaited) return;
-    this.#isAwaited = true;
+    if (this.#isConnecting) return;
+    this.#isConnecting = true;
     connected.then(() => {
-      this.#isAwaited = false;
+      this.#isConnecting = false;
       const streams = [...this.#disconnected];
       this.#disconnected.clear();
       for (const each of streams) each.reconnect();

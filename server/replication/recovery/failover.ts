@@ -14,7 +14,7 @@ import {
 } from "../../../world/mod.ts";
 import type { BackgroundJob, BackgroundJobs } from "../../common/mod.ts";
 import { type NodeInfo, openSegmentOf, type SegmentInfo } from "../../metadata/mod.ts";
-import { wallStamp } from "../leader/mod.ts";
+import { wallTimestampMs } from "../leader/mod.ts";
 import { AggregatedLog, type AggregatedText } from "../segment/mod.ts";
 import { recoverSegment, type RecoveryDeps } from "./recovery.ts";
 
@@ -33,7 +33,7 @@ const RECOVERIES_MAX = 1024;
  */
 const RECOVERY_BATCH_SIZE_MAX = 64;
 /** Estimated cost of starting one recovery, in milliseconds. */
-const BEGIN_MS = 1 / 32;
+const START_COST_MS = 1 / 32;
 /**
  * A check that is late by more than this many milliseconds is skipped. This process was busy or paused, and hasn't
  * processed the messages that other nodes sent in the meantime.
@@ -43,7 +43,7 @@ const LATE_MS = 250;
 const BACKOFF = new Backoff({ minMs: 100, maxMs: 3000 });
 
 /** Log messages for recoveries. */
-const TEXTS = {
+const LOG_MESSAGES = {
   begun: {
     level: "info",
     one: "recovering a segment after a leader failure",
@@ -81,24 +81,24 @@ interface Failure {
 }
 
 /** A segment that needs a recovery. */
-interface Due {
+interface DueRecovery {
   partition: string;
   open: SegmentInfo;
 }
 
 /** Starts and retries segment recoveries. Every node has one instance, which is active only on the Raft leader. */
 export class Failover {
-  readonly #parts: FailoverDeps & RecoveryDeps;
-  readonly #log: AggregatedLog<keyof typeof TEXTS>;
+  readonly #deps: FailoverDeps & RecoveryDeps;
+  readonly #log: AggregatedLog<keyof typeof LOG_MESSAGES>;
   /** Tracks failures per partition. */
   readonly #job: BackgroundJob;
   readonly #running: Set<string> = new Set();
   /** Recoveries that the last check found and that haven't started yet. The next one to start is last. */
-  #due: Due[] = [];
+  #due: DueRecovery[] = [];
   /** Failed recoveries, by partition. */
   readonly #failures: Map<string, Failure> = new Map();
   /** The state of the nodes at the last check. */
-  #nodes = "";
+  #lastFingerprint = "";
   #timer: Timer | null = null;
   /** When the timer fires, or Infinity if it isn't set. */
   #nextMs = Infinity;
@@ -106,20 +106,20 @@ export class Failover {
   #hasChanged = false;
   #wasLate = false;
   /** Whether pending recoveries are waiting for the scheduler. */
-  #awaitsTurn = false;
+  #awaitsScheduler = false;
   #isStopped = false;
 
-  constructor(parts: FailoverDeps) {
-    const { clock } = parts;
-    const stamp = new OncePerTurn(clock, () => wallStamp(clock));
-    this.#parts = {
-      ...parts,
+  constructor(deps: FailoverDeps) {
+    const { clock } = deps;
+    const stamp = new OncePerTurn(clock, () => wallTimestampMs(clock));
+    this.#deps = {
+      ...deps,
       timers: new SharedTimers(clock),
       stampMs: () => stamp.value,
       onMayHaveLost: (target, sealed) => this.#log.add("mayHaveLost", target, sealed),
     };
-    this.#log = new AggregatedLog(parts, TEXTS);
-    this.#job = parts.jobs.register({
+    this.#log = new AggregatedLog(deps, LOG_MESSAGES);
+    this.#job = deps.jobs.register({
       name: "failover",
       impact: "a partition has no leader",
       advice:
@@ -139,7 +139,7 @@ export class Failover {
 
   /** Schedules a check. Called when this node becomes the Raft leader, or segment leaders or node epochs change. */
   changed(): void {
-    if (this.#hasChanged || !this.#parts.isRaftLeader()) return;
+    if (this.#hasChanged || !this.#deps.isRaftLeader()) return;
     this.#hasChanged = true;
     this.#checkWithin(CHECK_MS);
   }
@@ -152,7 +152,7 @@ export class Failover {
 
   /** Schedules a check after `delayMs`, unless an earlier one is already scheduled. */
   #checkWithin(delayMs: number): void {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     const atMs = clock.nowMs() + delayMs;
     if (this.#isStopped || atMs >= this.#nextMs) return;
     this.#timer?.cancel();
@@ -161,7 +161,7 @@ export class Failover {
       this.#nextMs = Infinity;
       // Skip at most one check in a row: the pending input is processed before the next one.
       this.#wasLate = !this.#wasLate && clock.nowMs() - atMs > LATE_MS;
-      if (this.#parts.isRaftLeader()) {
+      if (this.#deps.isRaftLeader()) {
         return this.#checkWithin(this.#wasLate ? CHECK_MS : Math.max(CHECK_MS_MIN, this.#check()));
       }
       this.#hasChanged = false;
@@ -171,12 +171,12 @@ export class Failover {
 
   /** Starts the recoveries that are due. Returns the delay until the next check, in milliseconds. */
   #check(): number {
-    const { metadata: { state } } = this.#parts;
+    const { metadata: { state } } = this.#deps;
     // ⛔ Query each node's liveness only once, because time advances during the check. A node that was first live and
     // then down would get neither a failover nor a timer, and its segments would stay leaderless.
     const waitsMs: Map<number, number> = new Map();
     const waitMsOf = (node: number) => {
-      const waitMs = waitsMs.get(node) ?? this.#parts.failoverMsLeft(node);
+      const waitMs = waitsMs.get(node) ?? this.#deps.failoverMsLeft(node);
       waitsMs.set(node, waitMs);
       return waitMs;
     };
@@ -203,14 +203,14 @@ export class Failover {
   }
 
   /** Scans all partitions for segments that need a recovery. */
-  #findDue(isAlive: (node: number) => boolean): Due[] {
-    const { clock, metadata: { state } } = this.#parts;
+  #findDue(isAlive: (node: number) => boolean): DueRecovery[] {
+    const { clock, metadata: { state } } = this.#deps;
     for (const partition of this.#failures.keys()) {
       if (!state.partitions.has(partition)) this.#failures.delete(partition);
     }
     const nowMs = clock.nowMs();
-    const due: Due[] = [];
-    const retries: (Due & { failure: Failure })[] = [];
+    const due: DueRecovery[] = [];
+    const retries: (DueRecovery & { failure: Failure })[] = [];
     for (const info of state.partitions.values()) {
       const { name: partition } = info;
       if (this.#running.has(partition)) continue;
@@ -232,26 +232,26 @@ export class Failover {
   #startDue(): void {
     // Nothing can be committed now, and the next Raft leader finds these segments again. Otherwise the last node in a
     // cluster-wide shutdown would run thousands of recoveries, each until its request timeout.
-    if (!this.#parts.isRaftLeader()) this.#due = [];
-    while (this.#startable > 0 && !this.#awaitsTurn) {
-      const count = Math.min(this.#startable, RECOVERY_BATCH_SIZE_MAX);
-      const turn = this.#parts.clock.scheduler.admit("takeover", count * BEGIN_MS);
-      this.#awaitsTurn = turn !== undefined;
-      if (turn === undefined) this.#start(count);
-      turn?.then(() => {
-        this.#awaitsTurn = false;
-        if (this.#parts.isRaftLeader()) this.#start(count);
+    if (!this.#deps.isRaftLeader()) this.#due = [];
+    while (this.#startableCount > 0 && !this.#awaitsScheduler) {
+      const count = Math.min(this.#startableCount, RECOVERY_BATCH_SIZE_MAX);
+      const admission = this.#deps.clock.scheduler.admit("takeover", count * START_COST_MS);
+      this.#awaitsScheduler = admission !== undefined;
+      if (admission === undefined) this.#start(count);
+      admission?.then(() => {
+        this.#awaitsScheduler = false;
+        if (this.#deps.isRaftLeader()) this.#start(count);
         this.#startDue();
       });
     }
   }
 
-  get #startable(): number {
+  get #startableCount(): number {
     return this.#isStopped ? 0 : Math.min(this.#due.length, RECOVERIES_MAX - this.#running.size);
   }
 
   #start(count: number): void {
-    for (let left = count; left > 0 && this.#startable > 0; left--) {
+    for (let left = count; left > 0 && this.#startableCount > 0; left--) {
       const { partition, open } = this.#due.pop()!;
       this.#recover(partition, open);
     }
@@ -262,28 +262,28 @@ export class Failover {
    * a node returns or is declared lost.
    */
   #maybeResetBackoffs(isAlive: (node: number) => boolean): boolean {
-    const { declaredLost, nodes } = this.#parts.metadata.state;
-    const now = [...nodes.values()]
+    const { declaredLost, nodes } = this.#deps.metadata.state;
+    const fingerprint = [...nodes.values()]
       .map(({ id, nodeEpoch }) => `${id} ${nodeEpoch} ${isAlive(id)} ${declaredLost.has(id)}`)
       .join();
-    if (now === this.#nodes) return false;
-    this.#nodes = now;
+    if (fingerprint === this.#lastFingerprint) return false;
+    this.#lastFingerprint = fingerprint;
     this.#failures.clear();
     return true;
   }
 
   async #recover(partition: string, open: SegmentInfo): Promise<void> {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     const target = { partition, segment: open.number };
     const failure = this.#failures.get(partition);
     this.#running.add(partition);
     try {
       if (failure === undefined) this.#log.add("begun", target, { leader: open.leader });
-      await this.#job.track(recoverSegment(this.#parts, target), partition);
+      await this.#job.track(recoverSegment(this.#deps, target), partition);
       this.#failures.delete(partition);
       this.#log.add("done", target, { entries: open.count });
     } catch (error) {
-      const count = (failure?.count ?? 0) + 1, delayMs = BACKOFF.delayMs(count, this.#parts.random);
+      const count = (failure?.count ?? 0) + 1, delayMs = BACKOFF.delayMs(count, this.#deps.random);
       this.#failures.set(partition, { count, notBeforeMs: clock.nowMs() + delayMs });
       this.#log.add("failed", target, { reason: (error as Error).message });
     } finally {

@@ -44,7 +44,7 @@ export interface RecoveryDeps {
   metadata: Metadata;
   link: RecoveryLink;
   placeNext: (partition: PartitionInfo) => Placement;
-  /** Returns the timestamp for a seal. See `wallStamp`. */
+  /** Returns the timestamp for a seal. See `wallTimestampMs`. */
   stampMs: () => number;
   /** Timers for timeouts. */
   timers: SharedTimers;
@@ -77,11 +77,11 @@ export interface SealDecision {
 export async function recoverSegment(deps: RecoveryDeps, target: SegmentTarget): Promise<void> {
   const { metadata } = deps;
   emitterOf(deps.events, target)?.({ kind: "startRecovery" });
-  if (!await begin(metadata, target)) return;
+  if (!await beginSeal(metadata, target)) return;
   const partition = metadata.state.partitions.get(target.partition);
   const info = partition && openSegmentOf(partition);
   if (info?.number !== target.segment) return;
-  if (hasNoReplicaLeft(info, metadata)) return await seal(deps, target, NOTHING);
+  if (hasNoReplicaLeft(info, metadata)) return await seal(deps, target, EMPTY_SEAL);
   const responses = await fenceReplicas(deps, target, info);
   // Another recovery may have sealed and dropped the segment as empty. Then no replica responds.
   if (metadata.state.isGone(target)) return;
@@ -128,7 +128,7 @@ async function sealLongest(
   if (decision.mayHaveLost) deps.onMayHaveLost?.(target, { entries: decision.longest.entries });
 }
 
-const NOTHING = {
+const EMPTY_SEAL = {
   longest: {
     node: 0,
     length: 0,
@@ -200,10 +200,10 @@ function copiesFor(
   // If no loss is reported, require the usual number of copies even if a node was declared lost. Otherwise a later loss
   // would go undetected.
   if (!decision.mayHaveLost) return { copies: needed, counts: () => true };
-  const kept = segment.replicas.filter((id) => !segment.permanentlyLost.has(id));
+  const remaining = segment.replicas.filter((id) => !segment.permanentlyLost.has(id));
   // Require at most the remaining replicas. If none remain, accept the replica that has the records.
-  if (kept.length === 0) return { copies: 1, counts: () => true };
-  return { copies: Math.min(needed, kept.length), counts: (node) => kept.includes(node) };
+  if (remaining.length === 0) return { copies: 1, counts: () => true };
+  return { copies: Math.min(needed, remaining.length), counts: (node) => remaining.includes(node) };
 }
 
 /** Returns R − W + 1, the smallest number of replicas that intersects every write quorum. */
@@ -212,7 +212,7 @@ function neededResponses(replicas: number): number {
 }
 
 /** Commits `beginSeal`, which stops the old leader. Returns false if the segment is already sealed. */
-async function begin(metadata: Metadata, target: SegmentTarget): Promise<boolean> {
+async function beginSeal(metadata: Metadata, target: SegmentTarget): Promise<boolean> {
   const partition = metadata.state.partitions.get(target.partition);
   // A retry needs no new Raft entry.
   if (partition && segmentOf(partition, target.segment)?.isSealing) return true;
@@ -233,19 +233,19 @@ function fenceReplicas(
 ): Promise<NodeFenceResponse[]> {
   const responses: NodeFenceResponse[] = [];
   const { replicas, permanentlyLost } = replicaSetOf(info, deps.metadata);
-  let left = replicas.length;
+  let pending = replicas.length;
   return new Promise((resolve) => {
     const finish = () => {
-      limit.cancel();
+      timeout.cancel();
       straggler?.cancel();
       resolve([...responses]);
     };
-    const limit = deps.timers.after(FENCE_TIMEOUT_MS, finish);
+    const timeout = deps.timers.after(FENCE_TIMEOUT_MS, finish);
     let straggler: Timer | undefined;
     for (const node of replicas) {
       deps.link.fence(node, target).then((response) => {
         responses.push({ node, ...response });
-        if (--left === 0) return finish();
+        if (--pending === 0) return finish();
         const decision = decideSeal(responses, { replicas, permanentlyLost });
         if (decision && !decision.mayHaveLost) {
           straggler ??= deps.timers.after(STRAGGLER_MS, () => finish());
@@ -256,7 +256,7 @@ function fenceReplicas(
           node,
           reason: error.message,
         });
-        if (--left === 0) finish();
+        if (--pending === 0) finish();
       });
     }
   });

@@ -38,10 +38,10 @@ export class AggregatedLog<Kind extends string> {
     this.#texts = texts;
   }
 
-  add(kind: Kind, { partition, segment }: SegmentTarget, more: LogFields): void {
+  add(kind: Kind, { partition, segment }: SegmentTarget, fields: LogFields): void {
     const waiting = this.#waiting.get(kind) ?? { events: [], count: 0 };
     this.#waiting.set(kind, waiting);
-    if (waiting.count++ < LINES_MAX) waiting.events.push({ partition, segment, ...more });
+    if (waiting.count++ < LINES_MAX) waiting.events.push({ partition, segment, ...fields });
     this.#timer ??= this.#clock.after(BATCH_INTERVAL_MS, () => this.flush());
   }
 

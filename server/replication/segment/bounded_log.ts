@@ -49,14 +49,14 @@ export class BoundedLog {
 
   /** Reads at least one record. `position` must be the start of a record before the bound. */
   async readAt(position: number, limits: ReadLimits): Promise<ReadResult> {
-    this.#mustHave(position);
+    this.#requirePosition(position);
     const maxRecords = Math.min(limits.maxRecords ?? Infinity, this.length - position);
     const read = () => this.#source.read(position, { ...limits, maxRecords });
     let result = await read();
     // The record may be committed on other replicas before it is written locally.
     if (result.count === 0) result = await this.#source.sync().then(read);
     const isInside = result.firstPosition === position && position + result.count <= this.length;
-    if (result.count === 0 || !isInside) throw this.#lacks(position);
+    if (result.count === 0 || !isInside) throw this.#missingError(position);
     return result;
   }
 
@@ -68,7 +68,7 @@ export class BoundedLog {
 
   /** Returns the disk location of the records from `position` on, or `null` if only {@link readAt} can read them. */
   async locateAt(position: number): Promise<LocatedFrames | null> {
-    this.#mustHave(position);
+    this.#requirePosition(position);
     return await this.#source.locate?.(position, this.length) ?? null;
   }
 
@@ -84,17 +84,19 @@ export class BoundedLog {
       if (last === null || last.position < this.length) return last && last.payload;
     }
     throw new UnavailableError(
-      `the local replica does not yet match the segment's sealed length ${this.length}`,
+      `the local replica has ${source.endPosition} log records (${source.durablePosition} durable), but the segment was sealed at ${this.length}`,
     );
   }
 
-  #mustHave(position: number): void {
-    if (position >= Math.min(this.length, this.#source.endPosition)) throw this.#lacks(position);
+  #requirePosition(position: number): void {
+    if (position >= Math.min(this.length, this.#source.endPosition)) {
+      throw this.#missingError(position);
+    }
   }
 
-  #lacks(position: number): UnavailableError {
+  #missingError(position: number): UnavailableError {
     return new UnavailableError(
-      `the local replica has no record at position ${position} (read limit ${this.length})`,
+      `the local replica has no log record at position ${position} (the read is limited to ${this.length} log records)`,
     );
   }
 }
@@ -144,8 +146,8 @@ export async function readMessagesBefore(
  */
 function messagesIn(read: ReadResult, end: number): BoundedMessages {
   const { bytes, firstOffset } = read;
-  const isAll = read.count === read.entryCount && firstOffset + read.count <= end;
-  if (isAll) return { bytes, count: read.count, firstOffset };
+  const needsNoFilter = read.count === read.entryCount && firstOffset + read.count <= end;
+  if (needsNoFilter) return { bytes, count: read.count, firstOffset };
   const reader = new RecordReader(bytes);
   let count = 0, length = 0;
   /** The current run of records to move: `bytes[start, runEnd)`. */

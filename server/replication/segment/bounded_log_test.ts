@@ -64,10 +64,10 @@ Deno.test("BoundedLog.readLastControl() rejects a control record that arrives du
   const lastControlOf = (source: Log, length: number) =>
     clock.settle(new BoundedLog(source, length).readLastControl());
   assert.deepEqual(await lastControlOf(log, 3), Uint8Array.of(1));
-  await assert.rejects(lastControlOf(log, 4), /match the segment's sealed length 4/);
+  await assert.rejects(lastControlOf(log, 4), /but the segment was sealed at 4/);
   await assert.rejects(
     lastControlOf(withLateAppends(log), 3),
-    /match the segment's sealed length 3/,
+    /but the segment was sealed at 3/,
   );
 });
 

@@ -180,7 +180,7 @@ export function encodeStep(
 }
 
 /** The delay lists that a queue state record references. */
-export interface NamedLists {
+export interface DelayListRefs {
   /** The parts of the new lists. */
   readonly parts: readonly Uint8Array[];
   /** See {@link Control}. */
@@ -192,7 +192,7 @@ export interface NamedLists {
 /** Encodes the delay list parts and then the queue state, as records starting at `position`. */
 export function encodeQueuesRecords(
   before: Control,
-  { isChange, listsFrom, parts, position, queues }: NamedLists & {
+  { isChange, listsFrom, parts, position, queues }: DelayListRefs & {
     queues: Uint8Array;
     position: number;
   },
@@ -214,8 +214,10 @@ export function encodeQueuesRecords(
  *
  * @throws {MalformedError}
  */
-export function queuesIn(payload: Uint8Array): { bytes: Uint8Array; previousAt: number | null } {
-  const reader = tableIn(payload);
+export function decodeQueues(
+  payload: Uint8Array,
+): { bytes: Uint8Array; previousAt: number | null } {
+  const reader = bodyReaderOf(payload);
   const previousAt = payload[0] === KIND_QUEUE_CHANGES ? reader.u64() : null;
   return { bytes: reader.rest(), previousAt };
 }
@@ -242,17 +244,17 @@ export function decodeControl(
 }
 
 /** Returns a reader for the body of a record, after the common header. @throws {MalformedError} */
-export function tableIn(payload: Uint8Array): ByteReader {
+export function bodyReaderOf(payload: Uint8Array): ByteReader {
   const reader = new ByteReader(payload);
   readControl(reader, NO_TRANSACTIONS);
   return reader;
 }
 
 /** Decodes a transaction's begin or end. Returns `null` for other kinds of records. @throws {MalformedError} */
-export function stepIn(payload: Uint8Array): TransactionStep | null {
+export function decodeStep(payload: Uint8Array): TransactionStep | null {
   const kind = payload[0];
   if (kind !== KIND_BEGINS && kind !== KIND_ENDED) return null;
-  return { ...STEP.read(tableIn(payload)), isBegin: kind === KIND_BEGINS };
+  return { ...STEP.read(bodyReaderOf(payload)), isBegin: kind === KIND_BEGINS };
 }
 
 function readControl(reader: ByteReader, inherited: TransactionSummary): Control {

@@ -81,9 +81,9 @@ export class SharedDigests {
   /** Returns the log's digest. Throws like {@link digestOf}. */
   of(log: Log): Promise<Digest> {
     const startMs = this.#clock.nowMs();
-    const before = this.#cached.get(log);
-    const isValid = before?.length === log.endPosition && log.damage.length === 0;
-    if (isValid && startMs < before.untilMs) return before.digest;
+    const previous = this.#cached.get(log);
+    const isValid = previous?.length === log.endPosition && log.damage.length === 0;
+    if (isValid && startMs < previous.untilMs) return previous.digest;
     const digest = digestOf(log, this.#crc32c);
     const cached = { length: log.endPosition, digest, untilMs: Infinity };
     this.#cached.set(log, cached);

@@ -27,7 +27,7 @@ Deno.test("digestOf() throws if the log is truncated during the read", async () 
       });
     },
   };
-  await assert.rejects(digestOf(fake<Log>(log), crc32cByTables), /no record at position 1/);
+  await assert.rejects(digestOf(fake<Log>(log), crc32cByTables), /no log record at position 1/);
 });
 
 Deno.test("SharedDigests reads a log once for all requests during or shortly after the read", async () => {

@@ -49,7 +49,7 @@ import { SEQUENCE_MODULUS } from "../../records/mod.ts";
 import { fairCap } from "../../quotas/mod.ts";
 
 /** Number of batches retained per producer. Kafka's idempotent clients have at most this many in flight. */
-export const KNOWN_BATCHES = 5;
+export const BATCHES_MAX = 5;
 /** Idle time after which a producer expires, in milliseconds. */
 const PRODUCER_EXPIRY_MS = 24 * 3600 * 1000;
 /** Above this number of producers, idle ones expire after {@link PRODUCER_IDLE_MS_MIN}. */
@@ -63,7 +63,7 @@ export const PRODUCER_IDLE_MS_MIN: number = 3600 * 1000;
  */
 const FINISHED_RETAINED = 1000;
 const FINISHED_MS_MAX = 300_000;
-/** Maximum number of producers. Above it, the longest-idle producers of the users with the most are evicted. */
+/** Maximum number of producers. Above it, the users with the most producers lose their longest-idle ones. */
 export const PRODUCERS_MAX = 100_000;
 /** Number of new producers that triggers an expiry scan. */
 const SWEEP_EVERY = 10_000;
@@ -109,7 +109,7 @@ export interface ProducerTransaction {
 }
 
 /** A producer's latest transaction in this partition. */
-export interface KnownTransaction {
+export interface LatestTransaction {
   readonly number: TransactionNumber;
   /** The producer epoch of its batches while it is open, and afterwards of its end. Older epochs are fenced. */
   readonly epoch: number;
@@ -119,8 +119,8 @@ export interface KnownTransaction {
   readonly sinceMs: number;
 }
 
-/** The encoding of a {@link KnownTransaction}, in which `sinceMs` is an age. */
-const STORED_TRANSACTION = struct<KnownTransaction>({
+/** The encoding of a {@link LatestTransaction}, in which `sinceMs` is an age. */
+const STORED_TRANSACTION = struct<LatestTransaction>({
   number: bigU64,
   epoch: u32,
   openFrom: orNull(u64),
@@ -128,7 +128,7 @@ const STORED_TRANSACTION = struct<KnownTransaction>({
 });
 
 /** A batch in the log, linked to the same producer's previous batch. */
-interface KnownBatch {
+interface RetainedBatch {
   readonly epoch: number;
   readonly sequence: number;
   readonly messages: number;
@@ -137,7 +137,7 @@ interface KnownBatch {
   readonly appendMs: number;
   /** See {@link ProducerTable.allowGaps}. */
   mayLeaveGap: boolean;
-  before: KnownBatch | null;
+  before: RetainedBatch | null;
 }
 
 interface Producer {
@@ -146,8 +146,8 @@ interface Producer {
   /** Identifies the owning user. 0 if there is none, or if the producer was replayed from the log after a snapshot. */
   tag: number;
   /** The latest batch, or `null` if only the end of a transaction is recorded. */
-  last: KnownBatch | null;
-  transaction: KnownTransaction | null;
+  last: RetainedBatch | null;
+  transaction: LatestTransaction | null;
 }
 
 /** The producer state of one open segment. Owned by `BatchAppender`. All `nowMs` values use one monotonic clock. */
@@ -220,7 +220,7 @@ export class ProducerTable {
   }
 
   /** Returns a producer's latest transaction, or `null` if none is recorded. */
-  transactionOf(producerId: bigint): KnownTransaction | null {
+  transactionOf(producerId: bigint): LatestTransaction | null {
     return this.#producers.get(producerId)?.transaction ?? null;
   }
 
@@ -228,7 +228,7 @@ export class ProducerTable {
    * Whether a transactional batch would begin a transaction. ⛔ A batch with a higher epoch doesn't continue the open
    * one: under KIP-890, a producer begins its next transaction while the previous marker is still in flight.
    */
-  isFirst(batch: SequencedBatch): boolean {
+  beginsTransaction(batch: SequencedBatch): boolean {
     const producer = this.#producers.get(batch.producerId);
     if (producer === undefined) return true;
     if (batch.producerEpoch < epochOf(producer) || findDuplicate(producer, batch) !== null) {
@@ -313,7 +313,7 @@ export class ProducerTable {
   }
 
   /** Adds a batch during log replay, without validation. */
-  found(batch: SequencedBatch, at: { offset: number; nowMs: number }): void {
+  replay(batch: SequencedBatch, at: { offset: number; nowMs: number }): void {
     const producer = this.#add(this.#producers.get(batch.producerId), batch, at);
     this.#batches -= dropOld(producer);
   }
@@ -338,7 +338,7 @@ export class ProducerTable {
   write(writer: ByteWriter, nowMs: number): void {
     writer.u32(this.size);
     for (const { id, lastSeenMs, last, tag, transaction } of this.#producers.values()) {
-      const batches = knownBatches(last);
+      const batches = retainedBatches(last);
       bigU64.write(writer, id);
       writer.u32(Math.max(0, Math.floor((nowMs - lastSeenMs) / 1000)));
       const hasTimes = batches.some(({ appendMs }) => appendMs >= 0);
@@ -385,7 +385,7 @@ export class ProducerTable {
         };
         const offset = reader.u64();
         const maxTimestampMs = (count & HAS_TIMES) === 0 ? -1 : reader.u64() - 1;
-        table.found({ ...batch, hasAppendTime: true, maxTimestampMs }, {
+        table.replay({ ...batch, hasAppendTime: true, maxTimestampMs }, {
           offset,
           nowMs: lastSeenMs,
         });
@@ -491,10 +491,10 @@ function describe(producer: Producer, nowMs: number): ProducerDescription {
 }
 
 /** Finds the original of a duplicate among the retained batches of the producer's current epoch. */
-function findDuplicate({ last }: Producer, batch: SequencedBatch): KnownBatch | null {
+function findDuplicate({ last }: Producer, batch: SequencedBatch): RetainedBatch | null {
   if (batch.producerEpoch !== last?.epoch) return null;
-  let retained: KnownBatch | null = last;
-  for (let i = 0; i < KNOWN_BATCHES && retained?.epoch === last.epoch; i++) {
+  let retained: RetainedBatch | null = last;
+  for (let i = 0; i < BATCHES_MAX && retained?.epoch === last.epoch; i++) {
     if (retained.sequence === batch.baseSequence && retained.messages === batch.recordCount) {
       return retained;
     }
@@ -528,27 +528,27 @@ function validateSequence({ id, last, transaction }: Producer, batch: SequencedB
   );
 }
 
-/** Drops all but the last {@link KNOWN_BATCHES} batches. Returns the number dropped. */
+/** Drops all but the last {@link BATCHES_MAX} batches. Returns the number dropped. */
 function dropOld({ last }: Producer): number {
-  let retained: KnownBatch | null = last;
-  for (let i = 1; i < KNOWN_BATCHES && retained !== null; i++) retained = retained.before;
+  let retained: RetainedBatch | null = last;
+  for (let i = 1; i < BATCHES_MAX && retained !== null; i++) retained = retained.before;
   if (retained === null) return 0;
   const dropped = lengthOf(retained.before);
   retained.before = null;
   return dropped;
 }
 
-function lengthOf(last: KnownBatch | null): number {
+function lengthOf(last: RetainedBatch | null): number {
   let length = 0;
   for (let retained = last; retained !== null; retained = retained.before) length++;
   return length;
 }
 
 /** Returns the retained batches of the producer's current epoch, oldest first. */
-function knownBatches(last: KnownBatch | null): KnownBatch[] {
-  const batches: KnownBatch[] = [];
-  let retained: KnownBatch | null = last;
-  while (batches.length < KNOWN_BATCHES && retained !== null && retained.epoch === last?.epoch) {
+function retainedBatches(last: RetainedBatch | null): RetainedBatch[] {
+  const batches: RetainedBatch[] = [];
+  let retained: RetainedBatch | null = last;
+  while (batches.length < BATCHES_MAX && retained !== null && retained.epoch === last?.epoch) {
     batches.push(retained);
     retained = retained.before;
   }

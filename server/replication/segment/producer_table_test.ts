@@ -7,7 +7,7 @@ import {
 } from "../../common/mod.ts";
 import { ByteReader, ByteWriter, MalformedError } from "../../../world/mod.ts";
 import {
-  KNOWN_BATCHES,
+  BATCHES_MAX,
   OPEN_TRANSACTIONS_MAX,
   PRODUCERS_RETAINED,
   ProducerTable,
@@ -59,7 +59,7 @@ Deno.test("ProducerTable recognizes the last five batches of a producer, and rej
     120,
   ]);
   assert.throws(() => log.append(batchOf(0, 10)), OutOfOrderSequenceError);
-  assert.equal(KNOWN_BATCHES, 5);
+  assert.equal(BATCHES_MAX, 5);
 });
 
 Deno.test("ProducerTable rejects a gap, and a duplicate with a different length", () => {
@@ -167,7 +167,7 @@ Deno.test("ProducerTable makes the same decisions as a scan of the complete log"
         ? { ...repeated }
         : batchOf(next + (back < 0 ? 1 : 0), messages, { id, epoch });
       const inEpoch = own.filter(({ producerEpoch }) => producerEpoch === last!.producerEpoch);
-      const expected = inEpoch.slice(-KNOWN_BATCHES).find((known) =>
+      const expected = inEpoch.slice(-BATCHES_MAX).find((known) =>
         known.producerEpoch === batch.producerEpoch && known.baseSequence === batch.baseSequence &&
         known.recordCount === batch.recordCount
       )?.offset;
@@ -210,7 +210,7 @@ Deno.test("ProducerTable limits open transactions, and reports the oldest", () =
 Deno.test("ProducerTable.expire() quickly drops many producers whose transactions have fenced all their batches", () => {
   const table = new ProducerTable();
   for (let id = 0n; id < 2000n; id++) {
-    table.found(batchOf(0, 1, { id }), { offset: 0, nowMs: 0 });
+    table.replay(batchOf(0, 1, { id }), { offset: 0, nowMs: 0 });
     const ended = { producerId: id, producerEpoch: id < 10n ? 0 : 1, transaction: 9n };
     table.recordTransaction(ended, { openFrom: null, nowMs: 0 });
   }

@@ -8,7 +8,7 @@
 import { RecordReader } from "../../../storage/mod.ts";
 import { UnavailableError } from "../../common/mod.ts";
 import { BoundedLog, type LogSource } from "./bounded_log.ts";
-import { type AbortedRange, type AbortList, decodeControl, stepIn } from "./control_record.ts";
+import { type AbortedRange, type AbortList, decodeControl, decodeStep } from "./control_record.ts";
 
 /** Number of ranges at which a result ends with a continuation position. The last record's ranges may exceed it. */
 const RANGES_MAX = 16 * 1024;
@@ -51,7 +51,7 @@ async function lastListOf(log: BoundedLog): Promise<number | null> {
 async function listAt(log: BoundedLog, position: number): Promise<AbortList> {
   const { bytes } = await log.readAt(position, { maxBytes: 1, maxRecords: 1 });
   const reader = new RecordReader(bytes);
-  const aborts = reader.next() && reader.isControl ? stepIn(reader.payload())?.aborts : null;
+  const aborts = reader.next() && reader.isControl ? decodeStep(reader.payload())?.aborts : null;
   if (aborts) return aborts;
   throw new UnavailableError(`the local replica has no abort record at position ${position} yet`);
 }

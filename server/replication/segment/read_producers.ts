@@ -10,7 +10,7 @@ import { assertLocal } from "../../../world/mod.ts";
 import { READ_BYTES_MAX } from "../../common/mod.ts";
 import { decodeBatchHeader } from "../../records/mod.ts";
 import type { BoundedLog } from "./bounded_log.ts";
-import { decodeControl, stepIn, tableIn } from "./control_record.ts";
+import { bodyReaderOf, decodeControl, decodeStep } from "./control_record.ts";
 import { ProducerTable } from "./producer_table.ts";
 
 /** Describes a sealed segment whose producer state is requested. */
@@ -58,12 +58,12 @@ export async function replayProducers(
     let offset = baseOffset + read.firstOffset;
     while (reader.next()) {
       if (table === null) {
-        table = ProducerTable.read(tableIn(reader.payload()), tableMs);
+        table = ProducerTable.read(bodyReaderOf(reader.payload()), tableMs);
       } else if (reader.isBatch) {
         const header = decodeBatchHeader(reader.bytes, reader.start);
-        if (header.producerId >= 0n) table.found(header, { offset, nowMs });
+        if (header.producerId >= 0n) table.replay(header, { offset, nowMs });
       } else if (reader.isControl) {
-        const step = stepIn(reader.payload());
+        const step = decodeStep(reader.payload());
         if (step !== null) {
           table.recordTransaction(step, { openFrom: step.isBegin ? offset : null, nowMs });
         }

@@ -7,7 +7,7 @@
 import { RecordReader } from "../../../storage/mod.ts";
 import { assertLocal, joinBytes } from "../../../world/mod.ts";
 import type { BoundedLog } from "./bounded_log.ts";
-import { decodeControl, queuesIn } from "./control_record.ts";
+import { decodeControl, decodeQueues } from "./control_record.ts";
 
 /**
  * Returns the content of the record at `position`, or of the last queue state record if `position` is `null`. The
@@ -28,7 +28,7 @@ export async function readQueues(log: BoundedLog, position: number | null): Prom
       reader.next() && reader.isControl,
       "a queue state position must reference a control record",
     );
-    const { bytes, previousAt } = queuesIn(reader.payload());
+    const { bytes, previousAt } = decodeQueues(reader.payload());
     assertLocal(previousAt === null || previousAt < at, "a change record must link backward");
     chain.push(bytes.slice());
     at = previousAt;
@@ -37,7 +37,7 @@ export async function readQueues(log: BoundedLog, position: number | null): Prom
 }
 
 /** Identifies a record in a sealed segment of this length. A `null` position selects the last queue state record. */
-export interface SealedQueues {
+export interface QueueRecordQuery {
   readonly length: number;
   readonly position: number | null;
 }

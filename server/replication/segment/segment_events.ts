@@ -22,13 +22,13 @@ export interface SegmentEvents {
 }
 
 /** Identifies a segment. */
-interface Where {
+interface SegmentId {
   partition: string;
   segment: number;
 }
 
 /** The state of a segment's log at node startup. */
-export interface HeldLog extends Where {
+export interface StartupLog extends SegmentId {
   length: number;
   entries: number;
   isCertain: boolean;
@@ -42,7 +42,7 @@ export interface ReceivedFenceResponse {
 }
 
 /** An event of one segment. Lengths and positions include control records. */
-export type EventOfSegment =
+export type SegmentEventBody =
   /** `OpenWriter`: this node epoch starts to write the segment, whose log has this length. */
   | { kind: "openWriter"; length: number }
   /** `AppendMessage`, `Consume`: the segment writer appends. */
@@ -101,21 +101,21 @@ export type EventOfSegment =
 
 /** Any event of a node. */
 export type SegmentEvent =
-  | EventOfSegment & Where
+  | SegmentEventBody & SegmentId
   /** `Restart`: a process starts with these logs on disk. `run` is its node epoch. */
   | {
     kind: "restart";
     run: string;
     incarnation: string;
     durability: Durability;
-    logs: HeldLog[];
+    logs: StartupLog[];
   }
   /**
    * `Restart`: the persisted fences and uncertain segments. If `isCertain` is false, all segments are uncertain.
    */
-  | { kind: "remember"; fenced: Where[]; uncertain: Where[]; isCertain: boolean }
+  | { kind: "remember"; fenced: SegmentId[]; uncertain: SegmentId[]; isCertain: boolean }
   /** `Restart`: the node has determined its uncertain segments. */
-  | { kind: "ready"; uncertain: Where[] }
+  | { kind: "ready"; uncertain: SegmentId[] }
   /** `RefreshLease`: whether this node may now append to the segments that it leads according to its metadata. */
   | { kind: "refreshLease"; isHeld: boolean }
   /** `CommitCommand`, `Learn`: the command at this index was applied. `isDone` is false if it was rejected. */
@@ -131,12 +131,12 @@ export function restartEvent(
   logs: readonly Log[],
   start: { run: string; incarnation: string; durability: Durability },
 ): SegmentEvent {
-  const held = logs.flatMap((log) => {
+  const startupLogs = logs.flatMap((log) => {
     const target = parseSegmentLogName(log.name);
     const { endPosition: length, endOffset: entries, certain: isCertain } = log;
     return target && !target.generation ? [{ ...target, length, entries, isCertain }] : [];
   });
-  return { kind: "restart", ...start, logs: held };
+  return { kind: "restart", ...start, logs: startupLogs };
 }
 
 /** Returns the event for an installed metadata snapshot. */
@@ -154,7 +154,7 @@ export function restoreEvent(index: number, state: MetadataState): SegmentEvent 
 }
 
 /** Emits the events of one segment. `undefined` if there is no listener. */
-export type SegmentEmitter = ((event: EventOfSegment) => void) | undefined;
+export type SegmentEmitter = ((event: SegmentEventBody) => void) | undefined;
 
 /** Returns the emitter for a segment. Compacted logs have none, because the specification doesn't model them. */
 export function emitterOf(events: SegmentEvents | undefined, where: SegmentTarget): SegmentEmitter {

@@ -54,7 +54,7 @@ export type Manifests = (
 ) => Promise<RangeSegments>;
 
 /** Reads the manifest of a folded range. Throws if `manifests` is `undefined`, as on a node without a bucket. */
-export async function mustReadManifest(
+export async function requireManifest(
   manifests: Manifests | undefined,
   ...[folded, options]: Parameters<Manifests>
 ): Promise<RangeSegments> {

@@ -12,7 +12,7 @@ import {
   type OffsetRecord,
 } from "../../../server/features/groups/offsets/mod.ts";
 import { decodeBatchHeader, isAbortMarker, messagesOf } from "../../../server/records/mod.ts";
-import { type SegmentEvent, stepIn } from "../../../server/replication/segment/mod.ts";
+import { decodeStep, type SegmentEvent } from "../../../server/replication/segment/mod.ts";
 import {
   decodeTransactionChange,
   offsetKey,
@@ -103,7 +103,7 @@ function bornName({ topicEpoch, partition }: PartitionWithEpoch): string {
 /** Decodes the steps in a partition's record. */
 function stepsIn(reader: RecordReader): Step[] {
   if (reader.isControl) {
-    const step = stepIn(reader.payload());
+    const step = decodeStep(reader.payload());
     if (step === null) return [];
     const { isBegin, producerEpoch: epoch, producerId, transaction } = step;
     return [{ kind: isBegin ? "begins" : "ended", producerId, epoch, transaction }];

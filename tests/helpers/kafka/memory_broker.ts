@@ -238,7 +238,7 @@ export class MemoryBroker implements Partial<Broker> {
     return this.describeTopics().find((topic) => topic.topicId === topicId)?.name ?? null;
   }
 
-  showsCursor(): boolean {
+  isOffsetVisible(): boolean {
     return true;
   }
 

@@ -31,7 +31,7 @@ export class TestClient extends KafkaConnection {
     {
       access = testAccess(broker),
       delayMs = () => 0,
-      letPass = () => {},
+      beginExemption = () => {},
       maxFrameBytes = 1e6,
       ...budgets
     }:
@@ -39,7 +39,7 @@ export class TestClient extends KafkaConnection {
       & {
         access?: Access;
         delayMs?: (responseBytes: number) => number;
-        letPass?: () => void;
+        beginExemption?: () => void;
         maxFrameBytes?: number;
       } = {},
   ) {
@@ -48,7 +48,7 @@ export class TestClient extends KafkaConnection {
     this.#own = own;
     const clock = new RealClock();
     this.session = new KafkaSession({
-      connection: Object.assign(new ClientConnection(served), { delayMs, letPass }),
+      connection: Object.assign(new ClientConnection(served), { delayMs, beginExemption }),
       listener: 0,
       guard: testGuard(clock),
       acceptedMs: clock.nowMs(),

@@ -100,7 +100,7 @@ export async function openWriter(
 /** Appends records of any kind, as `BatchAppender` does. Resolves with the base offset. */
 export async function appendTo(writer: SegmentWriter, records: RecordBatch): Promise<number> {
   for (let wait = writer.mustWait(); wait !== null; wait = writer.mustWait()) await wait;
-  writer.mustHaveCapacityFor(records.bytes.length);
+  writer.requireCapacityFor(records.bytes.length);
   return await new Promise((resolve, reject) =>
     writer.appendAtomically({ resolve, reject }, records)
   );

@@ -12,7 +12,7 @@ const KIB = 1024;
 export const TINY_LIMITS: StorageLimits = {
   fileBytesMin: 32 * KIB,
   fileBytesMax: 64 * KIB,
-  fileShare: 4,
+  fileSizeDivisor: 4,
   fileSpareBytes: 0,
   freeBytesRetained: 8 * KIB,
   extentBytesMin: 4 * KIB,

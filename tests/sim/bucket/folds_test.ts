@@ -17,7 +17,7 @@ import { isFolded, lastNumberOf } from "../../../server/metadata/mod.ts";
 import {
   Backup,
   findMissing,
-  leavingInBucket,
+  planInPlace,
   planRestore,
   readCommitted,
   restore,
@@ -115,7 +115,7 @@ async function folding(
       machine.wipe(null);
       const disk = machine.drive.mount(), random = new SeededRandom(`restore ${seed}`);
       const whole = await clock.settle(plan());
-      const chosen = download === "all" ? whole : await clock.settle(leavingInBucket(whole));
+      const chosen = download === "all" ? whole : await clock.settle(planInPlace(whole));
       const options = { nodeId: 1, limits: shape.storage };
       const { holes } = await clock.settle(restore(chosen, { disk, clock, random }, options));
       await clock.settle(disk.close());

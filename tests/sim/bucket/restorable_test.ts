@@ -194,7 +194,7 @@ test(
     await site.checkFails(STOPPED);
     await clone.checkFails(STOPPED);
     await site.mustHaveOneHistory(clone);
-    await assert.rejects(site.dump(), /is closed: .*may belong to the clone/);
+    await assert.rejects(site.dump(), /receives uploads: .*may belong to the clone/);
     // The conflict persists even if its evidence is deleted from the bucket.
     clone.end();
     for (const part of ["claims/", "restore-points/", "segments/"]) {

@@ -7,7 +7,7 @@
 import { errorCodeOf } from "../../../server/common/mod.ts";
 import {
   Backup,
-  leavingInBucket,
+  planInPlace,
   planRestore,
   restore,
   type RestorePlan,
@@ -65,7 +65,7 @@ export class RestoredSite extends Site {
   async restore(plan: RestorePlan): Promise<number> {
     const { drive } = this.machines[0]!;
     const world = { disk: drive.mount(), clock: this.clock, random: this.random, crc32c };
-    const chosen = this.random.chance(0.5) ? leavingInBucket(plan) : Promise.resolve(plan);
+    const chosen = this.random.chance(0.5) ? planInPlace(plan) : Promise.resolve(plan);
     const options = { nodeId: 1, limits: this.shape.storage };
     const restored = chosen.then((plan) => restore(plan, world, options));
     const { holes } = await this.settle("the restore ends", restored);

@@ -28,7 +28,7 @@ export async function reviewBucket(client: S3Client, prefix: string): Promise<St
   const lock = await readConfiguration(client, "object-lock");
   const rules = enabledRules(lifecycle ?? "");
   // A rule with a longer prefix or a size filter covers only some of the objects.
-  const covering = rules.filter((rule) =>
+  const coveringRules = rules.filter((rule) =>
     prefix.startsWith(textIn(rule, "Prefix")) && !rule.includes("<ObjectSize")
   );
   const findings = rules.flatMap((rule) => describeHarm(rule, prefix) ?? [])
@@ -38,13 +38,13 @@ export async function reviewBucket(client: S3Client, prefix: string): Promise<St
       advice:
         "Remove the rule, or limit it to other prefixes. Restore points depend on old objects",
     }));
-  if (lifecycle === null) findings.push(unreadable("lifecycle rules", "GetLifecycleConfiguration"));
-  else if (!covering.some((rule) => rule.includes("<AbortIncompleteMultipartUpload"))) {
+  if (lifecycle === null) findings.push(notChecked("lifecycle rules", "GetLifecycleConfiguration"));
+  else if (!coveringRules.some((rule) => rule.includes("<AbortIncompleteMultipartUpload"))) {
     const text = "no lifecycle rule aborts incomplete multipart uploads, which a crash can leave";
     findings.push({ status: "warn", text, advice: LIFECYCLE_ADVICE });
   }
-  findings.push(versioningFinding(versioning, covering));
-  if (lock === null) findings.push(unreadable("Object Lock", "GetBucketObjectLockConfiguration"));
+  findings.push(versioningFinding(versioning, coveringRules));
+  if (lock === null) findings.push(notChecked("Object Lock", "GetBucketObjectLockConfiguration"));
   else if (lock.includes("<DefaultRetention")) {
     const years = textIn(lock, "Years");
     const period = years ? `${years} years` : `${textIn(lock, "Days")} days`;
@@ -85,7 +85,7 @@ export function reviewFeatures(features: WriteFeatures, settings: S3Settings): S
 }
 
 function versioningFinding(xml: string | null, rules: readonly string[]): StoreFinding {
-  if (xml === null) return unreadable("versioning", "GetBucketVersioning");
+  if (xml === null) return notChecked("versioning", "GetBucketVersioning");
   const status = textIn(xml, "Status");
   if (status === "") {
     return { status: "ok", text: "versioning is off, so deletions are permanent" };
@@ -106,7 +106,7 @@ function versioningFinding(xml: string | null, rules: readonly string[]): StoreF
   return { status: "warn", text, advice: LIFECYCLE_ADVICE };
 }
 
-function unreadable(what: string, permission: string): StoreFinding {
+function notChecked(what: string, permission: string): StoreFinding {
   const advice = `Allow s3:${permission}, or check the setting in the object store's console`;
   return { status: "warn", text: `not checked: ${what}`, advice };
 }
@@ -131,8 +131,8 @@ function enabledRules(xml: string): string[] {
 
 /** Describes how a lifecycle rule deletes or archives objects under `prefix`. Returns `null` if it does neither. */
 function describeHarm(rule: string, prefix: string): string | null {
-  const own = textIn(rule, "Prefix");
-  if (!own.startsWith(prefix) && !prefix.startsWith(own)) return null;
+  const rulePrefix = textIn(rule, "Prefix");
+  if (!rulePrefix.startsWith(prefix) && !prefix.startsWith(rulePrefix)) return null;
   const when = (xml: string) =>
     textIn(xml, "Days") ? `after ${textIn(xml, "Days")} days` : `on ${textIn(xml, "Date")}`;
   const effects = [

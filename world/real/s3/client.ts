@@ -23,7 +23,7 @@ const RETRIES_MAX = 3;
 /** Time after the first attempt beyond which a request is not retried, in milliseconds. */
 const ATTEMPTS_MS_MAX = 40_000;
 /** A request times out after this time without progress, in milliseconds. */
-const STALLED_MS = 15_000;
+const STALL_TIMEOUT_MS = 15_000;
 /** Additional time for a body in the kernel's send buffer to drain over a slow link, in milliseconds. */
 const DRAIN_MS = 45_000;
 /** Clock skew (ms) above which requests are signed with the server's time. S3 tolerates 15 minutes. */
@@ -143,8 +143,8 @@ export class S3Client {
       let failure: ObjectStoreError;
       try {
         const response = await this.#exchange(request, { route, credentials });
-        const xml = errorIn(response, request);
-        this.#learnFrom(response, { route, xml });
+        const xml = errorBodyOf(response, request);
+        this.#adoptHints(response, { route, xml });
         if (xml === null) return response;
         failure = new S3Error(what, { ...response, xml }, { request, settings: route.settings });
       } catch (error) {
@@ -216,16 +216,16 @@ export class S3Client {
     }).sign();
     signedRequest.headers.set("accept-encoding", "identity");
     const abort = new AbortController();
-    let limit: Timer | undefined;
-    const allow = (moreMs: number) => {
+    let timer: Timer | undefined;
+    const rearm = (moreMs: number) => {
       if (abort.signal.aborted) return;
-      const text = `no response within ${(STALLED_MS + moreMs) / 1000} s`;
-      limit?.cancel();
-      limit = clock.after(STALLED_MS + moreMs, () => abort.abort(new Error(text)));
+      const text = `no response within ${(STALL_TIMEOUT_MS + moreMs) / 1000} s`;
+      timer?.cancel();
+      timer = clock.after(STALL_TIMEOUT_MS + moreMs, () => abort.abort(new Error(text)));
     };
-    const onSent = () => allow(workMs + (body!.length > CHUNK_BYTES ? DRAIN_MS : 0));
+    const onSent = () => rearm(workMs + (body!.length > CHUNK_BYTES ? DRAIN_MS : 0));
     try {
-      allow(workMs);
+      rearm(workMs);
       const response = await route.transport.send(signedRequest.url, {
         method,
         headers: signedRequest.headers,
@@ -233,16 +233,16 @@ export class S3Client {
         signal: abort.signal,
         onProgress: onSent,
       });
-      const bytes = await readResponseBody(response, { request, onProgress: () => allow(workMs) });
+      const bytes = await readResponseBody(response, { request, onProgress: () => rearm(workMs) });
       return { status: response.status, headers: response.headers, bytes };
     } finally {
-      limit?.cancel();
+      timer?.cancel();
       abort.abort(); // the server may have responded before it received the entire body
     }
   }
 
   /** Adopts the server's time and region from an error response, in case a mismatch caused the error. */
-  #learnFrom({ headers }: S3Response, { route, xml }: { route: Route; xml: string | null }): void {
+  #adoptHints({ headers }: S3Response, { route, xml }: { route: Route; xml: string | null }): void {
     if (xml === null) return;
     const aheadMs = Date.parse(headers.get("date") ?? "") - this.#serverMs();
     if (Math.abs(aheadMs) > SKEW_MS_MAX) this.#skewMs += aheadMs;
@@ -257,12 +257,12 @@ export function encodeKey(key: string): string {
 }
 
 /** Returns the error body, or `null` on success. ⛔ CopyObject and CompleteMultipartUpload can fail with status 200. */
-function errorIn({ bytes, status }: S3Response, { method }: S3Request): string | null {
-  const isGood = status >= 200 && status < 300;
-  if (isGood && method === "GET") return null;
+function errorBodyOf({ bytes, status }: S3Response, { method }: S3Request): string | null {
+  const isSuccess = status >= 200 && status < 300;
+  if (isSuccess && method === "GET") return null;
   const xml = new TextDecoder().decode(bytes);
   // A DeleteObjects result has an `Error` element for each failed key.
-  return isGood && (!/<Error[\s>]/.test(xml) || /<DeleteResult[\s>]/.test(xml)) ? null : xml;
+  return isSuccess && (!/<Error[\s>]/.test(xml) || /<DeleteResult[\s>]/.test(xml)) ? null : xml;
 }
 
 /** Whether a retry may succeed. */

@@ -18,7 +18,7 @@ import { reasonOf, type Transport } from "./transport.ts";
 /** Minimum time between a failed lookup and the next one, in milliseconds. */
 const BACKOFF_MS = 5000;
 /** Minimum interval between lookups that rejected requests trigger, in milliseconds. */
-const REPLACE_MS = 60_000;
+const REFRESH_INTERVAL_MS = 60_000;
 const LOOKUP_TIMEOUT_MS = 30_000;
 const REQUEST_TIMEOUT_MS = 8000;
 /** Maximum number of hung lookups. The SDK cannot cancel a `credential_process`, so they would accumulate. */
@@ -66,7 +66,7 @@ export class CredentialSource {
     if (accessKeyId) {
       const secretAccessKey = environment("AWS_SECRET_ACCESS_KEY");
       const sessionToken = environment("AWS_SESSION_TOKEN") ?? "";
-      if (secretAccessKey) return validated({ accessKeyId, secretAccessKey, sessionToken });
+      if (secretAccessKey) return sanitize({ accessKeyId, secretAccessKey, sessionToken });
       throw denied("AWS_ACCESS_KEY_ID is set without a secret key", "Set AWS_SECRET_ACCESS_KEY");
     }
     if (this.#failure !== null && clock.nowMs() < this.#failure.endMs) throw this.#failure.error;
@@ -82,7 +82,7 @@ export class CredentialSource {
     const { clock, environment } = this.#deps;
     if (environment("AWS_ACCESS_KEY_ID")) return false;
     // Limit the lookups, because the usual cause is a missing permission that new credentials do not fix.
-    if (clock.nowMs() >= this.#replacement.startMs + REPLACE_MS) {
+    if (clock.nowMs() >= this.#replacement.startMs + REFRESH_INTERVAL_MS) {
       const done = this.#lookUp(null).then(() => {}, () => {});
       this.#replacement = { done, startMs: clock.nowMs() };
     }
@@ -97,7 +97,7 @@ export class CredentialSource {
     if (this.#hungLookups >= HUNG_LOOKUPS_MAX) {
       throw denied(
         `${HUNG_LOOKUPS_MAX} credential lookups are hung`,
-        "Stop the hung credential_process processes",
+        "Stop the hung processes that credential_process started",
       );
     }
     const provider = existing ?? await openProvider(this.#deps);
@@ -109,7 +109,7 @@ export class CredentialSource {
       const text = `the lookup timed out after ${LOOKUP_TIMEOUT_MS / 1000} s`;
       reject(denied(text, "Check the profile's credential_process and connectivity to STS"));
     });
-    const credentials = validated(await promise.finally(() => timer.cancel()));
+    const credentials = sanitize(await promise.finally(() => timer.cancel()));
     if (existing === null) this.#provider = provider;
     return credentials;
   }
@@ -118,9 +118,9 @@ export class CredentialSource {
 async function openProvider(deps: CredentialSourceDeps): Promise<Provider> {
   const { environment, region, transport } = deps;
   const profile = await readProfile(environment);
-  const isNamed = Boolean(environment("AWS_PROFILE"));
+  const hasNamedProfile = Boolean(environment("AWS_PROFILE"));
   // Otherwise the SDK would fall back to the host's IAM role, which is a different identity.
-  if (isNamed && profile.values === null) {
+  if (hasNamedProfile && profile.values === null) {
     const advice = `Correct AWS_PROFILE, or add the profile to ${profile.credentialsPath}`;
     throw denied(`profile ${profile.name} was not found`, advice);
   }
@@ -129,7 +129,7 @@ async function openProvider(deps: CredentialSourceDeps): Promise<Provider> {
   const { defaultProvider } = await import("@aws-sdk/credential-provider-node");
   const requestHandler = { handle: (request: SdkRequest) => sendForSdk(request, transport) };
   const provider = defaultProvider({
-    ...(isNamed && { profile: profile.name }),
+    ...(hasNamedProfile && { profile: profile.name }),
     configFilepath: profile.configPath,
     filepath: profile.credentialsPath,
     ignoreCache: true,
@@ -140,12 +140,12 @@ async function openProvider(deps: CredentialSourceDeps): Promise<Provider> {
   });
   return () =>
     provider().catch((error) => {
-      throw explain(error, { environment, profile });
+      throw explainFailure(error, { environment, profile });
     });
 }
 
 /** Names the configured credential source in the error, because the SDK reports only that all sources failed. */
-function explain(
+function explainFailure(
   error: Error,
   { environment, profile }: { environment: Environment; profile: Profile },
 ): ObjectStoreError {
@@ -170,7 +170,7 @@ function explain(
 }
 
 /** Trims and validates credentials. A mounted secret often ends with a line feed. */
-function validated(found: Credentials): Credentials {
+function sanitize(found: Credentials): Credentials {
   const accessKeyId = found.accessKeyId.trim(), sessionToken = found.sessionToken?.trim();
   // Validate here, because the runtime's error for an invalid header would quote the value.
   if (/[^ -~]/.test(`${accessKeyId}${sessionToken}`)) {

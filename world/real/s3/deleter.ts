@@ -20,7 +20,7 @@ import { elementsIn, escapeXml, textIn } from "./xml.ts";
 /** Maximum number of single-key requests in flight. */
 const REQUESTS_MAX = 16;
 /** Additional timeout for DeleteObjects, in milliseconds. */
-const BATCH_MS = 60_000;
+const BATCH_TIMEOUT_MS = 60_000;
 /** Time for which DeleteObjects is not retried after it was rejected, in milliseconds. */
 const REJECTION_BACKOFF_MS = 3_600_000;
 
@@ -43,20 +43,20 @@ export class Deleter {
 
   /** See `ObjectStore.deleteMany`. */
   async deleteMany(keys: readonly string[]): Promise<void> {
-    let left = keys;
+    let remainingKeys = keys;
     if (keys.length > 1 && this.#clock.nowMs() - this.#rejectedMs >= REJECTION_BACKOFF_MS) {
       try {
         const deleted = await this.#sendBatch(keys);
         // ⛔ Status 200 does not confirm any key. Garbage collection may delete a segment only after the restore points
         // that refer to it.
-        left = keys.filter((key) => !deleted.has(key));
+        remainingKeys = keys.filter((key) => !deleted.has(key));
       } catch (error) {
         // Do not fall back to a thousand requests if the object store is overloaded.
         if (isTransient(error as ObjectStoreError)) throw error;
         this.#rejectedMs = this.#clock.nowMs();
       }
     }
-    await this.deleteEach(left.map((key) => ({ key })));
+    await this.deleteEach(remainingKeys.map((key) => ({ key })));
   }
 
   /** Sends one request per target. After a failure it sends no more, and throws once those in flight have finished. */
@@ -103,9 +103,9 @@ export class Deleter {
       query: { delete: "" },
       headers: { "content-md5": md5, "content-type": "application/xml" },
       body,
-      workMs: BATCH_MS,
+      workMs: BATCH_TIMEOUT_MS,
     });
     const deleted = elementsIn(new TextDecoder().decode(bytes), "Deleted");
-    return new Set(deleted.map((one) => textIn(one, "Key")));
+    return new Set(deleted.map((element) => textIn(element, "Key")));
   }
 }

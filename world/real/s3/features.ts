@@ -19,7 +19,7 @@ import type { Encryption } from "./settings.ts";
 import { textIn } from "./xml.ts";
 
 /** Lifetime of a detected encryption setting, in milliseconds. The bucket's default can change. */
-const ENCRYPTION_MS = 3_600_000;
+const ENCRYPTION_TTL_MS = 3_600_000;
 /** Error codes with which an object store may reject a header without naming it. */
 const UNSUPPORTED_CODES: readonly string[] = ["InvalidArgument", "InvalidRequest"];
 
@@ -37,7 +37,7 @@ export class StoreFeatures {
   #rejectsCrc = false;
   #rejectsChecksumMode = false;
   #rejectsConditions = false;
-  #required: { encryption: Encryption; endMs: number } | null = null;
+  #detected: { encryption: Encryption; endMs: number } | null = null;
 
   constructor(client: S3Client, clock: Pick<Clock, "nowMs">) {
     this.#client = client;
@@ -47,24 +47,24 @@ export class StoreFeatures {
   /** Returns the features for the next write. */
   async current(): Promise<WriteFeatures> {
     const { checksum, conditionalWrites, encryption } = await this.#client.settings();
-    if (this.#required !== null && this.#clock.nowMs() >= this.#required.endMs) {
-      this.#required = null;
+    if (this.#detected !== null && this.#clock.nowMs() >= this.#detected.endMs) {
+      this.#detected = null;
     }
     return {
       checksum: checksum !== "auto" ? checksum : this.#rejectsCrc ? "md5" : "crc32c",
       hasConditions: conditionalWrites === "auto" && !this.#rejectsConditions,
-      encryption: typeof encryption === "string" ? this.#required?.encryption ?? null : encryption,
+      encryption: typeof encryption === "string" ? this.#detected?.encryption ?? null : encryption,
     };
   }
 
-  /** Sends the write that `make` builds. Each fallback changes one feature, so there are at most four attempts. */
+  /** Sends the write that `build` builds. Each fallback changes one feature, so there are at most four attempts. */
   async write(
-    make: (features: WriteFeatures) => S3Request | Promise<S3Request>,
+    build: (features: WriteFeatures) => S3Request | Promise<S3Request>,
   ): Promise<S3Response> {
     const first = await this.current();
     let denial: unknown = null;
     for (let features = first;;) {
-      const request = await make(features);
+      const request = await build(features);
       try {
         const response = await this.#client.send(request);
         this.#adoptFallbacks(features, first);
@@ -119,7 +119,7 @@ export class StoreFeatures {
     if (checksum !== first.checksum) this.#rejectsCrc = true;
     if (hasConditions !== first.hasConditions) this.#rejectsConditions = true;
     if (encryption !== null && encryption !== first.encryption) {
-      this.#required = { encryption, endMs: this.#clock.nowMs() + ENCRYPTION_MS };
+      this.#detected = { encryption, endMs: this.#clock.nowMs() + ENCRYPTION_TTL_MS };
     }
   }
 
@@ -131,9 +131,9 @@ export class StoreFeatures {
     const settings = await this.#client.settings();
     const { headers = {}, query = {} } = request;
     if (error.code === "AccessDenied") {
-      const mayAdd = settings.encryption === "auto" && features.encryption === null &&
+      const canAddEncryption = settings.encryption === "auto" && features.encryption === null &&
         !("uploadId" in query);
-      const encryption = mayAdd ? await this.#defaultEncryption() : null;
+      const encryption = canAddEncryption ? await this.#defaultEncryption() : null;
       return encryption && { ...features, encryption };
     }
     if (!isUnsupported(error)) return null;

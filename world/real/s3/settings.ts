@@ -77,7 +77,7 @@ export async function readSettings(environment: Environment): Promise<S3Settings
   const style = find("WALRUS_S3_ADDRESSING_STYLE", "s3.addressing_style");
   const addressingStyle = choiceOf(style, ["auto", "path", "virtual"]);
   if (addressingStyle === "virtual" && /^https?:\/\/(\[|[\d.]+([:/]|$))/.test(endpoint ?? "")) {
-    throw invalid(style!, "Use path, or an endpoint with a host name instead of an IP address");
+    throw badSetting(style!, "Use path, or an endpoint with a host name instead of an IP address");
   }
   return {
     endpoint,
@@ -102,7 +102,7 @@ export async function readProfile(environment: Environment): Promise<Profile> {
     if (!value) return `${environment("HOME") ?? ""}/.aws/${file}`;
     // The SDK treats an unreadable file as empty, which would hide incorrect permissions.
     await Deno.readFile(value).catch((error) => {
-      if (!(error instanceof Deno.errors.NotFound)) throw unreadable(variable, error);
+      if (!(error instanceof Deno.errors.NotFound)) throw unreadableFile(variable, error);
     });
     return value;
   };
@@ -137,7 +137,7 @@ function choiceOf<const T extends string>(setting: Setting | undefined, choices:
   if (setting === undefined) return choices[0]!;
   const choice = choices.find((one) => one.toLowerCase() === setting.value.toLowerCase());
   if (choice !== undefined) return choice;
-  throw invalid(setting, `Use ${choices.slice(0, -1).join(", ")} or ${choices.at(-1)}`);
+  throw badSetting(setting, `Use ${choices.slice(0, -1).join(", ")} or ${choices.at(-1)}`);
 }
 
 function endpointOf(setting: Setting | undefined): string | undefined {
@@ -148,14 +148,14 @@ function endpointOf(setting: Setting | undefined): string | undefined {
     ? "Use a URL such as https://s3.example.com, and set the keys in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
     : "Use a URL such as https://s3.example.com";
   // The value is a single URL, so redact the password even if it contains spaces.
-  const shown = value.replace(/^(\w+:\/\/)?.*@/s, "$1***@");
-  throw invalid({ name, value: shown.replace(/[?#].*/s, "?***") }, advice);
+  const redacted = value.replace(/^(\w+:\/\/)?.*@/s, "$1***@");
+  throw badSetting({ name, value: redacted.replace(/[?#].*/s, "?***") }, advice);
 }
 
 function regionOf(setting: Setting | undefined): string {
   if (setting === undefined) return "us-east-1";
   if (/^[\w.-]+$/.test(setting.value)) return setting.value;
-  throw invalid(setting, "Use a region such as eu-west-1");
+  throw badSetting(setting, "Use a region such as eu-west-1");
 }
 
 function encryptionOf(
@@ -167,27 +167,27 @@ function encryptionOf(
     return choice === "auto" || choice === "none" ? choice : { algorithm: choice };
   }
   if (choice === "none" || choice === "AES256") {
-    throw invalid(setting!, `Use aws:kms, or unset ${kmsKey.name}`);
+    throw badSetting(setting!, `Use aws:kms, or unset ${kmsKey.name}`);
   }
-  if (!/^[!-~]+$/.test(kmsKey.value)) throw invalid(kmsKey, "Use the key's ARN, id or alias");
+  if (!/^[!-~]+$/.test(kmsKey.value)) throw badSetting(kmsKey, "Use the key's ARN, id or alias");
   return { algorithm: choice === "auto" ? "aws:kms" : choice, kmsKeyId: kmsKey.value };
 }
 
 async function readCaBundle(setting: Setting | undefined): Promise<string | undefined> {
   if (setting === undefined) return undefined;
   const text = await Deno.readTextFile(setting.value).catch((error) => {
-    throw unreadable(setting.name, error);
+    throw unreadableFile(setting.name, error);
   });
   if (text.includes("-----BEGIN CERTIFICATE-----")) return text;
-  throw invalid(setting, "Specify a file with certificates in PEM format");
+  throw badSetting(setting, "Specify a file with certificates in PEM format");
 }
 
-function invalid({ name, value }: Setting, advice: string): ObjectStoreError {
+function badSetting({ name, value }: Setting, advice: string): ObjectStoreError {
   const text = `invalid value ${JSON.stringify(withoutUrlSecrets(value))} for ${name}`;
   return new ObjectStoreError("unavailable", text, { advice });
 }
 
-function unreadable(name: string, error: Error): ObjectStoreError {
+function unreadableFile(name: string, error: Error): ObjectStoreError {
   return new ObjectStoreError("unavailable", `failed to read ${name}: ${error.message}`, {
     advice: "Check the path, and that the user that runs Walrus has permission to read the file",
   });

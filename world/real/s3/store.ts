@@ -27,7 +27,7 @@ import { type UploadDeps, Uploader } from "./uploader.ts";
 import { elementsIn, textIn } from "./xml.ts";
 
 /** Additional timeout for CopyObject, in milliseconds. */
-const COPY_MS = 200_000;
+const COPY_TIMEOUT_MS = 200_000;
 /** For this time (ms) after a successful listing, a 404 from HEAD means a missing object, not a missing bucket. */
 const BUCKET_SEEN_MS = 600_000;
 /** Maximum number of list pages that one call reads. */
@@ -72,18 +72,18 @@ export class S3Store implements ObjectStore {
     const response = await this.#client.send({ method: "GET", key, headers, bytesMax }).catch(
       async (error) => {
         if (error instanceof S3Error && error.status === 416) return null;
-        throw await this.#missingOr(error, name);
+        throw await this.#translateDenial(error, name);
       },
     );
-    if (response === null) return await this.#getOutside(name, range);
+    if (response === null) return await this.#handleUnsatisfiableRange(name, range);
     const [, first, all] = /(\d+)-\d+\/(\d+)/.exec(response.headers.get("content-range") ?? "") ??
       [];
     // A server may ignore the range and send the entire object.
     const lengthBytes = Number(all ?? response.bytes.length);
     const { start, end } = resolveRange(range, { name, lengthBytes });
-    const skipped = start - Number(first ?? 0);
-    const bytes = response.bytes.subarray(skipped, skipped + end - start);
-    if (skipped >= 0 && bytes.length === end - start) return { bytes, lengthBytes };
+    const skipBytes = start - Number(first ?? 0);
+    const bytes = response.bytes.subarray(skipBytes, skipBytes + end - start);
+    if (skipBytes >= 0 && bytes.length === end - start) return { bytes, lengthBytes };
     throw new ObjectStoreError(
       "unavailable",
       `GET ${this.url}/${name}: the response does not match the requested range`,
@@ -164,9 +164,9 @@ export class S3Store implements ObjectStore {
     // A copy doesn't inherit the encryption of its source.
     await this.#features.write((features) => {
       const headers = { "x-amz-copy-source": path, ...encryptionHeaders(features) };
-      return { method: "PUT", key, headers, workMs: COPY_MS };
+      return { method: "PUT", key, headers, workMs: COPY_TIMEOUT_MS };
     }).catch(async (error) => {
-      throw await this.#missingOr(error, from);
+      throw await this.#translateDenial(error, from);
     });
     // ⛔ Verify the copy. Status 200 is sent before the copy completes, and the response body may be truncated.
     const [source, copy] = await Promise.all([this.head(from), this.head(to)]);
@@ -194,14 +194,14 @@ export class S3Store implements ObjectStore {
   }
 
   async review(scratch: string): Promise<StoreFinding[]> {
-    const aborting = await this.#uploader.tryAbort(this.#keyOf(scratch)).then(
+    const abortFinding = await this.#uploader.tryAbort(this.#keyOf(scratch)).then(
       (): StoreFinding => ({ status: "ok", text: "abort a multipart upload" }),
       ({ advice, message }: ObjectStoreError): StoreFinding => (
         { status: "warn", text: `abort a multipart upload: ${message}`, advice }
       ),
     );
     return [
-      aborting,
+      abortFinding,
       await this.#deleter.review(this.#keyOf(scratch), () => this.put(scratch, new Uint8Array(1))),
       ...reviewFeatures(await this.#features.current(), await this.#client.settings()),
       ...await reviewBucket(this.#client, this.#root),
@@ -240,7 +240,7 @@ export class S3Store implements ObjectStore {
    * S3 responds with 403 for a missing object if the caller may not list the entire bucket. ⛔ Treat that as "missing"
    * only if a listing succeeds and lacks the object. Otherwise a revoked permission would look like data loss.
    */
-  async #missingOr(error: unknown, name: string): Promise<unknown> {
+  async #translateDenial(error: unknown, name: string): Promise<unknown> {
     if (!(error instanceof S3Error) || error.code !== "AccessDenied") return error;
     if (await this.#isListed(name).catch(() => true)) return error;
     return new ObjectStoreError("missing", `${this.url}/${name} doesn't exist`);
@@ -256,7 +256,7 @@ export class S3Store implements ObjectStore {
   }
 
   /** Handles status 416 (Range Not Satisfiable). Some servers also return it if the object is smaller than `last`. */
-  async #getOutside(name: string, range: ObjectRange): Promise<ObjectBytes> {
+  async #handleUnsatisfiableRange(name: string, range: ObjectRange): Promise<ObjectBytes> {
     const head = await this.head(name);
     if (head === null) throw new ObjectStoreError("missing", `${this.url}/${name} was deleted`);
     const { start, end } = resolveRange(range, head);

@@ -56,7 +56,7 @@ export class Uploader {
   readonly #features: StoreFeatures;
   readonly #crc32c: UploadDeps["crc32c"];
   readonly #partBytes: number;
-  readonly #spare: Uint8Array[] = [];
+  readonly #spareBuffers: Uint8Array[] = [];
 
   constructor(
     client: S3Client,
@@ -94,17 +94,17 @@ export class Uploader {
           chunk = chunk.subarray(taken.length);
         }
       }
-      const rest = { bytes: buffers[0]!.subarray(0, length), crc };
-      if (upload === null) return await this.#putSingle(target, rest);
+      const lastPart = { bytes: buffers[0]!.subarray(0, length), crc };
+      if (upload === null) return await this.#putSingle(target, lastPart);
       await sending;
-      await this.#sendPart(upload, rest);
+      await this.#sendPart(upload, lastPart);
       await this.#complete({ ...upload, crc: objectCrc }, target);
     } catch (error) {
       await sending.catch(() => {});
       if (upload !== null) await this.#abort(upload).catch(() => {});
       throw error;
     } finally {
-      this.#spare.push(...buffers.slice(0, SPARE_PARTS_MAX - this.#spare.length));
+      this.#spareBuffers.push(...buffers.slice(0, SPARE_PARTS_MAX - this.#spareBuffers.length));
     }
   }
 
@@ -114,7 +114,7 @@ export class Uploader {
   }
 
   #takeBuffer(): Uint8Array {
-    return this.#spare.pop() ?? new Uint8Array(this.#partBytes);
+    return this.#spareBuffers.pop() ?? new Uint8Array(this.#partBytes);
   }
 
   async #putSingle(target: UploadTarget, part: Part): Promise<void> {

@@ -46,9 +46,9 @@ export class CorruptRestorePointError extends RestoreError {
   readonly timeMs: number;
 
   constructor(timeMs: number, cause: Error) {
-    const isExplained = cause instanceof MalformedError || cause instanceof ObjectStoreError;
+    const hasClearMessage = cause instanceof MalformedError || cause instanceof ObjectStoreError;
     const detail = cause.message.replace(/^Invariant broken: /, "expected: ").replace(/\.$/, "");
-    const reason = isExplained ? detail : `Its content is inconsistent (${detail})`;
+    const reason = hasClearMessage ? detail : `Its content is inconsistent (${detail})`;
     super(`the restore point at ${isoText(timeMs)} is unusable. ${reason}.`, { cause });
     this.timeMs = timeMs;
   }
@@ -64,9 +64,9 @@ export async function withUntrusted<T>(timeMs: number, work: () => Promise<T>): 
   try {
     return await work();
   } catch (error) {
-    const isContent = CONTENT_ERRORS.some((type) => error instanceof type);
+    const isContentError = CONTENT_ERRORS.some((type) => error instanceof type);
     const isLost = isObjectStoreError(error, "missing") || isObjectStoreError(error, "invalid");
-    throw isContent || isLost ? new CorruptRestorePointError(timeMs, error as Error) : error;
+    throw isContentError || isLost ? new CorruptRestorePointError(timeMs, error as Error) : error;
   }
 }
 
@@ -99,15 +99,15 @@ export class Backup {
   readonly #siblings: readonly FoundCluster[];
 
   private constructor(
-    parts: BackupDeps,
+    deps: BackupDeps,
     { clusterId, isClosed, restorePoints }: FoundCluster,
     siblings: readonly FoundCluster[],
   ) {
     this.#siblings = siblings;
     this.#isClosed = isClosed;
-    this.store = parts.store;
-    this.crc32c = parts.crc32c;
-    this.sha256 = parts.sha256;
+    this.store = deps.store;
+    this.crc32c = deps.crc32c;
+    this.sha256 = deps.sha256;
     this.clusterId = clusterId;
     this.restorePoints = restorePoints;
   }
@@ -122,44 +122,46 @@ export class Backup {
    * @throws {RestoreError | ObjectStoreError}
    */
   static async open(
-    parts: BackupDeps,
-    { clusterId: wanted = "", runningId }: Partial<
+    deps: BackupDeps,
+    { clusterId: requestedId = "", runningId }: Partial<
       Record<"clusterId" | "runningId", string | undefined>
     > = {},
   ): Promise<Backup> {
     // Do not retry the first request. A wrong address is more likely than a brief outage.
-    const prefixes = await parts.store.prefixes("");
-    const store = withRetries(parts), related: FoundCluster[] = [];
-    const wantedId = idOf({ clusterId: wanted });
-    for (const clusterId of prefixes.filter((name) => name.startsWith(wantedId))) {
+    const prefixes = await deps.store.prefixes("");
+    const store = withRetries(deps), related: FoundCluster[] = [];
+    const baseId = idOf({ clusterId: requestedId });
+    for (const clusterId of prefixes.filter((name) => name.startsWith(baseId))) {
       const restorePoints = await listRestorePoints(store, clusterId);
       if (restorePoints.length === 0) continue;
       const isClosed = (await store.list(closedObjectName(clusterId))).objects.length > 0;
       related.push({ clusterId, restorePoints, isClosed });
     }
-    const matching = related.filter(({ clusterId }) => clusterId.startsWith(wanted));
+    const matching = related.filter(({ clusterId }) => clusterId.startsWith(requestedId));
     const found = matching.filter((one) =>
-      one.clusterId === wanted || !one.isClosed ||
+      one.clusterId === requestedId || !one.isClosed ||
       !matching.some((other) => !other.isClosed && idOf(other) === idOf(one))
     );
     const running = found.filter((one) => idOf(one) === runningId);
-    const own = found.find(({ clusterId }) => clusterId === wanted) ??
+    const selected = found.find(({ clusterId }) => clusterId === requestedId) ??
       [found, running].find(({ length }) => length === 1)?.[0];
-    if (own !== undefined) {
-      const siblings = related.filter((one) => one !== own && idOf(one) === idOf(own));
-      return new Backup({ ...parts, store }, own, siblings);
+    if (selected !== undefined) {
+      const siblings = related.filter((one) => one !== selected && idOf(one) === idOf(selected));
+      return new Backup({ ...deps, store }, selected, siblings);
     }
     if (found.length > 1) {
-      const all = await Promise.all(found.map((one) => choiceText({ ...parts, store }, one)));
+      const all = await Promise.all(found.map((one) => describeChoice({ ...deps, store }, one)));
       throw new RestoreError(
         `${store.url} contains backups of ${found.length} clusters. Choose one: ${all.join(", ")}`,
       );
     }
-    const has = prefixes.length === 0
+    const contents = prefixes.length === 0
       ? "It is empty"
       : `It contains ${prefixes.slice(0, 5).join(", ")}`;
     throw new RestoreError(
-      `${store.url} has no completed backup${wanted && ` of cluster ${wanted}`}. ${has}. ` +
+      `${store.url} has no completed backup${
+        requestedId && ` of cluster ${requestedId}`
+      }. ${contents}. ` +
         "Use the same URL that the nodes had in --bucket",
     );
   }
@@ -185,29 +187,29 @@ export class Backup {
     // ⛔ Rule 12. A closed prefix may contain the history of a test clone, or a history that was rolled back.
     if (this.#isClosed && atMs === undefined) {
       throw new RestoreError(
-        `the prefix ${this.clusterId} is closed: its cluster was cloned, or its backup has moved to a new prefix. ` +
-          "The latest restore points may belong to the clone. Choose a time before the clone was started " +
-          `with --at, or the newest one with --at ${isoText(found.timeMs)}`,
+        `backup ${this.clusterId} no longer receives uploads: its cluster was cloned, or its backup has moved to a new prefix. ` +
+          "The latest restore points may belong to the clone. Use --at to select a time before the cluster was cloned. " +
+          `To use the latest restore point anyway, pass --at ${isoText(found.timeMs)}`,
       );
     }
     // The original prefix may be obsolete without having been closed yet. Any other open prefix is the current one, so
     // newer data elsewhere belongs to a clone.
-    const hasEnded = this.#isClosed || this.clusterId === idOf(this);
-    if (hasEnded && other !== undefined && other.timeMs > found.timeMs) {
+    const mayBeObsolete = this.#isClosed || this.clusterId === idOf(this);
+    if (mayBeObsolete && other !== undefined && other.timeMs > found.timeMs) {
       throw new RestoreError(
         `the backup had moved to a new prefix by that time. To restore from it, pass --cluster ${other.prefix}. ` +
           `For the last restore point of the old prefix, pass --at ${isoText(found.timeMs)}`,
       );
     }
     if (found.isWhole || atMs !== undefined) return found;
-    const whole = restorePoints.findLast(({ isWhole }) => isWhole);
+    const lastComplete = restorePoints.findLast(({ isWhole }) => isWhole);
     throw new RestoreError(
       "the latest restore point is partial: some partitions were unresponsive and are stale, so " +
         "transactions may be restored incompletely. " +
         `To restore it anyway, pass --at ${isoText(found.timeMs)}` +
-        (whole === undefined
+        (lastComplete === undefined
           ? ""
-          : `. For the last complete restore point, pass --at ${isoText(whole.timeMs)}`),
+          : `. For the last complete restore point, pass --at ${isoText(lastComplete.timeMs)}`),
     );
   }
 
@@ -231,12 +233,12 @@ function idOf({ clusterId }: { clusterId: string }): string {
   return clusterId.split(".")[0]!;
 }
 
-async function choiceText(
-  parts: BackupDeps,
+async function describeChoice(
+  deps: BackupDeps,
   { clusterId, restorePoints }: FoundCluster,
 ): Promise<string> {
   const [first, last] = [restorePoints[0]!, restorePoints.at(-1)!];
-  const size = await readRestorePoint(parts, last.name)
+  const size = await readRestorePoint(deps, last.name)
     .then(({ partitions }) => `, ${partitions.length} partitions`, () => "");
   return `--cluster ${clusterId} (${isoText(first.timeMs)} to ${isoText(last.timeMs)}${size})`;
 }

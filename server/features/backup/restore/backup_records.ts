@@ -56,7 +56,7 @@ export interface PlacedRecords extends RecordBatch {
 }
 
 /** Receives the records of each segment in order. It takes ownership of the bytes. */
-export type TakeRecords<W> = (wanted: W, records: PlacedRecords) => void | Promise<void>;
+export type RecordSink<W> = (wanted: W, records: PlacedRecords) => void | Promise<void>;
 
 /** Whether a restore may need a segment's records from position `from` onward. */
 export type IsNeeded = (chunk: { partition: string; segment: number }, from: number) => boolean;
@@ -89,7 +89,7 @@ export class BackupRecords {
   /** Ranges whose manifests are lost, by {@link segmentSubject}. The object of their first segment cannot be verified. */
   readonly #lostRanges: Set<string> = new Set();
   /** Number of tail listings so far, and the number of unusable objects when the last one started. */
-  #listed = { times: 0, lost: 0 };
+  #tailListings = { times: 0, lost: 0 };
 
   /** @param options.tails Names of tail objects that may not appear in listings yet. */
   constructor(
@@ -101,38 +101,38 @@ export class BackupRecords {
     this.#isNeeded = isNeeded;
   }
 
-  /** Reads each range up to its first gap. @throws {ObjectStoreError} or any error from `take`. */
-  async read<W extends Wanted>(all: readonly W[], take: TakeRecords<W>): Promise<void> {
+  /** Reads each range up to its first gap. @throws {ObjectStoreError} or any error from `sink`. */
+  async read<W extends Wanted>(all: readonly W[], sink: RecordSink<W>): Promise<void> {
     const unread = () => all.filter(({ end, position }) => position < end);
     for (;;) {
-      const long: (() => Promise<void>)[] = [];
+      const largeReads: (() => Promise<void>)[] = [];
       await forEachConcurrently(unread(), async (wanted) => {
-        const parts = await this.#partsInObject(wanted);
-        const read = () => this.#readParts(parts, take, REQUESTS_MAX / SEGMENT_BATCH_SIZE);
-        if (requestsFor(parts).length > 1) long.push(read);
+        const reads = await this.#planObjectReads(wanted);
+        const read = () => this.#executeReads(reads, sink, REQUESTS_MAX / SEGMENT_BATCH_SIZE);
+        if (requestsFor(reads).length > 1) largeReads.push(read);
         else await read();
       }, REQUEST_LIMIT);
-      await forEachConcurrently(long, (read) => read(), { concurrency: SEGMENT_BATCH_SIZE });
+      await forEachConcurrently(largeReads, (read) => read(), { concurrency: SEGMENT_BATCH_SIZE });
       const rest = unread().filter((wanted) =>
         wanted.id.generation === 0 &&
         !this.#objectsOf(wanted).some((name) => this.#tampered.has(name))
       );
       if (rest.length === 0) break;
-      if (this.#listed.times === 0) await this.#listTails();
-      await this.#readTails(rest, take);
+      if (this.#tailListings.times === 0) await this.#listTails();
+      await this.#readTails(rest, sink);
       // List again, because the cluster may still be running, and its sweep moves chunks between objects.
-      const { lost, times } = this.#listed;
-      if (unread().length === 0 || (times > 1 && lost === this.#unusable)) break;
+      const { lost, times } = this.#tailListings;
+      if (unread().length === 0 || (times > 1 && lost === this.#unusableCount)) break;
       await this.#listTails();
     }
     for (const wanted of unread()) this.#throwIfArchived(wanted);
   }
 
   /** Reads all available records of one segment, skipping gaps. Returns whether the segment was complete. */
-  async readAroundGaps<W extends Wanted>(wanted: W, take: TakeRecords<W>): Promise<boolean> {
-    for (let isWhole = true;; isWhole = false) {
-      await this.read([wanted], take);
-      if (wanted.position >= wanted.end) return isWhole;
+  async readAroundGaps<W extends Wanted>(wanted: W, sink: RecordSink<W>): Promise<boolean> {
+    for (let isComplete = true;; isComplete = false) {
+      await this.read([wanted], sink);
+      if (wanted.position >= wanted.end) return isComplete;
       const chunks = this.#chunksOf(wanted.id);
       const next = chunks.rows(this.#isUsable).find((row) => chunks.fromOf(row) > wanted.position);
       wanted.position = next === undefined ? wanted.end : chunks.fromOf(next);
@@ -145,7 +145,7 @@ export class BackupRecords {
     const names = prefixes.map((prefix) => manifestObjectOf(folded, prefix).name);
     for (const [at, prefix] of prefixes.entries()) {
       const read = () => readRange(this.#backup, folded, prefix);
-      const listed = await this.#unlessLost(names[at]!, read, { mayBeMissing: true });
+      const listed = await this.#unlessLost(names[at]!, read, { allowMissing: true });
       if (listed !== null) return listed;
     }
     for (const name of names) if (this.#archived.has(name)) throw this.#archived.get(name);
@@ -164,19 +164,19 @@ export class BackupRecords {
     const missing: W[] = [];
     const isReadable = (name: string) =>
       listed.get(name)?.isArchived === false && !this.lostObjects.has(name);
-    if (this.#listed.times === 0) await this.#listTails();
+    if (this.#tailListings.times === 0) await this.#listTails();
     await forEachConcurrently(all, async (wanted) => {
       if (this.#objectsOf(wanted).some(isReadable)) return;
       const chunks = this.#chunksOf(wanted.id), last = chunks.cover(wanted, this.#isUsable).at(-1);
       if ((last === undefined ? 0 : chunks.toOf(last)) >= wanted.end) return;
-      if ((await this.#partsInObject(wanted)).length > 0) return;
+      if ((await this.#planObjectReads(wanted)).length > 0) return;
       this.#throwIfArchived(wanted);
       missing.push(wanted);
     }, REQUEST_LIMIT);
     return missing;
   }
 
-  get #unusable(): number {
+  get #unusableCount(): number {
     return this.lostObjects.size + this.#archived.size;
   }
 
@@ -194,17 +194,17 @@ export class BackupRecords {
     return [...prefixes].map((prefix) => segmentObjectName(prefix, id));
   }
 
-  async #partsInObject<W extends Wanted>(wanted: W): Promise<Part<W>[]> {
+  async #planObjectReads<W extends Wanted>(wanted: W): Promise<Part<W>[]> {
     for (const object of this.#objectsOf(wanted)) {
       const read = () => readSegmentIndex(this.#backup, { name: object, sha256: wanted.sha256 });
-      const index = await this.#unlessLost(object, read, { mayBeMissing: true });
+      const index = await this.#unlessLost(object, read, { allowMissing: true });
       if (index !== null) return partsOf(wanted, object, index.blocks);
     }
     return [];
   }
 
   /** Reads the tail objects in batches, because planning all reads at once would use gigabytes of memory. */
-  async #readTails<W extends Wanted>(all: readonly W[], take: TakeRecords<W>): Promise<void> {
+  async #readTails<W extends Wanted>(all: readonly W[], sink: RecordSink<W>): Promise<void> {
     const covers = all.map((wanted) => {
       const chunks = this.#chunksOf(wanted.id);
       return { wanted, chunks, rows: chunks.cover(wanted, this.#isUsable).reverse() };
@@ -219,28 +219,28 @@ export class BackupRecords {
         }
         return { wanted, spans };
       });
-      await this.#readParts(await this.#partsIn(next), take, REQUESTS_MAX);
+      await this.#executeReads(await this.#planTailReads(next), sink, REQUESTS_MAX);
     }
   }
 
   /** Returns the blocks to read, in object order where that preserves the order within each segment. */
-  async #partsIn<W extends Wanted>(all: { wanted: W; spans: Span[] }[]): Promise<Part<W>[]> {
+  async #planTailReads<W extends Wanted>(all: { wanted: W; spans: Span[] }[]): Promise<Part<W>[]> {
     const indexes = new Map<number, readonly Block[]>();
-    const alone = all.flatMap(({ spans }) => spans).filter(({ block }) => block === null);
-    await forEachConcurrently(alone, async ({ rank }) => {
+    const singleChunks = all.flatMap(({ spans }) => spans).filter(({ block }) => block === null);
+    await forEachConcurrently(singleChunks, async ({ rank }) => {
       const object = this.#objects[rank]!;
       const blocks = await this.#unlessLost(object, () => readTailIndex(this.#backup, object));
       indexes.set(rank, blocks ?? []);
     }, REQUEST_LIMIT);
-    const parts = all.flatMap(({ spans, wanted }) => {
-      let turn = 0;
+    const reads = all.flatMap(({ spans, wanted }) => {
+      let order = 0;
       return spans.flatMap(({ block, rank }) => {
-        turn = rank >= turn ? rank : Math.floor(turn) + 0.5;
+        order = rank >= order ? rank : Math.floor(order) + 0.5;
         const blocks = block === null ? indexes.get(rank)! : [block];
-        return partsOf(wanted, this.#objects[rank]!, blocks).map((part) => ({ ...part, turn }));
+        return partsOf(wanted, this.#objects[rank]!, blocks).map((item) => ({ ...item, order }));
       });
     });
-    return parts.sort((a, b) => a.turn - b.turn || (a.turn % 1 ? 0 : a.block.at - b.block.at));
+    return reads.sort((a, b) => a.order - b.order || (a.order % 1 ? 0 : a.block.at - b.block.at));
   }
 
   #chunksOf(id: SegmentId): TailChunks {
@@ -254,7 +254,7 @@ export class BackupRecords {
   /** Lists the tail objects, and indexes the new ones. */
   async #listTails(): Promise<void> {
     const { clusterId, store } = this.#backup, indexed = new Set(this.#objects);
-    this.#listed = { times: this.#listed.times + 1, lost: this.#unusable };
+    this.#tailListings = { times: this.#tailListings.times + 1, lost: this.#unusableCount };
     const listed = await Array.fromAsync(listObjects(store, `${clusterId}/tail/`));
     listed.sort((a, b) => a.modifiedMs - b.modifiedMs);
     const inList = new Set(listed.map(({ name }) => name));
@@ -270,30 +270,30 @@ export class BackupRecords {
       if (name.kind === "pieces") return add(name.chunk, { ...name.chunk, rank, block: null });
       const read = () => readTailIndex(this.#backup, object);
       // The tail objects of an older restore point may since have been consolidated into others.
-      const chunks = await this.#unlessLost(object, read, { mayBeMissing: !inList.has(object) });
+      const chunks = await this.#unlessLost(object, read, { allowMissing: !inList.has(object) });
       for (const block of chunks ?? []) {
         add(block, { rank, block, from: block.position, to: block.position + block.count });
       }
     }, REQUEST_LIMIT);
   }
 
-  async #readParts<W extends Wanted>(
-    parts: readonly Part<W>[],
-    take: TakeRecords<W>,
+  async #executeReads<W extends Wanted>(
+    reads: readonly Part<W>[],
+    sink: RecordSink<W>,
     requestsMax: number,
   ): Promise<void> {
-    const requests = requestsFor(parts), ahead: Promise<PlacedRecords[] | null>[] = [];
+    const requests = requestsFor(reads), inFlight: Promise<PlacedRecords[] | null>[] = [];
     for (const [index, request] of requests.entries()) {
-      for (const next of requests.slice(index + ahead.length, index + requestsMax)) {
+      for (const next of requests.slice(index + inFlight.length, index + requestsMax)) {
         const { object } = next[0]!, blocks = next.map(({ block }) => block);
-        ahead.push(this.#unlessLost(object, () => readBlocks(this.#backup, object, blocks)));
-        ahead.at(-1)!.catch(() => {});
+        inFlight.push(this.#unlessLost(object, () => readBlocks(this.#backup, object, blocks)));
+        inFlight.at(-1)!.catch(() => {});
       }
-      for (const [at, records] of (await ahead.shift() ?? []).entries()) {
+      for (const [at, records] of (await inFlight.shift() ?? []).entries()) {
         const { wanted } = request[at]!, next = nextRecords(wanted, records);
         if (next === null) continue;
         wanted.position += next.count;
-        await take(wanted, next);
+        await sink(wanted, next);
       }
     }
   }
@@ -301,7 +301,7 @@ export class BackupRecords {
   async #unlessLost<T>(
     object: string,
     read: () => Promise<T>,
-    { mayBeMissing = false } = {},
+    { allowMissing = false } = {},
   ): Promise<T | null> {
     for (let isRetry = false; !this.lostObjects.has(object); isRetry = true) {
       try {
@@ -314,7 +314,7 @@ export class BackupRecords {
         const isMissing = isObjectStoreError(error, "missing");
         const isCorrupt = error instanceof MalformedError || isObjectStoreError(error, "invalid");
         if (!isMissing && !isCorrupt) throw error;
-        if (isMissing && mayBeMissing) break;
+        if (isMissing && allowMissing) break;
         if (error instanceof DigestMismatchError) this.#tampered.add(object);
         if (isMissing || isRetry) this.lostObjects.add(object);
       }
@@ -330,14 +330,14 @@ function partsOf<W extends Wanted>(wanted: W, object: string, blocks: readonly B
 }
 
 /** Coalesces nearby blocks of the same object into requests. */
-function requestsFor<W>(parts: readonly Part<W>[]): Part<W>[][] {
+function requestsFor<W>(reads: readonly Part<W>[]): Part<W>[][] {
   const requests: Part<W>[][] = [];
-  for (const part of parts) {
-    const last = requests.at(-1), { at, lengthBytes } = part.block;
-    const fits = last?.[0]?.object === part.object && at > last.at(-1)!.block.at &&
+  for (const item of reads) {
+    const last = requests.at(-1), { at, lengthBytes } = item.block;
+    const fits = last?.[0]?.object === item.object && at > last.at(-1)!.block.at &&
       at + lengthBytes - last[0]!.block.at <= REQUEST_BYTES;
-    if (fits) last.push(part);
-    else requests.push([part]);
+    if (fits) last.push(item);
+    else requests.push([item]);
   }
   return requests;
 }

@@ -19,7 +19,7 @@ import {
   producerIdOf,
 } from "../../../records/mod.ts";
 import { lastNumberOf } from "../../../metadata/mod.ts";
-import { stepIn } from "../../../replication/segment/mod.ts";
+import { decodeStep } from "../../../replication/segment/mod.ts";
 import { inBatches } from "./folded_ranges.ts";
 import type { RestorePlan, SegmentToRestore } from "./plan.ts";
 
@@ -38,18 +38,18 @@ export async function readCommitted(
     segments: readonly SegmentToRestore[];
     deleteRecordsOffset?: number;
   },
-  take: (records: CommittedRecords) => void | Promise<void>,
+  sink: (records: CommittedRecords) => void | Promise<void>,
 ): Promise<void> {
   const { backup: { crc32c }, coordinator, records } = plan;
   const outcomes = new Outcomes();
-  const pass = async ({ bytes }: RecordBatch, firstOffset: number) => {
+  const emit = async ({ bytes }: RecordBatch, firstOffset: number) => {
     const reader = new RecordReader(bytes), out = new RecordBatchBuilder(bytes.length);
     for (let offset = firstOffset; reader.next(); offset += reader.offsets) {
       const { largestTimestampMs: timestampMs, offsets: messages } = reader;
-      const isShown = reader.isBatch && offset + messages > deleteRecordsOffset &&
+      const isVisible = reader.isBatch && offset + messages > deleteRecordsOffset &&
         !outcomes.isAborted(reader, offset);
-      const stays = ({ place }: BatchReader) => offset + place >= deleteRecordsOffset;
-      const kept = !isShown
+      const stays = (batch: BatchReader) => offset + batch.relativeOffset >= deleteRecordsOffset;
+      const kept = !isVisible
         ? null
         : offset < deleteRecordsOffset
         ? filterBatch(reader.payload(), { crc32c, stays })
@@ -59,30 +59,30 @@ export async function readCommitted(
       if (kept !== null) out.addBatch(kept.bytes, { messages: messages - gap, timestampMs });
     }
     const { count, entryCount } = out;
-    if (count > 0) await take({ bytes: out.bytes, count, entryCount, firstOffset });
+    if (count > 0) await sink({ bytes: out.bytes, count, entryCount, firstOffset });
   };
   /** The start of the second pass. */
-  let again: { number: number; position: number } | undefined;
+  let secondPass: { number: number; position: number } | undefined;
   const unread = segments.map((wanted) => ({ ...wanted }));
   for await (const batch of inBatches(plan, segments)) {
     for (const wanted of batch) {
-      await records.readAroundGaps(wanted, async (_, some) => {
-        const offset = wanted.id.baseOffset + some.firstOffset;
-        outcomes.scan(some.bytes, offset);
-        if (!outcomes.hasTransactions) await pass(some, offset);
-        else again ??= { number: wanted.id.segment, position: some.firstPosition };
+      await records.readAroundGaps(wanted, async (_, run) => {
+        const offset = wanted.id.baseOffset + run.firstOffset;
+        outcomes.scan(run.bytes, offset);
+        if (!outcomes.hasTransactions) await emit(run, offset);
+        else secondPass ??= { number: wanted.id.segment, position: run.firstPosition };
       });
     }
   }
-  if (again === undefined) return;
+  if (secondPass === undefined) return;
   outcomes.endAll((transaction) => transaction !== null && coordinator.isCommitted(transaction));
-  const { number, position } = again;
+  const { number, position } = secondPass;
   const rest = unread.filter(({ segment }) => lastNumberOf(segment) >= number);
   for await (const batch of inBatches(plan, rest)) {
     for (const wanted of batch.filter(({ id }) => id.segment >= number)) {
       const { baseOffset, segment } = wanted.id;
       if (segment === number) wanted.position = position;
-      await records.readAroundGaps(wanted, (_, some) => pass(some, baseOffset + some.firstOffset));
+      await records.readAroundGaps(wanted, (_, run) => emit(run, baseOffset + run.firstOffset));
     }
   }
 }
@@ -102,7 +102,7 @@ class Outcomes {
     if (offset > this.#end) this.endAll(() => false);
     const reader = new RecordReader(bytes);
     for (this.#end = offset; reader.next(); this.#end += reader.offsets) {
-      const step = reader.isControl ? stepIn(reader.payload()) : null, first = this.#end;
+      const step = reader.isControl ? decodeStep(reader.payload()) : null, first = this.#end;
       if (step?.isBegin) this.#open.set(step.producerId, { first, transaction: step.transaction });
       const producer = producerOf(reader);
       if (producer === null) continue;
@@ -119,10 +119,10 @@ class Outcomes {
 
   /** Whether a batch belongs to an aborted transaction. Call it in the second pass. */
   isAborted(batch: RecordReader, offset: number): boolean {
-    const hidden = this.#aborted.get(producerOf(batch) ?? -1n);
-    if (hidden === undefined) return false;
-    while ((hidden.ranges[hidden.passed]?.[1] ?? Infinity) <= offset) hidden.passed++;
-    return (hidden.ranges[hidden.passed]?.[0] ?? Infinity) <= offset;
+    const aborted = this.#aborted.get(producerOf(batch) ?? -1n);
+    if (aborted === undefined) return false;
+    while ((aborted.ranges[aborted.passed]?.[1] ?? Infinity) <= offset) aborted.passed++;
+    return (aborted.ranges[aborted.passed]?.[0] ?? Infinity) <= offset;
   }
 
   #close(producer: bigint, isCommit: boolean): void {
@@ -136,6 +136,6 @@ class Outcomes {
 
 /** Returns the producer id of a transactional batch or a marker, or `null` for any other record. */
 function producerOf({ bytes, end, isControl, start }: RecordReader): bigint | null {
-  const isInside = !isControl && start < end && isTransactionalBatch(bytes, start);
-  return isInside ? producerIdOf(bytes, start) : null;
+  const isTransactional = !isControl && start < end && isTransactionalBatch(bytes, start);
+  return isTransactional ? producerIdOf(bytes, start) : null;
 }

@@ -43,14 +43,14 @@ export interface RewriteDeps {
 export class CoordinatorState {
   readonly #table: OffsetTable;
   /** Transactions with this number or higher started after the restore point. */
-  readonly #next: TransactionNumber;
+  readonly #nextTransaction: TransactionNumber;
   /** The last transaction of each transactional id, if it is open or committed. */
   readonly #last: Map<TransactionNumber, "open" | "committed"> = new Map();
 
   /** @param next The number of a transaction that would start directly after the table's last message. */
   constructor(table: OffsetTable, next: TransactionNumber) {
     this.#table = table;
-    this.#next = next;
+    this.#nextTransaction = next;
     for (const [name, stored] of table.transactionalIds) {
       const { state, transaction } = TransactionalId.decode(name, stored).saved;
       if (state === "open") this.#last.set(transaction, "open");
@@ -60,12 +60,12 @@ export class CoordinatorState {
 
   /** Number of groups. */
   get groupCount(): number {
-    return this.#table.names.size;
+    return this.#table.groups.size;
   }
 
   /** Whether the transaction was already committed or aborted at the restore point. */
   isDecided(transaction: TransactionNumber): boolean {
-    return transaction < this.#next && this.#last.get(transaction) !== "open";
+    return transaction < this.#nextTransaction && this.#last.get(transaction) !== "open";
   }
 
   /** Whether a transaction that is open in a partition has committed. It is always the last one of its id. */
@@ -74,11 +74,11 @@ export class CoordinatorState {
   }
 
   /** Yields the records of the new topic. Each batch is valid only until the next iteration. */
-  *rewritten(parts: RewriteDeps): Iterable<RecordBatch> {
-    const wallMs = Math.round(parts.clock.wallMs());
-    const batches = new ValueBatches(parts);
+  *rewritten(deps: RewriteDeps): Iterable<RecordBatch> {
+    const wallMs = Math.round(deps.clock.wallMs());
+    const batches = new ValueBatches(deps);
     let entries = new KeyedMessages();
-    for (const [key, value] of this.#entries(parts, wallMs)) {
+    for (const [key, value] of this.#entries(deps, wallMs)) {
       entries.addMessage(key, value);
       if (entries.count < APPEND_BATCH_MESSAGES && entries.bytes.length < APPEND_BYTES) continue;
       yield batches.pack(entries, wallMs);
@@ -87,36 +87,36 @@ export class CoordinatorState {
     if (entries.count > 0) yield batches.pack(entries, wallMs);
   }
 
-  *#entries(parts: RewriteDeps, wallMs: number): Iterable<[Uint8Array, Uint8Array | null]> {
+  *#entries(deps: RewriteDeps, wallMs: number): Iterable<[Uint8Array, Uint8Array | null]> {
     const table = this.#table;
-    for (const position of table.entries()) {
-      const move = restoredMove(position, { endOf: parts.endOf, wallMs });
+    for (const entry of table.entries()) {
+      const move = restoredCommit(entry, { endOf: deps.endOf, wallMs });
       if (move === null) continue;
-      yield [encodeOffsetKey(move), encodeOffsetValue(move, table.names.get(move.groupId)!.owner)];
+      yield [encodeOffsetKey(move), encodeOffsetValue(move, table.groups.get(move.groupId)!.owner)];
     }
     for (const [name, stored] of table.transactionalIds) {
       const id = TransactionalId.decode(name, stored);
-      id.restore({ wallMs, newProducerId: parts.newProducerId });
+      id.restore({ wallMs, newProducerId: deps.newProducerId });
       yield [encodeIdKey(name), id.encode()];
     }
   }
 }
 
 /** Adjusts a committed offset for the new cluster. Returns `null` if its partition is not restored. */
-function restoredMove(
+function restoredCommit(
   { groupId, commitMetadata, offset, partition }: StoredOffset,
   { endOf, wallMs }: Pick<RewriteDeps, "endOf"> & { wallMs: number },
 ): OffsetCommit | null {
   // ⛔ M8. Reset the commit time. Otherwise restoring a week-old backup would expire all groups immediately.
-  const renewed = commitMetadata && { ...commitMetadata, committedMs: wallMs };
+  const newMetadata = commitMetadata && { ...commitMetadata, committedMs: wallMs };
   if (partition.name === GROUP_STATE.name) {
     // Clear the members, so that consumers rejoin and fetch the restored offsets.
     const metadata = JSON.stringify({ ...JSON.parse(commitMetadata!.metadata), members: [] });
-    return { groupId, partition, offset, commitMetadata: { ...renewed!, metadata } };
+    return { groupId, partition, offset, commitMetadata: { ...newMetadata!, metadata } };
   }
   const end = endOf(partition);
   // ⛔ Rule 10. A committed offset beyond the end would skip new messages.
   return end === null
     ? null
-    : { groupId, partition, offset: Math.min(offset, end), commitMetadata: renewed };
+    : { groupId, partition, offset: Math.min(offset, end), commitMetadata: newMetadata };
 }

@@ -99,17 +99,17 @@ export async function* inBatches(
   plan: RestorePlan,
   all: readonly SegmentToRestore[],
 ): AsyncGenerator<SegmentToRestore[]> {
-  let plain: SegmentToRestore[] = [];
+  let unfoldedRun: SegmentToRestore[] = [];
   for (const wanted of all) {
     const { planned, segment } = wanted;
-    if (!isFolded(segment)) plain.push(wanted);
+    if (!isFolded(segment)) unfoldedRun.push(wanted);
     else {
-      if (plain.length > 0) yield plain;
-      plain = [];
-      yield await wantedIn(plan, { planned, range: segment });
+      if (unfoldedRun.length > 0) yield unfoldedRun;
+      unfoldedRun = [];
+      yield await segmentsToRestore(plan, { planned, range: segment });
     }
   }
-  if (plain.length > 0) yield plain;
+  if (unfoldedRun.length > 0) yield unfoldedRun;
 }
 
 /** Yields all segments that the backup must contain. Unfolded ones form one batch, because they share tail objects. */
@@ -118,7 +118,7 @@ export function expectedBatchesOf(plan: RestorePlan): AsyncGenerator<SegmentToRe
   return inBatches(plan, expectedOf(plan).sort((a, b) => rank(a) - rank(b)));
 }
 
-async function wantedIn(
+async function segmentsToRestore(
   plan: RestorePlan,
   { planned, range }: { planned: PlannedPartition; range: FoldedRange },
 ): Promise<SegmentToRestore[]> {
@@ -141,30 +141,30 @@ export async function listUnfoldedObjects({ backup, partitions }: RestorePlan): 
 /** Returns the offset ranges that are incomplete in the backup, judging by listings, manifests and tail indexes. */
 export async function findMissing(plan: RestorePlan): Promise<Hole[]> {
   const { backup: { clusterId, store }, records } = plan;
-  const all = expectedOf(plan), plain = all.filter(({ segment }) => !isFolded(segment));
-  const holes = holesOf(await records.findMissing(plain, await listUnfoldedObjects(plan)));
+  const all = expectedOf(plan), unfoldedRun = all.filter(({ segment }) => !isFolded(segment));
+  const holes = holesOf(await records.findMissing(unfoldedRun, await listUnfoldedObjects(plan)));
   const ranges = all.filter(({ segment }) => isFolded(segment));
   await forEachConcurrently(ranges, async ({ planned, segment }) => {
     const range = segment as FoldedRange, listed: Listing = new Map();
-    const wanted = await wantedIn(plan, { planned, range });
+    const wanted = await segmentsToRestore(plan, { planned, range });
     const span = { partition: planned.info, from: range.number, last: wanted.at(-1)!.segment };
     for (const prefix of new Set([range.stored!, clusterId])) {
       for (const entry of await listEntries({ store, prefix }, span)) listed.set(...entry);
     }
     const missing = await records.findMissing(wanted, listed);
-    holes.push(...holesOf(missing, { joins: true }));
+    holes.push(...holesOf(missing, { merge: true }));
   }, { concurrency: RANGE_CONCURRENCY });
   return holes;
 }
 
-/** Converts segments to holes. With `joins`, adjacent segments become one hole. */
-export function holesOf(missing: readonly SegmentToRestore[], { joins = false } = {}): Hole[] {
+/** Converts segments to holes. With `merge`, adjacent segments become one hole. */
+export function holesOf(missing: readonly SegmentToRestore[], { merge = false } = {}): Hole[] {
   const holes: Hole[] = [];
-  const ordered = joins ? missing.toSorted((a, b) => a.id.segment - b.id.segment) : missing;
+  const ordered = merge ? missing.toSorted((a, b) => a.id.segment - b.id.segment) : missing;
   for (const { id: { baseOffset, partition }, segment } of ordered) {
     const last = holes.at(-1);
-    const isNext = joins && last?.partition === partition && last.endOffset === baseOffset;
-    const firstOffset = isNext ? holes.pop()!.firstOffset : baseOffset;
+    const isAdjacent = merge && last?.partition === partition && last.endOffset === baseOffset;
+    const firstOffset = isAdjacent ? holes.pop()!.firstOffset : baseOffset;
     holes.push({ partition, firstOffset, endOffset: baseOffset + segment.count! });
   }
   return holes;

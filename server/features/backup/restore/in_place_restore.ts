@@ -37,7 +37,7 @@ const WAIT_MS_MAX = 3_600_000;
  *
  * @throws {ObjectStoreError}
  */
-export async function leavingInBucket(plan: RestorePlan): Promise<RestorePlan> {
+export async function planInPlace(plan: RestorePlan): Promise<RestorePlan> {
   const { backup: { clusterId }, partitions } = plan;
   const inBucket = await rangesLeftInBucket(plan);
   const listed = await listUnfoldedObjects(plan);
@@ -56,7 +56,7 @@ export async function leavingInBucket(plan: RestorePlan): Promise<RestorePlan> {
       if (prefix !== undefined) candidates.push({ segment, prefix, name: nameIn(prefix) });
     }
   }
-  let bytes = inBucket.keys().reduce((left, range) => left - range.bytes!, plan.bytes);
+  let bytes = inBucket.keys().reduce((inPlace, range) => inPlace - range.bytes!, plan.bytes);
   await forEachConcurrently(candidates, async ({ prefix, name, segment }) => {
     const sha256 = segment.sha256 ?? await digestOf(plan, name);
     if (sha256 === null) return;
@@ -73,15 +73,15 @@ export async function leavingInBucket(plan: RestorePlan): Promise<RestorePlan> {
 async function rangesLeftInBucket(
   plan: RestorePlan,
 ): Promise<Map<SegmentInfo, { stored: string; sha256: string }>> {
-  const left = new Map<SegmentInfo, { stored: string; sha256: string }>();
-  let unfolded = 0;
+  const inPlace = new Map<SegmentInfo, { stored: string; sha256: string }>();
+  let unfoldedCount = 0;
   await forEachConcurrently(downloadedRangesOf(plan), async (folded) => {
     const { range } = folded, prefix = await completePrefixOf(plan, folded);
-    if (prefix === null && (unfolded += segmentCountOf(range)) <= UNFOLDED_MAX) {
+    if (prefix === null && (unfoldedCount += segmentCountOf(range)) <= UNFOLDED_MAX) {
       await unfold(plan, folded);
-    } else left.set(range, { stored: prefix ?? range.stored!, sha256: range.sha256! });
+    } else inPlace.set(range, { stored: prefix ?? range.stored!, sha256: range.sha256! });
   }, { concurrency: RANGE_CONCURRENCY });
-  return left;
+  return inPlace;
 }
 
 /** Returns a prefix that contains the range's manifest and all its segments, or `null` if there is none. */

@@ -10,7 +10,7 @@ import { findMissing } from "./folded_ranges.ts";
 import { planRestore } from "./plan.ts";
 
 /** Parameters of {@link lastCompleteBefore}. */
-export interface Search {
+export interface Query {
   /** The time of the selected restore point, in Unix milliseconds. */
   readonly timeMs: number;
   /** If set, only this topic must be complete. */
@@ -33,7 +33,7 @@ type Finding = "complete" | "incomplete" | "tooOld";
  *
  * @throws {ObjectStoreError}
  */
-export async function lastCompleteBefore(backup: Backup, search: Search): Promise<number | null> {
+export async function lastCompleteBefore(backup: Backup, search: Query): Promise<number | null> {
   const times = backup.restorePoints
     .filter(({ isWhole, timeMs }) =>
       timeMs === search.timeMs || (isWhole && timeMs < search.timeMs)
@@ -51,7 +51,7 @@ export async function lastCompleteBefore(backup: Backup, search: Search): Promis
   return foundMs;
 }
 
-async function check(backup: Backup, { lostObjects, timeMs, topic }: Search): Promise<Finding> {
+async function check(backup: Backup, { lostObjects, timeMs, topic }: Query): Promise<Finding> {
   try {
     const plan = await planRestore(backup, { atMs: timeMs, topic });
     for (const name of lostObjects ?? []) plan.records.lostObjects.add(name);

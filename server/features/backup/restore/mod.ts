@@ -24,6 +24,6 @@ export {
   isUnfoldable,
 } from "./folded_ranges.ts";
 export { lastCompleteBefore } from "./last_complete.ts";
-export { leavingInBucket } from "./in_place_restore.ts";
+export { planInPlace } from "./in_place_restore.ts";
 export * from "./plan.ts";
 export * from "./restore.ts";

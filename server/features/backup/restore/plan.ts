@@ -33,7 +33,7 @@ import {
   type SegmentInfo,
   WRITABLE_SEGMENT_NUMBER_MAX,
 } from "../../../metadata/mod.ts";
-import { stepIn } from "../../../replication/segment/mod.ts";
+import { decodeStep } from "../../../replication/segment/mod.ts";
 import { type Backup, isoText, RestoreError, withUntrusted } from "./backup.ts";
 import { BackupRecords, type Wanted } from "./backup_records.ts";
 import { CoordinatorState } from "./coordinator_state.ts";
@@ -242,13 +242,13 @@ async function validateRequestedTopic(
   { hasTime, ...requested }: RequestedTopic & { hasTime: boolean },
 ): Promise<void> {
   const { restorePoint, state, topic } = requested, time = isoText(restorePoint.timeMs);
-  const isThere = state.topics.has(topic) && !isInternal(topic);
-  if (isThere && hasTime) return;
-  const lastMs = await beforeDeletion(backup, requested);
-  if (isThere && lastMs === null) return;
+  const exists = state.topics.has(topic) && !isInternal(topic);
+  if (exists && hasTime) return;
+  const lastMs = await lastTimeBeforeDeletion(backup, requested);
+  if (exists && lastMs === null) return;
   const last = lastMs !== null && `The last restore point with it is --at ${isoText(lastMs)}`;
   throw new RestoreError(
-    isThere
+    exists
       ? `topic ${topic} was deleted and recreated. ${last}, and the new topic is in --at ${time}`
       : last
       ? `topic ${topic} did not exist at ${time}: it was deleted. ${last}`
@@ -263,7 +263,7 @@ interface RequestedTopic {
 }
 
 /** Returns the time of the last restore point before the topic's latest deletion, or `null` if none contains it. */
-async function beforeDeletion(
+async function lastTimeBeforeDeletion(
   backup: Backup,
   { restorePoint, state, topic }: RequestedTopic,
 ): Promise<number | null> {
@@ -366,13 +366,13 @@ function planPartition(
     bytes: isCut ? surveyed.bytes : 0,
     sealedMs: restorePoint.timeMs,
   });
-  endAt(planned, isCut ? second : { segment: last.number, position: 0, offset: 0 });
+  truncateAt(planned, isCut ? second : { segment: last.number, position: 0, offset: 0 });
   segments.splice(0, segments.filter(({ number }) => number < firstSegment).length);
   return planned;
 }
 
 /** Truncates the planned partition at `end`. */
-function endAt(planned: Omit<PlannedPartition, "nextSegment">, end: SurveyedEnd): void {
+function truncateAt(planned: Omit<PlannedPartition, "nextSegment">, end: SurveyedEnd): void {
   const { info, info: { segments } } = planned;
   segments.length = segments.findIndex(({ number }) => number === end.segment) + 1;
   const last = segments.at(-1)!;
@@ -393,13 +393,13 @@ async function readCoordinator(
   const table = new OffsetTable();
   let lostOffsetsSegments = 0;
   for (const wanted of all) {
-    const isWhole = await records.readAroundGaps(wanted, (_, { bytes, firstOffset }) => {
-      const some = { bytes, firstOffset: wanted.id.baseOffset + firstOffset };
-      for (const message of messagesOf(some)) {
+    const isComplete = await records.readAroundGaps(wanted, (_, { bytes, firstOffset }) => {
+      const chunk = { bytes, firstOffset: wanted.id.baseOffset + firstOffset };
+      for (const message of messagesOf(chunk)) {
         table.apply(decodeOffsetRecord(message), message.offset);
       }
     });
-    if (!isWhole) lostOffsetsSegments++;
+    if (!isComplete) lostOffsetsSegments++;
   }
   const coordinator = new CoordinatorState(table, transactionNumber(segment, offset));
   return { coordinator, lostOffsetsSegments };
@@ -434,12 +434,12 @@ async function truncateUnknownCommits(
     const reader = new RecordReader(bytes), { segment } = wanted.id;
     for (; wanted.cut === null && reader.next(); position += reader.positions) {
       if (reader.isBlank) wanted.cut = wanted.step;
-      const step = reader.isControl ? stepIn(reader.payload()) : null;
+      const step = reader.isControl ? decodeStep(reader.payload()) : null;
       const isUnknown = step !== null && !step.isBegin && step.aborts === null &&
         !coordinator.isDecided(step.transaction);
       wanted.step = isUnknown ? { segment, position, offset } : null;
       offset += reader.offsets;
     }
   });
-  for (const { cut, planned } of late.toReversed()) if (cut !== null) endAt(planned, cut);
+  for (const { cut, planned } of late.toReversed()) if (cut !== null) truncateAt(planned, cut);
 }

@@ -88,7 +88,7 @@ async function writeDirectory(
   options: RestoreOptions,
 ): Promise<Restored> {
   const { clock, disk, random } = world, { limits = {}, nodeId } = options;
-  const earlier = await mustBeFree(disk);
+  const interruptedId = await requireEmpty(disk);
   await unfoldDownloaded(plan);
   const restoring = `${plan.backup.clusterId} ${plan.restorePoint.timeMs}`;
   const identity = newIdentity(nodeId, random);
@@ -96,14 +96,14 @@ async function writeDirectory(
   const save = (fields: Partial<Identity>) =>
     new IdentityFile(disk, { ...identity, ...fields }).save();
   // ⛔ Record the restore point only after the logs of any other restore point have been deleted.
-  if (earlier !== restoring) await save({ restoring: "" });
+  if (interruptedId !== restoring) await save({ restoring: "" });
   const store = await openLogStore({ ...world, crc: crc32c }, { limits });
   try {
     const logs = new RestoredLogs(store);
     const storedLogs = logsLeftInBucket(plan, clock);
-    const parts = { plan, logs, storedLogs, crc32c, nodeId, wallMs: Math.round(clock.wallMs()) };
-    const partitions = plan.partitions.map((planned) => new RestoredPartition(parts, planned));
-    await deleteUnfinished(store, earlier === restoring ? partitions : [], logs);
+    const deps = { plan, logs, storedLogs, crc32c, nodeId, wallMs: Math.round(clock.wallMs()) };
+    const partitions = plan.partitions.map((planned) => new RestoredPartition(deps, planned));
+    await deleteUnfinished(store, interruptedId === restoring ? partitions : [], logs);
     await save({ restoring });
     await download(plan, partitions, options);
     await logs.written();
@@ -115,7 +115,7 @@ async function writeDirectory(
       const ends = new Map(plan.partitions.map((planned) => [planned.info.name, planned]));
       const endOf = ({ topicEpoch, name }: { topicEpoch: number; name: string }) =>
         ends.get(name)?.info.topicEpoch === topicEpoch ? ends.get(name)!.endOffset : null;
-      partitions.push(new RestoredPartition(parts, plan.cursors));
+      partitions.push(new RestoredPartition(deps, plan.cursors));
       const records = plan.coordinator.rewritten({ clock, random, crc32c, endOf, newProducerId });
       await partitions.at(-1)!.replaceWith(records);
     }
@@ -147,7 +147,7 @@ function assignNewClusterId(
 }
 
 /** Returns `restoring` of an interrupted restore, or `undefined` for a new directory. @throws {RestoreError} */
-export async function mustBeFree(disk: Disk): Promise<string | undefined> {
+export async function requireEmpty(disk: Disk): Promise<string | undefined> {
   const found = await readIdentity(disk);
   if (found === null || found.restoring !== undefined) return found?.restoring;
   throw new RestoreError(
@@ -165,8 +165,8 @@ async function deleteUnfinished(
   const unfinished = new Set(store.list());
   for (const wanted of partitions.flatMap(({ wanted }) => wanted)) {
     const { end, planned: { first, info }, segment } = wanted, log = logs.get(info, segment);
-    const isWhole = log?.endPosition === end && log.certain && log.damage.length === 0;
-    if (!isWhole || segment.number >= first.segment) continue;
+    const isComplete = log?.endPosition === end && log.certain && log.damage.length === 0;
+    if (!isComplete || segment.number >= first.segment) continue;
     unfinished.delete(log);
     wanted.position = end;
   }
@@ -181,9 +181,9 @@ async function download(
   const byPlan = new Map(partitions.map((partition) => [partition.wanted[0]?.planned, partition]));
   const all = partitions.flatMap(({ wanted }) => wanted);
   let bytes = all.reduce((sum, { position, segment }) => sum + (position && segment.bytes!), 0);
-  await records.read(all, ({ end, planned, segment }, some) => {
-    onProgress?.(bytes += segment.bytes! * some.count / end);
-    return byPlan.get(planned)!.take(segment, some);
+  await records.read(all, ({ end, planned, segment }, batch) => {
+    onProgress?.(bytes += segment.bytes! * batch.count / end);
+    return byPlan.get(planned)!.take(segment, batch);
   });
 }
 

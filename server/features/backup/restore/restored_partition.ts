@@ -67,7 +67,7 @@ export class RestoredPartition {
   readonly #planned: PlannedPartition;
   readonly #info: PartitionInfo;
   /** The last control record before the first pass's position, within that segment. */
-  #atFirst: Control | null = null;
+  #firstPassControl: Control | null = null;
 
   constructor(deps: PartitionDeps, planned: PlannedPartition) {
     this.#deps = deps;
@@ -103,7 +103,7 @@ export class RestoredPartition {
         if (reader.isControl) last = reader.payload();
         at += reader.positions;
       }
-      if (last !== null) this.#atFirst = decodeControl(last);
+      if (last !== null) this.#firstPassControl = decodeControl(last);
     }
     return this.#deps.logs.append(this.#info, segment, records);
   }
@@ -192,7 +192,7 @@ export class RestoredPartition {
     const firstOffset = info.segments[0]?.baseOffset ?? baseOffset;
     info.deleteRecordsOffset = Math.min(info.deleteRecordsOffset, baseOffset);
     const cursor = Math.max(
-      this.#atFirst?.cursor ?? info.cursor,
+      this.#firstPassControl?.cursor ?? info.cursor,
       firstOffset,
       info.deleteRecordsOffset,
     );
@@ -201,8 +201,8 @@ export class RestoredPartition {
       number,
       baseOffset,
       cursor: info.cursor,
-      producers: await this.#producers(),
-      ...await this.#queues(firstOffset),
+      producers: await this.#readProducers(),
+      ...await this.#readQueueState(firstOffset),
       isCommitted: (transaction) => plan.coordinator.isCommitted(transaction),
     };
     const { control, records } = encodeClosing(closing, { crc32c, wallMs });
@@ -291,7 +291,7 @@ export class RestoredPartition {
    * Returns the newest log below segment `before` that has a record of this kind, `null` if none exists, or `"lost"`.
    * `inMetadata` is the segment named in metadata, which may be beyond the end of an unresponsive partition.
    */
-  async #lastWith(
+  async #findLast(
     kind: "tableAt" | "queuesAt",
     { before, inMetadata }: { before: number; inMetadata: number | null },
   ): Promise<{ log: BoundedLog; control: Control; segment: SegmentInfo } | "lost" | null> {
@@ -307,17 +307,17 @@ export class RestoredPartition {
       const log = storedLogs(targetOf(info.name, segment)) ?? logs.get(info, segment);
       const control = await lastControlOf(log);
       if (control === null || control[kind] === null) continue;
-      return { log: logNamedBy(control, { log, segment }), control, segment };
+      return { log: referencedLog(control, { log, segment }), control, segment };
     }
     return inMetadata < before ? "lost" : null;
   }
 
-  async #producers(): Promise<ProducerTable | null> {
+  async #readProducers(): Promise<ProducerTable | null> {
     const last = this.wanted.at(-1)?.segment.number ?? 0;
-    const own = await this.#lastWith("tableAt", { before: last + 1, inMetadata: last });
+    const own = await this.#findLast("tableAt", { before: last + 1, inMetadata: last });
     const found = own !== "lost"
       ? own
-      : await this.#lastWith("tableAt", { before: last, inMetadata: this.#info.producersSegment });
+      : await this.#findLast("tableAt", { before: last, inMetadata: this.#info.producersSegment });
     if (found === null || found === "lost") return found && new ProducerTable();
     return await readProducers(found.log, { baseOffset: found.segment.baseOffset, nowMs: 0 });
   }
@@ -326,15 +326,15 @@ export class RestoredPartition {
    * Returns the queue state as of the survey's first pass. ⛔ M1. Partitions are restored as of the later second pass,
    * so whatever a worker produced before it acknowledged a message is restored too.
    */
-  async #queues(firstOffset: number): Promise<Pick<Closing, "listsFrom" | "queues">> {
+  async #readQueueState(firstOffset: number): Promise<Pick<Closing, "listsFrom" | "queues">> {
     const { logs, plan } = this.#deps, info = this.#info, { first } = this.#planned;
     const all = [...plan.state.queues.of(info.topic.name).values()];
     if (all.length === 0) return { queues: new Uint8Array(0), listsFrom: null };
     const segment = info.segments.find(({ number }) => number === first.segment);
-    const log = segment && logs.get(info, segment), control = this.#atFirst;
+    const log = segment && logs.get(info, segment), control = this.#firstPassControl;
     const found = log && control !== null && control.queuesAt !== null
-      ? { log: logNamedBy(control, { log, segment }), control }
-      : await this.#lastWith("queuesAt", { before: first.segment, inMetadata: info.queuesSegment });
+      ? { log: referencedLog(control, { log, segment }), control }
+      : await this.#findLast("queuesAt", { before: first.segment, inMetadata: info.queuesSegment });
     if (found === "lost") return { queues: Uint8Array.of(LOST_QUEUES), listsFrom: null };
     const record = found ? await readQueues(found.log, found.control.queuesAt!) : new Uint8Array(0);
     const atEnd = all.filter(({ fromMs, partitions }) =>
@@ -351,14 +351,14 @@ export class RestoredPartition {
 }
 
 /** Returns the log that `control` refers to. @throws {MalformedError} if a position is outside the segment. */
-function logNamedBy(
+function referencedLog(
   control: Control,
   { log, segment }: { log: ConstructorParameters<typeof BoundedLog>[0]; segment: SegmentInfo },
 ): BoundedLog {
   const position = Math.max(control.queuesAt ?? -1, control.tableAt ?? -1);
   if (position >= segment.length!) {
     throw new MalformedError(
-      `A control record refers to position ${position}, but segment ${segment.number} ends at ${segment.length}.`,
+      `A control record refers to log position ${position}, but segment ${segment.number} has only ${segment.length} log records.`,
     );
   }
   return new BoundedLog(log, segment.length!);

@@ -71,7 +71,7 @@ interface KeyIndexDeps {
   readonly scheduler: Scheduler;
 }
 
-/** Indexes one partition for `Tables`. Calls of `readOn` and `readUnstable` must not overlap. */
+/** Indexes one partition for `Tables`. Calls of `readStable` and `readUnstable` must not overlap. */
 export class KeyIndex {
   readonly partition: string;
   /** The offset of the next read of committed messages. It never exceeds the last stable offset. */
@@ -124,7 +124,7 @@ export class KeyIndex {
   }
 
   /** Indexes the next committed messages. `next` must be below the last stable offset. */
-  async readOn(): Promise<void> {
+  async readStable(): Promise<void> {
     const records = await this.#fetchFrom(this.next, { isUncommitted: false });
     if (records === null) return;
     this.next = await this.#addAll(this.#keys, records, this.next);
@@ -178,10 +178,10 @@ export class KeyIndex {
     if (keys === undefined || !isCommit) return;
     const scan = new KeyScan(this.#deps.scheduler);
     for (const [key, stored] of keys.entries()) {
-      // ⛔ Skip older entries. They may belong to an earlier transaction, whose marker only `readOn` has seen.
+      // ⛔ Skip older entries. They may belong to an earlier transaction, whose marker only `readStable` has seen.
       if (offsetOf(stored) >= this.next) setIfNewer(this.#keys, key, stored);
-      const turn = scan.count(key);
-      if (turn !== undefined) await turn;
+      const pause = scan.count(key);
+      if (pause !== undefined) await pause;
     }
     this.#openTransactions.delete(producerId);
   }
@@ -194,7 +194,7 @@ export class KeyIndex {
     try {
       for (;;) {
         if (!reader.next()) {
-          if (!reader.isCut || reader.endOffset > offset) return reader.endOffset;
+          if (!reader.isThrottled || reader.endOffset > offset) return reader.endOffset;
           await decompression.next();
           reader = open(offset);
           continue;
@@ -209,9 +209,9 @@ export class KeyIndex {
           }
         }
         const message = reader.message();
-        const turn = scan.count(message.key ?? NO_KEY);
+        const pause = scan.count(message.key ?? NO_KEY);
         this.#add(keys, message);
-        if (turn !== undefined) await turn;
+        if (pause !== undefined) await pause;
       }
     } finally {
       if (isHolding) decompression.endHold();
@@ -251,7 +251,7 @@ export class KeyIndex {
     for (;; await decompression.next()) {
       const reader = new MessageReader(records, { offset, decompression });
       if (reader.next()) return reader.offset === offset ? detachedMessage(reader) : null;
-      if (!reader.isCut) return null;
+      if (!reader.isThrottled) return null;
     }
   }
 

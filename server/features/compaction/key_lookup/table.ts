@@ -41,8 +41,8 @@ export class Table {
     for (let partition = 0; partition < indexes.length; partition++) {
       const index = indexes[partition]!, place = index.locationOf(key);
       if (place !== null) found.push({ index, partition, place });
-      const turn = scan.count(key);
-      if (turn !== undefined) await turn;
+      const pause = scan.count(key);
+      if (pause !== undefined) await pause;
     }
     return found;
   }

@@ -17,9 +17,9 @@ import { Table } from "./table.ts";
 /** Idle time after which a table expires, in milliseconds. Expiry is checked on each request. */
 const IDLE_MS = 600_000;
 /** Time for which a table that exceeds the memory limit is not rebuilt, in milliseconds. */
-const TOO_LARGE_MS = 600_000;
+const OVER_LIMIT_BACKOFF_MS = 600_000;
 /** Time for which a table that exceeds its user's fair share is not rebuilt, in milliseconds. */
-const OVER_SHARE_MS = 60_000;
+const OVER_SHARE_BACKOFF_MS = 60_000;
 
 /** A topic's keys do not fit into the node's memory for key indexes. */
 export class TableTooLargeError extends RejectedError {}
@@ -73,7 +73,7 @@ export class TableCache {
     table.usedBytes += bytes;
     this.#usedBytes += bytes;
     const memory = `the node's limit of ${this.#bytesMax} bytes`;
-    if (table.usedBytes > this.#bytesMax) throw this.#reject(table, memory, TOO_LARGE_MS);
+    if (table.usedBytes > this.#bytesMax) throw this.#reject(table, memory, OVER_LIMIT_BACKOFF_MS);
     while (this.#usedBytes > this.#bytesMax) {
       const user = this.#largestUser();
       const oldest = this.#tables.values()
@@ -81,7 +81,7 @@ export class TableCache {
       oldest.users.delete(user);
       if (oldest.users.size > 0) continue;
       if (oldest !== table) this.#drop(oldest);
-      else throw this.#reject(table, `this user's share of ${memory}`, OVER_SHARE_MS);
+      else throw this.#reject(table, `this user's share of ${memory}`, OVER_SHARE_BACKOFF_MS);
     }
   }
 
@@ -98,11 +98,11 @@ export class TableCache {
     this.#usedBytes -= table.usedBytes;
   }
 
-  #reject(table: Table, limit: string, forMs: number): Error {
+  #reject(table: Table, limit: string, backoffMs: number): Error {
     const error = new TableTooLargeError(
       `the key index of ${table.name} exceeds ${limit}: consume the topic instead, or raise --memory`,
     );
-    table.rejection = { error, untilMs: this.#clock.nowMs() + forMs };
+    table.rejection = { error, untilMs: this.#clock.nowMs() + backoffMs };
     this.#usedBytes -= table.usedBytes;
     table.usedBytes = 0;
     table.indexes = [];

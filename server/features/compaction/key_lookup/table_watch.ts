@@ -47,7 +47,7 @@ export class TableWatch {
   #growth: WatermarkWait | null = null;
   #isRunning = false;
   /** The end offset of each partition at the start of the current iteration. */
-  #seen: { table: Table; ends: readonly number[] } | null = null;
+  #lastEnds: { table: Table; ends: readonly number[] } | null = null;
 
   constructor(deps: TableWatchDeps) {
     this.#deps = deps;
@@ -66,7 +66,7 @@ export class TableWatch {
   ): Promise<void> {
     const change = Promise.withResolvers<void>();
     this.#waiters.set(waiter, change);
-    if (table.version !== version || (this.#seen?.table ?? table) !== table) {
+    if (table.version !== version || (this.#lastEnds?.table ?? table) !== table) {
       this.#unchecked.add(waiter);
       this.#growth?.cancel();
     }
@@ -85,7 +85,7 @@ export class TableWatch {
   async #watch(first: Table): Promise<void> {
     const { current, watermarkWatcher, onIdle } = this.#deps;
     this.#isRunning = true;
-    this.#seen = { table: first, ends: endsOf(first) };
+    this.#lastEnds = { table: first, ends: endsOf(first) };
     try {
       while (!watermarkWatcher.isClosed) {
         if (this.#unchecked.size === 0) await this.#awaitNewData();
@@ -101,7 +101,7 @@ export class TableWatch {
   }
 
   async #awaitNewData(): Promise<void> {
-    const { ends, table } = this.#seen!;
+    const { ends, table } = this.#lastEnds!;
     const places = table.indexes.map(({ partition }, at) => ({
       partition,
       offset: ends[at] ?? 0,
@@ -113,8 +113,8 @@ export class TableWatch {
   }
 
   async #check(table: Table): Promise<void> {
-    const before = this.#seen!, ends = endsOf(table), { indexes } = table;
-    this.#seen = { table, ends };
+    const before = this.#lastEnds!, ends = endsOf(table), { indexes } = table;
+    this.#lastEnds = { table, ends };
     const all = [...ends.keys()];
     const grown = before.table === table ? all.filter((at) => ends[at] !== before.ends[at]) : all;
     const scan = new KeyScan(this.#deps.scheduler);
@@ -127,8 +127,8 @@ export class TableWatch {
           resolve();
           break;
         }
-        const turn = scan.count(waiter.key);
-        if (turn !== undefined) await turn;
+        const pause = scan.count(waiter.key);
+        if (pause !== undefined) await pause;
       }
     }
   }

@@ -31,7 +31,7 @@ import { TableWatch } from "./table_watch.ts";
 /** Maximum number of a table's partitions that are read concurrently. */
 const READS_MAX = 16;
 /** Maximum time that a request waits for a table update, in milliseconds. The update continues afterwards. */
-const READING_MS_MAX = 10_000;
+const UPDATE_WAIT_MS_MAX = 10_000;
 
 /**
  * The header of a tombstone that copies a deletion to another partition. Its value is the original's partition. A copy
@@ -129,7 +129,7 @@ export class Tables {
         `the key has ${key.length} bytes, but key lookup supports at most ${TABLE_KEY_BYTES_MAX}: consume the topic instead`,
       );
     }
-    const table = await this.#current(topic, [owner]);
+    const table = await this.#updatedTable(topic, [owner]);
     return await this.#lookup(table, key, new KeyScan(this.#deps.clock.scheduler));
   }
 
@@ -147,7 +147,7 @@ export class Tables {
     const { promise: timeout, resolve } = Promise.withResolvers<void>();
     const timer = clock.after(waitMs, resolve);
     try {
-      const table = await this.#current(topic, [user]), { version } = table;
+      const table = await this.#updatedTable(topic, [user]), { version } = table;
       const places = await table.locationsOf(key, new KeyScan(clock.scheduler));
       if (stampOf(places) !== stamp) return;
       await this.#watchOf(topic).wait({ key, user, places, signal, timeout }, { table, version });
@@ -160,7 +160,7 @@ export class Tables {
     const watch = this.#watches.get(topic) ?? new TableWatch({
       watermarkWatcher: this.#deps.watermarkWatcher,
       scheduler: this.#deps.clock.scheduler,
-      current: (users) => this.#current(topic, users),
+      current: (users) => this.#updatedTable(topic, users),
       onIdle: () => this.#watches.delete(topic),
     });
     this.#watches.set(topic, watch);
@@ -183,7 +183,7 @@ export class Tables {
     await routes.refresh(`the local partition count of ${name} may be stale`);
     const all = [...(await routes.mustFindPartition(name)).topic.partitions.keys()];
     if (all.length === 1) return null;
-    const table = await this.#current(name, [owner]).catch((error) => {
+    const table = await this.#updatedTable(name, [owner]).catch((error) => {
       if (error instanceof TableTooLargeError) return null;
       throw error;
     });
@@ -193,8 +193,8 @@ export class Tables {
       const partitions: number[] = [];
       for (const [partition, index] of indexes.entries()) {
         if (index.mayHaveValue(key)) partitions.push(partition);
-        const turn = scan.count(key);
-        if (turn !== undefined) await turn;
+        const pause = scan.count(key);
+        if (pause !== undefined) await pause;
       }
       found.push(partitions);
     }
@@ -203,7 +203,7 @@ export class Tables {
 
   /** Lists keys with their values. Scans all keys in memory, and reads only the messages on the page. */
   async page(topic: string, selection: KeySelection): Promise<TablePage> {
-    const table = await this.#current(topic, [selection.owner ?? ""]);
+    const table = await this.#updatedTable(topic, [selection.owner ?? ""]);
     const scan = new KeyScan(this.#deps.clock.scheduler);
     const keys = await firstKeys(table, selection, scan);
     const rows: TableRow[] = [];
@@ -224,7 +224,7 @@ export class Tables {
     const newest = await newestOf(places);
     if (newest !== null && "gone" in newest) {
       // ⛔ Update the index before dropping the key. Compaction may have removed the message in favor of a newer one.
-      const current = await this.#current(table.name, table.users);
+      const current = await this.#updatedTable(table.name, table.users);
       if (current === table) newest.gone.index.forget(key, newest.gone.place);
       return await this.#lookup(current, key, scan);
     }
@@ -232,12 +232,12 @@ export class Tables {
     const losses = this.#lossesOf(table).filter(({ end, partition }) =>
       !places.some((found) => found.partition === partition && found.place.offset >= end)
     );
-    const hidden = row === null ? places.filter(({ place }) => !place.isTombstone) : [];
+    const shadowed = row === null ? places.filter(({ place }) => !place.isTombstone) : [];
     return {
       row,
       stamp: stampOf(places),
       losses,
-      shadowedIn: hidden.map(({ partition }) => partition),
+      shadowedIn: shadowed.map(({ partition }) => partition),
     };
   }
 
@@ -253,7 +253,7 @@ export class Tables {
   }
 
   /** Returns the topic's table, updated with everything committed so far. */
-  async #current(name: string, users: Iterable<string>): Promise<Table> {
+  async #updatedTable(name: string, users: Iterable<string>): Promise<Table> {
     const { clock, routes } = this.#deps;
     const { topic } = await routes.mustFindPartition(name);
     if (!isCompacted(topic)) {
@@ -268,7 +268,7 @@ export class Tables {
       table.nextReading = null;
       return table.reading = this.#read(table);
     });
-    if (await withLimit(clock, READING_MS_MAX, table.nextReading)) return table;
+    if (await withLimit(clock, UPDATE_WAIT_MS_MAX, table.nextReading)) return table;
     throw new UnavailableError(`the key index of ${name} is still being built: retry`);
   }
 
@@ -292,16 +292,16 @@ export class Tables {
         const committed = await findWatermarks(routes, index.partition);
         const end = lastStableOffsetOf(committed),
           isUncompacted = () => generation === generationOf();
-        while (index.next < end) await this.#grow(table, index, () => index.readOn());
+        while (index.next < end) await this.#readAndCharge(table, index, () => index.readStable());
         while (index.end < committed.highWatermark && isUncompacted()) {
-          await this.#grow(table, index, () => index.readUnstable(isUncompacted));
+          await this.#readAndCharge(table, index, () => index.readUnstable(isUncompacted));
         }
       }
     }, { concurrency: READS_MAX });
   }
 
   /** Performs one read for an index, and accounts for the added memory. */
-  async #grow(table: Table, index: KeyIndex, read: () => Promise<void>): Promise<void> {
+  async #readAndCharge(table: Table, index: KeyIndex, read: () => Promise<void>): Promise<void> {
     const bytesBefore = index.usedBytes;
     try {
       await read();
@@ -339,13 +339,13 @@ async function firstKeys(
   { after, count, search }: KeySelection,
   scan: KeyScan,
 ): Promise<Uint8Array[]> {
-  const first: Uint8Array[] = [], part = new LinearSearch(search);
+  const first: Uint8Array[] = [], matcher = new LinearSearch(search);
   for (const index of indexes) {
     for (const [key, stored] of index.entries()) {
-      const turn = scan.count(key);
-      if (turn !== undefined) await turn;
+      const pause = scan.count(key);
+      if (pause !== undefined) await pause;
       if (stored < 0 || (first.length > count && compare(key, first.at(-1)!) >= 0)) continue;
-      if ((after !== null && compare(key, after) <= 0) || !part.isIn(key)) continue;
+      if ((after !== null && compare(key, after) <= 0) || !matcher.isIn(key)) continue;
       const at = bisect(first.length, (at) => compare(first[at]!, key) < 0);
       if (at < first.length && compare(first[at]!, key) === 0) continue;
       first.splice(at, 0, key.slice());

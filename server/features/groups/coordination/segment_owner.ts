@@ -19,7 +19,7 @@ import { openSegmentOf } from "../../../metadata/mod.ts";
 import { isNotLeading, type Routes } from "../../../partitions/mod.ts";
 
 /** Maximum time that a request waits for this node to open its next segment, in milliseconds. */
-const OPENING_MS_MAX = 2000;
+const OPEN_WAIT_MS_MAX = 2000;
 const OPENING_CHECK_MS = 20;
 
 /** Dependencies of a {@link SegmentOwner}. */
@@ -70,7 +70,7 @@ export class SegmentOwner {
     segment: number | null = null,
   ): Promise<T> {
     const { clock } = this.#deps;
-    const deadlineMs = clock.nowMs() + OPENING_MS_MAX;
+    const deadlineMs = clock.nowMs() + OPEN_WAIT_MS_MAX;
     for (let wait = this.#mustWait(deadlineMs); wait !== null; wait = this.#mustWait(deadlineMs)) {
       await wait;
     }
@@ -85,7 +85,7 @@ export class SegmentOwner {
    */
   async append(entries: KeyedMessages): Promise<void> {
     if (entries.count === 0) return;
-    const led = this.#deps.routes.segments.led(this.#deps.topic);
+    const led = this.#deps.routes.segments.leaderSegment(this.#deps.topic);
     if (led?.number !== this.#segment) throw this.notOwnerError();
     this.#writes++;
     try {
@@ -101,7 +101,9 @@ export class SegmentOwner {
 
   /** The location of the next record. `index` is relative to the segment's base offset. Use within {@link serve}. */
   get next(): { segment: number; baseOffset: number; index: number } {
-    const { baseOffset, number, writer } = this.#deps.routes.segments.led(this.#deps.topic)!;
+    const { baseOffset, number, writer } = this.#deps.routes.segments.leaderSegment(
+      this.#deps.topic,
+    )!;
     return { segment: number, baseOffset, index: writer.log.endOffset };
   }
 
@@ -112,7 +114,7 @@ export class SegmentOwner {
    * @throws {NotLeaderError}
    */
   async confirm(): Promise<void> {
-    const led = this.#deps.routes.segments.led(this.#deps.topic);
+    const led = this.#deps.routes.segments.leaderSegment(this.#deps.topic);
     const isOwner = led?.number === this.#segment &&
       await led.writer.confirmHighWatermark(() => true);
     if (!isOwner) throw this.notOwnerError();
@@ -133,9 +135,9 @@ export class SegmentOwner {
   check(): void {
     if (this.#segment === 0) return;
     const { routes, topic } = this.#deps;
-    const led = routes.segments.led(topic);
-    const hasLost = led !== undefined && !led.writer.hasLease;
-    if (this.#leader !== routes.nodeId || hasLost) this.release();
+    const led = routes.segments.leaderSegment(topic);
+    const hasLostLease = led !== undefined && !led.writer.hasLease;
+    if (this.#leader !== routes.nodeId || hasLostLease) this.release();
   }
 
   /** Discards the loaded state. */
@@ -158,7 +160,7 @@ export class SegmentOwner {
 
   #mustWait(deadlineMs: number): Promise<unknown> | null {
     const { clock, routes, topic } = this.#deps;
-    const led = routes.segments.led(topic);
+    const led = routes.segments.leaderSegment(topic);
     const isLoaded = led?.number === this.#segment;
     // Appends in flight must succeed or fail before the state is loaded from the log.
     if (led !== undefined && !isLoaded && this.#writes === 0) {
@@ -180,15 +182,15 @@ export class SegmentOwner {
    */
   async #load(segment: number): Promise<void> {
     const { routes, topic } = this.#deps;
-    const since = routes.partitionNow(topic)?.segments.filter(({ leader, number }) =>
+    const ownSegments = routes.partitionNow(topic)?.segments.filter(({ leader, number }) =>
       leader === routes.nodeId && number > this.#segment && number <= segment
     );
     const isContinued = this.#segment > 0 && !this.#isUncertain &&
-      since?.length === segment - this.#segment;
+      ownSegments?.length === segment - this.#segment;
     if (!isContinued) {
       this.release();
       // ⛔ This segment may contain an append with an unknown outcome. It must not commit after the log is read.
-      await routes.segments.led(topic)!.writer.allCommitted().catch(() => {
+      await routes.segments.leaderSegment(topic)!.writer.allCommitted().catch(() => {
         throw this.notOwnerError();
       });
       for (const state of this.#states) await state.load();

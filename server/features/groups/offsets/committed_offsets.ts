@@ -59,13 +59,13 @@ export class CommittedOffsets {
   #refreshing: Promise<void> = Promise.resolve();
   #nextRefresh: Promise<void> | null = null;
   /** Local time at which the table was last empty or fully caught up. */
-  #completeMs = 0;
+  #caughtUpMs = 0;
 
   constructor(routes: Routes) {
     this.#routes = routes;
     const { memory } = routes;
     this.table = new OffsetTable(memory.bytesOf("groups"));
-    memory.observe("groups", () => this.table.shares.total);
+    memory.observe("groups", () => this.table.quotas.total);
   }
 
   /**
@@ -109,7 +109,7 @@ export class CommittedOffsets {
 
   async #catchUp(): Promise<void> {
     const startMs = this.#routes.clock.nowMs();
-    if (this.table.end === 0) this.#completeMs = startMs;
+    if (this.table.end === 0) this.#caughtUpMs = startMs;
     let end = await this.#findEnd();
     while (this.table.end < end) {
       const from = this.table.end;
@@ -120,16 +120,16 @@ export class CommittedOffsets {
       // If a recovery has lost records, the high watermark is now below `end`.
       else if (this.table.end === from) end = await this.#findEnd();
     }
-    this.#completeMs = Math.max(this.#completeMs, startMs);
+    this.#caughtUpMs = Math.max(this.#caughtUpMs, startMs);
   }
 
   get #topic(): PartitionInfo | undefined {
     return this.#routes.partitionNow(INTERNAL_OFFSETS_TOPIC);
   }
 
-  #restart(): void {
-    this.table.restart();
-    this.#completeMs = this.#routes.clock.nowMs();
+  #clear(): void {
+    this.table.clear();
+    this.#caughtUpMs = this.#routes.clock.nowMs();
   }
 
   /** Returns the high watermark. Clears the table if it may contain lost records, whose offsets have been reused. */
@@ -140,7 +140,7 @@ export class CommittedOffsets {
     // ⛔ Compare the number of the segment after the loss. Compaction may have merged the segment that lost records with
     // earlier segments, and a merged segment has the lowest of their numbers.
     const afterLoss = segments[segments.findLastIndex(({ mayHaveLost }) => mayHaveLost) + 1];
-    if (afterLoss !== segments[0] && afterLoss!.number > this.table.checkedSegment) this.#restart();
+    if (afterLoss !== segments[0] && afterLoss!.number > this.table.checkedSegment) this.#clear();
     this.table.checkedSegment = segments.at(-1)?.number ?? 0;
     return end;
   }
@@ -157,8 +157,8 @@ export class CommittedOffsets {
     const tombstoneMs = valueOf(TOPIC_SETTINGS.deleteRetentionMs, topic.topic.settings);
     // ⛔ K2: reload the table if it hasn't caught up for a long time. Compaction may have removed a tombstone that the
     // table never applied, so a deleted group would stay in the table.
-    if (isCompacted && this.#routes.clock.nowMs() - this.#completeMs > tombstoneMs / 2) {
-      this.#restart();
+    if (isCompacted && this.#routes.clock.nowMs() - this.#caughtUpMs > tombstoneMs / 2) {
+      this.#clear();
     } else {
       // The coordinator's own appends may have advanced the table during the fetch.
       const reader = new MessageReader({ firstOffset: spec.offset, ...entries }, {

@@ -35,7 +35,7 @@ Deno.test("CommittedOffsets.refresh() terminates if a recovery loses records bel
     topicIds: { of: () => "" },
     mayMissTombstones: () => false,
     segments: {
-      led: () => undefined,
+      leaderSegment: () => undefined,
       replicas: { committedMessageCount: () => 0, transactionsOf: () => null },
     },
     callLeader: () => {

@@ -56,28 +56,28 @@ export interface StoredId {
 export class OffsetTable {
   /** The offset of the next record to apply. */
   end = 0;
-  /** Data loss in segments before this segment number has been checked: the table contains none of the lost records. */
+  /** Segments below this number have been checked for data loss. The table holds no record that they lost. */
   checkedSegment = 0;
   /** Keyed by {@link idOf}. The offsets of a deleted topic remain until their tombstones are applied. */
   readonly #partitions: Map<string, PartitionOffsets> = new Map();
   /** Keyed by group id. */
-  readonly #names: Map<string, GroupOffsets> = new Map();
+  readonly #groups: Map<string, GroupOffsets> = new Map();
   readonly #transactionalIds: Map<string, StoredId> = new Map();
   /** Number of uses so far. ⛔ The log offset can't serve as this counter, because redundant commits aren't appended. */
   #uses = 0;
-  /** Each owner's usage of the memory for groups. The coordinator adds the memory of its loaded groups. */
-  readonly shares: Shares;
+  /** Each owner's memory quota and usage. The coordinator adds the memory of its loaded groups. */
+  readonly quotas: Shares;
 
-  /** @param bytesMax Memory limit for all groups. Every node stores their offsets; the coordinator also has members. */
+  /** @param bytesMax Memory limit for committed offsets on every node, plus member state on the coordinator. */
   constructor(bytesMax: number = shareBytes("groups")) {
-    this.shares = new Shares(bytesMax);
+    this.quotas = new Shares(bytesMax);
   }
 
   /** Clears the table, so that the topic is read again from the start. */
-  restart(): void {
+  clear(): void {
     this.#partitions.clear();
-    for (const { bytes, owner } of this.#names.values()) this.shares.add(owner, -bytes);
-    this.#names.clear();
+    for (const { bytes, owner } of this.#groups.values()) this.quotas.add(owner, -bytes);
+    this.#groups.clear();
     this.#transactionalIds.clear();
     this.end = 0;
   }
@@ -103,21 +103,21 @@ export class OffsetTable {
     else byGroup.set(groupId, { offset, commitMetadata, storedAt });
     if (byGroup.size === 0) this.#partitions.delete(id);
 
-    const named = this.#names.getOrInsert(groupId, { owner, bytes: 0, usedAt: 0 });
-    if (owner !== "" && owner !== named.owner) {
-      this.shares.add(named.owner, -named.bytes);
-      this.shares.add(owner, named.bytes);
-      named.owner = owner;
+    const group = this.#groups.getOrInsert(groupId, { owner, bytes: 0, usedAt: 0 });
+    if (owner !== "" && owner !== group.owner) {
+      this.quotas.add(group.owner, -group.bytes);
+      this.quotas.add(owner, group.bytes);
+      group.owner = owner;
     }
-    named.bytes += growth;
-    if (offset !== null) named.usedAt = ++this.#uses;
-    this.shares.add(named.owner, growth);
-    if (named.bytes === 0) this.#names.delete(groupId);
+    group.bytes += growth;
+    if (offset !== null) group.usedAt = ++this.#uses;
+    this.quotas.add(group.owner, growth);
+    if (group.bytes === 0) this.#groups.delete(groupId);
   }
 
   /** Marks the group as recently used after a redundant commit. This affects only the coordinator's table. */
   markUsed(groupId: string): void {
-    this.#names.get(groupId)!.usedAt = ++this.#uses;
+    this.#groups.get(groupId)!.usedAt = ++this.#uses;
   }
 
   /** Whether the table has a value for the record's key. */
@@ -140,8 +140,8 @@ export class OffsetTable {
   }
 
   /** All groups that have a committed offset or a persisted state. */
-  get names(): ReadonlyMap<string, Readonly<GroupOffsets>> {
-    return this.#names;
+  get groups(): ReadonlyMap<string, Readonly<GroupOffsets>> {
+    return this.#groups;
   }
 
   /** Returns the partition's offsets by group. For {@link GROUP_STATE}, the commit metadata holds the group state. */
@@ -161,16 +161,16 @@ export class OffsetTable {
   }
 
   /** Yields the committed offsets of all groups, or of one. */
-  *positions(wanted: string | null = null): Iterable<StoredOffset> {
-    for (const stored of this.entries(wanted)) {
+  *committedOffsets(groupFilter: string | null = null): Iterable<StoredOffset> {
+    for (const stored of this.entries(groupFilter)) {
       if (stored.partition.name !== GROUP_STATE.name) yield stored;
     }
   }
 
   /** Yields the committed offsets and also the group states, whose partition is {@link GROUP_STATE}. */
-  *entries(wanted: string | null = null): Iterable<StoredOffset> {
+  *entries(groupFilter: string | null = null): Iterable<StoredOffset> {
     for (const { partition, byGroup } of this.#partitions.values()) {
-      for (const groupId of wanted === null ? byGroup.keys() : [wanted]) {
+      for (const groupId of groupFilter === null ? byGroup.keys() : [groupFilter]) {
         const value = byGroup.get(groupId);
         if (value !== undefined) yield { partition, groupId, ...value };
       }

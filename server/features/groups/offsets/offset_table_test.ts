@@ -86,15 +86,15 @@ Deno.test("OffsetTable tracks each owner's memory usage for any sequence of reco
     }
     const byOwner = new Map<string, number>();
     for (const { groupId, commitMetadata } of table.entries()) {
-      const { owner } = table.names.get(groupId)!;
+      const { owner } = table.groups.get(groupId)!;
       const bytes = OFFSET_BYTES + groupId.length + (commitMetadata?.metadata.length ?? 0);
       byOwner.set(owner, (byOwner.get(owner) ?? 0) + bytes);
     }
     for (const owner of OWNERS) {
-      assert.equal(table.shares.usedBy(owner), byOwner.get(owner) ?? 0, owner);
+      assert.equal(table.quotas.usedBy(owner), byOwner.get(owner) ?? 0, owner);
     }
-    table.restart();
-    assert.deepEqual([table.shares.total, table.names.size], [0, 0]);
+    table.clear();
+    assert.deepEqual([table.quotas.total, table.groups.size], [0, 0]);
   }));
 });
 
@@ -125,7 +125,7 @@ Deno.test("OffsetTable.markUsed() makes a group the most recently used without a
   for (const message of written([{ ...step, name: "a" }, { ...step, name: "b" }]).log) {
     table.apply(decodeOffsetRecord(message), message.offset);
   }
-  const usedAt = (name: string) => table.names.get(name)!.usedAt;
+  const usedAt = (name: string) => table.groups.get(name)!.usedAt;
   for (const name of ["a", "b", "a", "a"]) {
     const newest = Math.max(usedAt("a"), usedAt("b"));
     table.markUsed(name);

@@ -58,19 +58,19 @@ interface AppendDeps {
 export class OffsetWriter {
   readonly #log: SegmentOwner;
   readonly #table: OffsetTable;
-  readonly #appendParts: AppendDeps;
+  readonly #appendDeps: AppendDeps;
   /** Appends that the log has accepted but that are not applied to the table yet, in log order. */
   #unapplied: OffsetAppend[] = [];
   /** For each group, the log offset at which a transaction last added offsets. */
   readonly #pendingAt: Map<string, number> = new Map();
-  /** All offsets that `#pendingAt` doesn't cover became pending before this log offset. */
+  /** For groups that aren't in `#pendingAt`, all pending offsets were added before this log offset. */
   #pendingBefore = 0;
 
   constructor(
     log: SegmentOwner,
     { storageQuotas, table }: Pick<AppendDeps, "storageQuotas"> & { table: OffsetTable },
   ) {
-    this.#appendParts = {
+    this.#appendDeps = {
       storedBefore: this.#storedAt,
       isNew: (entry) => !table.has(entry),
       storageQuotas,
@@ -86,7 +86,7 @@ export class OffsetWriter {
   /** Starts an append. ⛔ Pass the result to {@link append} before the next `await`. */
   begin(quotaOwner: string): OffsetAppend {
     const { baseOffset, index } = this.#log.next;
-    return new OffsetAppend(baseOffset + index, { quotaOwner, deps: this.#appendParts });
+    return new OffsetAppend(baseOffset + index, { quotaOwner, deps: this.#appendDeps });
   }
 
   readonly #storedAt = ({ groupId, partition }: OffsetRecordKey, id: string): number =>
@@ -175,7 +175,7 @@ export class OffsetWriter {
     }
     const ageMs = commitMetadata.committedMs - current.commitMetadata.committedMs;
     if (ageMs < 0 || ageMs >= COMMIT_RENEWAL_MS) return false;
-    if (owner !== "" && owner !== table.names.get(groupId)?.owner) return false;
+    if (owner !== "" && owner !== table.groups.get(groupId)?.owner) return false;
     // ⛔ The commit must supersede a pending transactional offset, which requires a later position in the log.
     const pendingAt = this.#pendingAt.get(groupId) ?? this.#pendingBefore - 1;
     if (current.storedAt <= pendingAt) return false;
@@ -216,7 +216,7 @@ export class OffsetAppend {
   #lastQuotaOwner: string | null = null;
   #stored: Map<string, number> | null = null;
   /** Number of records that `#stored` covers. */
-  #indexed = 0;
+  #indexedCount = 0;
 
   constructor(start: number, { deps, quotaOwner }: { deps: AppendDeps; quotaOwner: string }) {
     this.start = start;
@@ -232,10 +232,10 @@ export class OffsetAppend {
   /** The `storedAt` of each commit, keyed by {@link idOf}. It is built lazily, because plain commits don't need it. */
   get stored(): ReadonlyMap<string, number> {
     const stored = this.#stored ??= new Map();
-    for (; this.#indexed < this.records.length; this.#indexed++) {
-      const entry = this.records[this.#indexed]!;
+    for (; this.#indexedCount < this.records.length; this.#indexedCount++) {
+      const entry = this.records[this.#indexedCount]!;
       if (entry.kind !== "offset") continue;
-      const { offset, storedAt = this.start + this.#indexed } = entry;
+      const { offset, storedAt = this.start + this.#indexedCount } = entry;
       stored.set(idOf(entry), offset === null ? NOT_STORED : storedAt);
     }
     return stored;

@@ -83,14 +83,14 @@ const FILTER = {
   operation: "int8",
   permissionType: "int8",
 } as const;
-const FOUND = {
+const RESOURCE_PATTERN = {
   resourceType: "int8",
   resourceName: "string",
   patternType: { type: "int8", default: PATTERN.literal },
 } as const;
 
 /** One Kafka ACL, with the Walrus ACLs that it represents. */
-interface Acl extends Encodable<typeof ENTRY>, Required<Encodable<typeof FOUND>> {
+interface Acl extends Encodable<typeof ENTRY>, Required<Encodable<typeof RESOURCE_PATTERN>> {
   readonly user: string;
   readonly bindings: readonly AclBinding[];
 }
@@ -124,7 +124,7 @@ export const DescribeAcls = api({
   response: {
     throttleTimeMs: { type: "int32", default: 0 },
     ...RESULT,
-    resources: [{ ...FOUND, acls: [ENTRY] }],
+    resources: [{ ...RESOURCE_PATTERN, acls: [ENTRY] }],
   },
 }, (filter, { broker }) =>
   outcomeOf(async () => {
@@ -144,7 +144,7 @@ export const DeleteAcls = api({
   request: { filters: [FILTER] },
   response: {
     throttleTimeMs: { type: "int32", default: 0 },
-    filterResults: [{ ...RESULT, matchingAcls: [{ ...RESULT, ...FOUND, ...ENTRY }] }],
+    filterResults: [{ ...RESULT, matchingAcls: [{ ...RESULT, ...RESOURCE_PATTERN, ...ENTRY }] }],
   },
 }, async ({ filters }, { broker }) => {
   const filterResults = [];
@@ -232,7 +232,7 @@ async function aclsOf(broker: Broker, filter: Decoded<typeof FILTER>): Promise<A
       ));
     });
   });
-  return all.filter((acl) => isFound(acl, filter));
+  return all.filter((acl) => matchesFilter(acl, filter));
 }
 
 function operationOf({ operation, resource }: AclBinding): number {
@@ -249,17 +249,17 @@ function resourceOf(
   return { resourceType, resourceName: name === "" ? WILDCARD : name, patternType };
 }
 
-function isFound(acl: Acl, filter: Decoded<typeof FILTER>): boolean {
+function matchesFilter(acl: Acl, filter: Decoded<typeof FILTER>): boolean {
   const { hostFilter, operation, permissionType, principalFilter, resourceTypeFilter } = filter;
   return [ANY, acl.resourceType].includes(resourceTypeFilter) &&
     [ANY, acl.operation].includes(operation) &&
     [ANY, PERMISSION.allow].includes(permissionType) &&
     (hostFilter === null || hostFilter === WILDCARD) &&
     (principalFilter === null || userOf(principalFilter) === acl.user) &&
-    isPatternFound(acl, filter);
+    matchesPattern(acl, filter);
 }
 
-function isPatternFound(
+function matchesPattern(
   { patternType, resourceName }: Acl,
   { patternTypeFilter, resourceNameFilter: filterName }: Decoded<typeof FILTER>,
 ): boolean {
@@ -278,7 +278,7 @@ function keyOf<K extends string>(codes: Readonly<Record<K, number>>, code: numbe
 }
 
 /** Kafka's operations for each resource type, with the Walrus operation that each requires. */
-const NEEDED: Readonly<Record<"cluster" | "group" | "topic", readonly [number, Operation][]>> = {
+const REQUIRED: Readonly<Record<"cluster" | "group" | "topic", readonly [number, Operation][]>> = {
   topic: OPERATIONS.map((operation) => [OPERATION[operation], operation]),
   group: [[OPERATION.read, "read"], [OPERATION.delete, "delete"], [OPERATION.describe, "describe"]],
   cluster: [
@@ -295,7 +295,7 @@ export function authorizedOperations(
   { may }: Call,
   { isRequested, name = "", resource }: {
     isRequested: boolean;
-    resource: keyof typeof NEEDED;
+    resource: keyof typeof REQUIRED;
     name?: string;
   },
 ): number {
@@ -305,7 +305,7 @@ export function authorizedOperations(
   const can = (operation: Operation) =>
     (!isReadOnly || operation === "read" || operation === "describe") &&
     may(operation, resource, name);
-  const ofSettings = 1 << DESCRIBE_CONFIGS | (can("alter") ? 1 << ALTER_CONFIGS : 0);
-  return NEEDED[resource].filter(([, operation]) => can(operation))
-    .reduce((bits, [number]) => bits | 1 << number, ofSettings);
+  const configBits = 1 << DESCRIBE_CONFIGS | (can("alter") ? 1 << ALTER_CONFIGS : 0);
+  return REQUIRED[resource].filter(([, operation]) => can(operation))
+    .reduce((bits, [number]) => bits | 1 << number, configBits);
 }

@@ -11,7 +11,7 @@ export const AddOffsetsToTxn = api({
   key: 25,
   versions: [0, 4],
   flexible: 3,
-  isNeverDelayed: true,
+  isQuotaExempt: true,
   request: {
     transactionalId: "string",
     producerId: "id64",

@@ -12,7 +12,7 @@ export const AddPartitionsToTxn = api({
   key: 24,
   versions: [0, 3],
   flexible: 3,
-  isNeverDelayed: true,
+  isQuotaExempt: true,
   request: {
     v3AndBelowTransactionalId: "string",
     v3AndBelowProducerId: "id64",

@@ -97,8 +97,8 @@ function changeAll(
   { broker, budgets }: Call,
 ) {
   return mapAll(resources, budgets.scheduler, async ({ configs, resourceName, resourceType }) => {
-    const changesTo = (present: readonly DescribedSetting[]) =>
-      configs.map((change) => [change.name, changedValue(change, present)] as const);
+    const changesTo = (current: readonly DescribedSetting[]) =>
+      configs.map((change) => [change.name, changedValue(change, current)] as const);
     const outcome = await outcomeOf(async () => {
       if (resourceType === RESOURCE.broker) {
         const node = nodeOf(resourceName);
@@ -132,11 +132,11 @@ function changedValue(
     );
   }
   if (configOperation === OPERATION.set) return value;
-  const present = settings.find(({ setting }) => setting.name === name);
-  if (present?.setting.type.name !== "list") {
+  const current = settings.find(({ setting }) => setting.name === name);
+  if (current?.setting.type.name !== "list") {
     throw new KafkaError("INVALID_CONFIG", `cannot APPEND to or SUBTRACT from ${name}: not a list`);
   }
   const tokens = value.split(",");
-  const others = present.synonyms[0]!.value.split(",").filter((token) => !tokens.includes(token));
+  const others = current.synonyms[0]!.value.split(",").filter((token) => !tokens.includes(token));
   return [...others, ...configOperation === OPERATION.append ? tokens : []].join() || null;
 }

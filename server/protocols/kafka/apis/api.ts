@@ -39,7 +39,7 @@ export interface KafkaDeps {
 }
 
 /** A supported API with its version range. */
-export interface ServedApi {
+export interface SupportedApi {
   readonly apiKey: number;
   readonly minVersion: number;
   readonly maxVersion: number;
@@ -51,7 +51,7 @@ export interface Call {
   readonly broker: Broker;
   readonly login: SaslLogin;
   /** The supported APIs, for ApiVersions. */
-  readonly served: readonly ServedApi[];
+  readonly supportedApis: readonly SupportedApi[];
   /** Whether the client must authenticate before the broker serves it. */
   readonly mustLogIn: boolean;
   /** Checks the client's ACLs. */
@@ -77,7 +77,7 @@ export interface Call {
   /** Waits for new data or the timeout. The session cancels the wait on disconnect or shutdown. */
   wait(dataWait: DataWait): Promise<void>;
   /** Blocks the connection's next request until `until` resolves. Must be called before the handler's first `await`. */
-  holdBack(until: Promise<void>): void;
+  blockNextRequest(until: Promise<void>): void;
   /** Lets the coordinator take over the memory accounting of a request that waits for other members (JoinGroup). */
   held(): HeldRequest;
   /** Whether the node is shutting down. If so, requests don't wait. */

@@ -18,7 +18,7 @@ export const ApiVersions = api({
   key: 18,
   versions: [0, 4],
   flexible: 3,
-  isNeverDelayed: true,
+  isQuotaExempt: true,
   request: {
     clientSoftwareName: { type: "string", since: 3, default: "" },
     clientSoftwareVersion: { type: "string", since: 3, default: "" },
@@ -38,11 +38,11 @@ export const ApiVersions = api({
       minVersionLevel: "int16",
     }], { since: 3, tag: 2 }),
   },
-}, ({ clientSoftwareName }, { served, setLibrary }) => {
+}, ({ clientSoftwareName }, { supportedApis, setLibrary }) => {
   setLibrary(clientSoftwareName);
   return {
     errorCode: ERROR_CODES.NONE,
-    apiKeys: served,
+    apiKeys: supportedApis,
     // Version 3 clients fail if a range starts at 0.
     supportedFeatures: FEATURES.map(({ level, name }) => ({
       name,

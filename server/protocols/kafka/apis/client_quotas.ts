@@ -120,6 +120,6 @@ function changeOf(
     throw invalidRequest(`unsupported quota ${key}: use ${Object.keys(KEYS).join(" or ")}`);
   }
   // Kafka uses Long.MAX_VALUE for an unlimited quota.
-  const isNone = remove || value >= Number.MAX_SAFE_INTEGER;
-  return [field, isNone ? null : Math.round(value)];
+  const isUnlimited = remove || value >= Number.MAX_SAFE_INTEGER;
+  return [field, isUnlimited ? null : Math.round(value)];
 }

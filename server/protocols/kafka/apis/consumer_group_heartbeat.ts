@@ -26,7 +26,7 @@ export const ConsumerGroupHeartbeat = api({
   key: 68,
   versions: [0, 1],
   flexible: 0,
-  isNeverDelayed: true,
+  isQuotaExempt: true,
   request: {
     groupId: "string",
     memberId: "string",

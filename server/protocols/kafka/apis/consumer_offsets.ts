@@ -42,7 +42,7 @@ function encoderOf<const F extends Fields>(version: number, fields: F) {
     writer.clear();
     writer.int16(version);
     runSync(encodeFieldsInSteps<F>(layout, value, writer, { version, isFlexible: false }));
-    return concatBytes(writer.deps());
+    return concatBytes(writer.parts());
   };
 }
 
@@ -72,7 +72,10 @@ const GROUP_VALUE = encoderOf(3, {
   }],
 });
 
-/** Translates the messages from `offset` on. Transaction state and unauthorized groups or topics become gaps. */
+/**
+ * Translates the messages from `offset` on. Omits transaction state, and records that the client may not see, which
+ * leaves offset gaps.
+ */
 export function offsetsRecordsOf(
   stored: StoredRecords,
   { call, leaderEpoch, offset }: { call: Call; leaderEpoch: number; offset: number },
@@ -82,8 +85,8 @@ export function offsetsRecordsOf(
   const writer = new WireWriter();
   for (const message of messages) {
     const entry = decodeOffsetRecord(message);
-    const isShown = entry.kind === "offset" && call.broker.showsCursor(entry);
-    const fields = isShown ? fieldsOf(entry, { writer, timestampMs: message.timestampMs }) : null;
+    const isVisible = entry.kind === "offset" && call.broker.isOffsetVisible(entry);
+    const fields = isVisible ? fieldsOf(entry, { writer, timestampMs: message.timestampMs }) : null;
     if (fields !== null) batch.addFields(message, fields);
     // ⛔ Fill a trailing gap with a tombstone for an unused key. Clients cannot advance past such a gap, and monitors
     // wait until they have read the last offset.

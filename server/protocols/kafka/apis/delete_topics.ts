@@ -30,8 +30,8 @@ export const DeleteTopics = api({
     }],
   },
 }, async ({ topics, topicNames }, { broker, budgets }) => {
-  const named = topicNames.map((name) => ({ name, topicId: NO_TOPIC_ID }));
-  const all = [...topics, ...named];
+  const byName = topicNames.map((name) => ({ name, topicId: NO_TOPIC_ID }));
+  const all = [...topics, ...byName];
   const responses = await mapAll(all, budgets.scheduler, async (requested) => ({
     ...requested,
     ...await outcomeOf(async () => {

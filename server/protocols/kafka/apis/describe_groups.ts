@@ -62,17 +62,17 @@ export const DescribeGroups = api({
     }
     const { members, protocol, protocolType, state } = group;
     // The protocol, member metadata and assignments are stale during a rebalance.
-    const present = <T>(value: T, nothing: T) => state === "stable" ? value : nothing;
+    const ifStable = <T>(value: T, fallback: T) => state === "stable" ? value : fallback;
     return {
       groupState: GROUP_STATES[state],
       protocolType,
-      protocolData: present(protocol, ""),
+      protocolData: ifStable(protocol, ""),
       members: members.map(({ assignment, id, instanceId, metadata, ...member }) => ({
         ...member,
         memberId: id,
         groupInstanceId: instanceId,
-        memberMetadata: Uint8Array.fromBase64(present(metadata, "")),
-        memberAssignment: Uint8Array.fromBase64(present(assignment, "")),
+        memberMetadata: Uint8Array.fromBase64(ifStable(metadata, "")),
+        memberAssignment: Uint8Array.fromBase64(ifStable(assignment, "")),
       })),
     };
   });

@@ -12,7 +12,7 @@ export const EndTxn = api({
   key: 26,
   versions: [0, 5],
   flexible: 3,
-  isNeverDelayed: true,
+  isQuotaExempt: true,
   request: {
     transactionalId: "string",
     producerId: "id64",

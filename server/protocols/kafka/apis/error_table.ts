@@ -31,9 +31,9 @@ import { ERROR_CODES, type ErrorName } from "../codec/mod.ts";
  * - `positions`: OffsetFetch, which any node serves. ⛔ Never redirect the client to another coordinator: librdkafka
  *   then stops retrying and never consumes the partition.
  */
-export type Side = "produce" | "read" | "metadata" | "change" | "group" | "anyNode" | "positions";
+export type Kind = "produce" | "read" | "metadata" | "change" | "group" | "anyNode" | "positions";
 
-type Codes = Readonly<Record<Side, ErrorName>>;
+type Codes = Readonly<Record<Kind, ErrorName>>;
 
 /** Codes that make clients refresh the leader or coordinator and retry. */
 const RETRY_AFTER_LOOKUP: Codes = {
@@ -73,7 +73,7 @@ const TRANSIENT_ERRORS = {
 } as const satisfies Partial<Record<ErrorCode, Codes>>;
 
 /** Errors that have the same code in every category. */
-const FINAL: Readonly<Record<Exclude<ErrorCode, keyof typeof TRANSIENT_ERRORS>, ErrorName>> = {
+const PERMANENT: Readonly<Record<Exclude<ErrorCode, keyof typeof TRANSIENT_ERRORS>, ErrorName>> = {
   refused: "INVALID_REQUEST",
   internal: "UNKNOWN_SERVER_ERROR",
   // Producers and consumers retry for a while, because another client may create the topic.
@@ -97,7 +97,7 @@ const FINAL: Readonly<Record<Exclude<ErrorCode, keyof typeof TRANSIENT_ERRORS>, 
   offsetPending: "UNSTABLE_OFFSET_COMMIT",
   // Kafka clients don't send conditional offset commits.
   positionMoved: "INVALID_REQUEST",
-  // After these two, consumers refresh their metadata and retry.
+  // After either leader epoch error, consumers refresh their metadata and retry.
   fencedLeaderEpoch: "FENCED_LEADER_EPOCH",
   unknownLeaderEpoch: "UNKNOWN_LEADER_EPOCH",
   unauthenticated: "SASL_AUTHENTICATION_FAILED",
@@ -174,14 +174,14 @@ export const NO_ERROR: ErrorFields = { errorCode: ERROR_CODES.NONE, errorMessage
  *
  * @throws the error itself if it is a bug. The session logs it and closes the connection.
  */
-export function errorFields(error: unknown, side: Side = "change"): ErrorFields {
+export function errorFields(error: unknown, kind: Kind = "change"): ErrorFields {
   if (error instanceof GroupError) {
     const { message: errorMessage, problem } = error;
-    const name = problem === "unavailable" ? RETRY_AFTER_LOOKUP[side] : GROUP_ERRORS[problem];
+    const name = problem === "unavailable" ? RETRY_AFTER_LOOKUP[kind] : GROUP_ERRORS[problem];
     return { errorCode: ERROR_CODES[name], errorMessage };
   }
   // ⛔ Not NOT_COORDINATOR, after which a member disconnects and sends no heartbeats until it has reconnected.
-  if (error instanceof ThrottledError && side === "group") {
+  if (error instanceof ThrottledError && kind === "group") {
     return { errorCode: ERROR_CODES.COORDINATOR_LOAD_IN_PROGRESS, errorMessage: error.message };
   }
   if (error instanceof KafkaError || error instanceof RecordBatchError) {
@@ -191,20 +191,20 @@ export function errorFields(error: unknown, side: Side = "change"): ErrorFields 
     return { errorCode: ERROR_CODES[FORBIDDEN[error.resource]], errorMessage: error.message };
   }
   rethrowBug(error);
-  const name = errorNameOf(errorCodeOf(error), side);
+  const name = errorNameOf(errorCodeOf(error), kind);
   return { errorCode: ERROR_CODES[name], errorMessage: wireMessage(error) };
 }
 
 /** Returns the name of the Kafka error for a broker error code. */
-export function errorNameOf(code: ErrorCode, side: Side): ErrorName {
+export function errorNameOf(code: ErrorCode, kind: Kind): ErrorName {
   return code in TRANSIENT_ERRORS
-    ? TRANSIENT_ERRORS[code as keyof typeof TRANSIENT_ERRORS][side]
-    : FINAL[code as keyof typeof FINAL];
+    ? TRANSIENT_ERRORS[code as keyof typeof TRANSIENT_ERRORS][kind]
+    : PERMANENT[code as keyof typeof PERMANENT];
 }
 
 /** Returns only the error code. `null` maps to NONE. */
-export function codeOf(error: unknown, side: Side): number {
-  return error === null ? ERROR_CODES.NONE : errorFields(error, side).errorCode;
+export function codeOf(error: unknown, kind: Kind): number {
+  return error === null ? ERROR_CODES.NONE : errorFields(error, kind).errorCode;
 }
 
 /**
@@ -227,11 +227,11 @@ export function transactionCodeOf(
  */
 export async function outcomeOf<T extends object>(
   work: () => T | void | Promise<T | void>,
-  side?: Side,
+  kind?: Kind,
 ): Promise<ErrorFields & T> {
   try {
     return { ...NO_ERROR, ...await work() as T };
   } catch (error) {
-    return errorFields(error, side) as ErrorFields & T;
+    return errorFields(error, kind) as ErrorFields & T;
   }
 }

@@ -40,7 +40,7 @@ import {
 } from "../../../common/mod.ts";
 import { GroupError } from "../../../features/groups/mod.ts";
 import { ERROR_CODES, type ErrorName } from "../codec/mod.ts";
-import { errorFields, type Side } from "./error_table.ts";
+import { errorFields, type Kind } from "./error_table.ts";
 
 /**
  * The errors that clients retry automatically, according to their source code as of December 2026:
@@ -52,7 +52,7 @@ import { errorFields, type Side } from "./error_table.ts";
  *
  * Each list contains the errors that all of these clients retry.
  */
-const REPEATED: Readonly<Record<Side, readonly ErrorName[]>> = {
+const REPEATED: Readonly<Record<Kind, readonly ErrorName[]>> = {
   produce: [
     "LEADER_NOT_AVAILABLE",
     "NOT_LEADER_OR_FOLLOWER",
@@ -68,7 +68,7 @@ const REPEATED: Readonly<Record<Side, readonly ErrorName[]>> = {
   anyNode: ["COORDINATOR_NOT_AVAILABLE"],
   positions: ["COORDINATOR_LOAD_IN_PROGRESS"],
 };
-const SIDES = Object.keys(REPEATED) as Side[];
+const SIDES = Object.keys(REPEATED) as Kind[];
 
 /** A sample error for each code, and whether it is transient. */
 const SAMPLES: Readonly<Record<ErrorCode, readonly [passes: boolean, Error]>> = {
@@ -106,7 +106,7 @@ const SAMPLES: Readonly<Record<ErrorCode, readonly [passes: boolean, Error]>> = 
   unknownQueue: [false, new UnknownQueueError("")],
 };
 
-function nameOf(error: Error, side: Side): ErrorName {
+function nameOf(error: Error, side: Kind): ErrorName {
   const { errorCode } = errorFields(error, side);
   return (Object.keys(ERROR_CODES) as ErrorName[]).find((name) => ERROR_CODES[name] === errorCode)!;
 }

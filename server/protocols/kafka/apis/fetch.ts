@@ -28,11 +28,11 @@ import {
 } from "./api.ts";
 import {
   type DataWaitTarget,
+  endOnArrival,
   type FetchedMessages,
   type Isolation,
   longPoll,
   mayKeepBuffer,
-  orArrival,
   type PollResult,
   type ZoneFetch,
 } from "../../../partitions/mod.ts";
@@ -149,10 +149,10 @@ export const Fetch = api(FETCH, async (request, call) => {
   const round = await longPoll(async () => last = await FetchRound.read(request, call, shared), {
     clock: call.clock,
     waitMs: Math.min(request.maxWaitMs, WAIT_MS_MAX),
-    growth: (places, waitMs) =>
-      orArrival(call.broker.growth(places, waitMs, { followsLeaders: true }), last.arrivals),
+    startWait: (targets, waitMs) =>
+      endOnArrival(call.broker.growth(targets, waitMs, { followsLeaders: true }), last.arrivals),
     wait: call.wait,
-    isOver: call.isFinishing,
+    shouldStop: call.isFinishing,
   });
   call.onSent(() => round.release());
   if (round.hasUnconfirmedWatermarks) await round.confirmHighWatermarks();
@@ -174,7 +174,7 @@ function emptyResult(partitionIndex: number, errorCode: number): PartitionResult
 }
 
 /** State that all rounds of a request share. */
-interface SharedByRounds {
+interface FetchState {
   readonly leadershipCheck: () => LeadershipCheck;
   /** `null` if the client specified no rack. */
   readonly zone: ZoneFetch | null;
@@ -183,7 +183,7 @@ interface SharedByRounds {
 /** A partition that had no new data before leadership was confirmed. */
 interface UnconfirmedEnd {
   readonly partition: string;
-  readonly nothing: FetchedMessages;
+  readonly empty: FetchedMessages;
   readonly result: PartitionResult;
   /** Whether this node serves the partition as a follower. */
   readonly isFollowed: boolean;
@@ -198,7 +198,7 @@ class FetchRound implements PollResult {
   /** Whether a partition has more data, which the client gets with its next request. */
   hasMore = false;
   /** The offsets at which to wait for new data. */
-  readonly places: DataWaitTarget[] = [];
+  readonly targets: DataWaitTarget[] = [];
   /** In-flight reads from the bucket or the leader. They run concurrently. */
   readonly arrivals: Set<Promise<void>> = new Set();
   readonly #isolation: Isolation;
@@ -215,20 +215,20 @@ class FetchRound implements PollResult {
   private constructor(
     request: FetchRequest,
     call: Call,
-    { leadershipCheck, zone }: SharedByRounds,
+    { leadershipCheck, zone }: FetchState,
   ) {
     this.#zone = zone;
     this.#leadershipCheck = leadershipCheck;
     this.#request = request;
     this.#isolation = { isUncommitted: request.isolationLevel !== READ_COMMITTED };
     this.#call = call;
-    this.#limitBytes = this.#takeBudget();
+    this.#limitBytes = this.#reserveResponse();
   }
 
   static async read(
     request: FetchRequest,
     call: Call,
-    shared: SharedByRounds,
+    shared: FetchState,
   ): Promise<FetchRound> {
     const round = new FetchRound(request, call, shared);
     try {
@@ -242,10 +242,10 @@ class FetchRound implements PollResult {
 
   get isSatisfied(): boolean {
     return this.bytes >= this.#request.minBytes || this.hasError || this.hasMore ||
-      this.places.length + this.arrivals.size === 0;
+      this.targets.length + this.arrivals.size === 0;
   }
 
-  get isSome(): boolean {
+  get hasData(): boolean {
     return this.bytes > 0;
   }
 
@@ -259,28 +259,28 @@ class FetchRound implements PollResult {
    * the client doesn't conclude that it has reached the end.
    */
   async confirmHighWatermarks(): Promise<void> {
-    const ageMsMax = this.isSome ? LEADERSHIP_POLL_MS_MIN : LEADERSHIP_POLL_MS_MAX;
+    const ageMsMax = this.hasData ? LEADERSHIP_POLL_MS_MIN : LEADERSHIP_POLL_MS_MAX;
     const isConfirmed = await this.#leadershipCheck().wait((ageMs) => ageMs < ageMsMax);
     if (this.#zone !== null) await this.#zone.awaitLeaders(ageMsMax);
     for (const unconfirmed of this.#unconfirmed) {
       if (isConfirmed && this.#isStillEnd(unconfirmed)) continue;
-      const { nothing, result } = unconfirmed;
+      const { empty, result } = unconfirmed;
       const end = result.highWatermark + 1;
-      Object.assign(result, { highWatermark: end, lastStableOffset: nothing.firstOffset! + 1 });
+      Object.assign(result, { highWatermark: end, lastStableOffset: empty.firstOffset! + 1 });
     }
   }
 
-  #isStillEnd({ isFollowed, nothing, partition }: UnconfirmedEnd): boolean {
-    const offset = nothing.firstOffset!, leaderEpoch = nothing.leaderEpoch!;
+  #isStillEnd({ isFollowed, empty, partition }: UnconfirmedEnd): boolean {
+    const offset = empty.firstOffset!, leaderEpoch = empty.leaderEpoch!;
     if (isFollowed && !this.#zone!.isConfirmed(partition, leaderEpoch)) return false;
-    const now = isFollowed
+    const current = isFollowed
       ? this.#zone!.emptyFetchFrom(partition, { offset, leaderEpoch, ...this.#isolation })
       : this.#call.broker.emptyFetchFrom(partition, offset, this.#isolation);
-    return now !== null && now !== "cutOff" && now.leaderEpoch === leaderEpoch;
+    return current !== null && current !== "cutOff" && current.leaderEpoch === leaderEpoch;
   }
 
   /** Reserves memory for the response and returns its size limit, which is small if the reservation fails. */
-  #takeBudget(): number {
+  #reserveResponse(): number {
     const { responses } = this.#call.budgets;
     let bytes = Math.min(this.#request.maxBytes, RESPONSE_BYTES_MAX);
     while (bytes > SMALL_RESPONSE_BYTES && this.#call.delayMs(bytes) > DELAY_MS_MAX) {
@@ -307,10 +307,10 @@ class FetchRound implements PollResult {
       // @platformatic/kafka sends the topic id as the name if the server supports no version with topic ids.
       const name = (UUID.test(topic) ? await nameOfId(this.#call.broker, topic) : null) ?? topic;
       for (const partition of partitions) {
-        const nothing = this.#emptyResultOf(name, partition);
-        results.push(nothing ?? await this.#readPartition(name, partition));
+        const empty = this.#emptyResultOf(name, partition);
+        results.push(empty ?? await this.#readPartition(name, partition));
         // Yield regularly, because a request can list 100,000 partitions or topics.
-        const isLarge = ++steps % PARTITIONS_PER_YIELD_CHECK === 0 || nothing === null;
+        const isLarge = ++steps % PARTITIONS_PER_YIELD_CHECK === 0 || empty === null;
         if (isLarge && scheduler.isTimeUp) await scheduler.nextAfter(steps);
       }
       this.responses.push({ topic, partitions: results });
@@ -341,24 +341,24 @@ class FetchRound implements PollResult {
       return emptyResult(partitionIndex, ERROR_CODES.NOT_LEADER_OR_FOLLOWER);
     }
     const isFollowed = followed !== null;
-    const nothing = followed ??
+    const empty = followed ??
       this.#call.broker.emptyFetchFrom(partition, fetchOffset, this.#isolation);
-    if (nothing === null) return null;
+    if (empty === null) return null;
     // A different leader epoch needs the full check.
-    if (!isFollowed && currentLeaderEpoch >= 0 && currentLeaderEpoch !== nothing.leaderEpoch) {
+    if (!isFollowed && currentLeaderEpoch >= 0 && currentLeaderEpoch !== empty.leaderEpoch) {
       return null;
     }
-    this.places.push({ partition, offset: fetchOffset, ...this.#isolation });
+    this.targets.push({ partition, offset: fetchOffset, ...this.#isolation });
     const result = {
       partitionIndex,
       errorCode: ERROR_CODES.NONE,
-      highWatermark: nothing.highWatermark ?? fetchOffset,
-      lastStableOffset: Math.max(nothing.lastStableOffset ?? fetchOffset, nothing.startOffset ?? 0),
-      logStartOffset: nothing.startOffset ?? -1,
+      highWatermark: empty.highWatermark ?? fetchOffset,
+      lastStableOffset: Math.max(empty.lastStableOffset ?? fetchOffset, empty.startOffset ?? 0),
+      logStartOffset: empty.startOffset ?? -1,
       records: NO_RECORDS,
     };
     if (!this.#leadershipCheck().isConfirmed || isFollowed) {
-      this.#unconfirmed.push({ partition, nothing, result, isFollowed });
+      this.#unconfirmed.push({ partition, empty, result, isFollowed });
     }
     return result;
   }
@@ -421,8 +421,8 @@ class FetchRound implements PollResult {
     const isSkipped = batches === null || batches === "notYet";
     const found = !isSkipped ? batches : await broker.fetch(partition, { ...all, count: 0 });
     const { firstOffset = offset, leaderEpoch = 0, release, startOffset = -1 } = found;
-    const isUnknown = currentLeaderEpoch >= 0 && leaderEpoch > currentLeaderEpoch;
-    if (found.count > 0 && isUnknown && !isSarama) {
+    const isNewerEpoch = currentLeaderEpoch >= 0 && leaderEpoch > currentLeaderEpoch;
+    if (found.count > 0 && isNewerEpoch && !isSarama) {
       release?.();
       throw new NotLeaderError(`${partition} has advanced to leader epoch ${leaderEpoch}`);
     }
@@ -442,10 +442,10 @@ class FetchRound implements PollResult {
     let { records } = sent;
     const next = Math.max(offset, firstOffset + found.count);
     // ⛔ Skip aborted batches even if they end at the local LSO. The leader's LSO may already be past the abort marker.
-    const isPassed = isHidden
+    const mustSkipAhead = isHidden
       ? abortedReads < ABORTED_READS_MAX
       : records.length === 0 && offset < next && next < visibleEnd;
-    if (isPassed) {
+    if (mustSkipAhead) {
       // ⛔ Skip the gap. Otherwise the client would fetch the same offset forever.
       release?.();
       return await this.#find(partition, { ...request, fetchOffset: next }, {
@@ -472,7 +472,7 @@ class FetchRound implements PollResult {
     }
     this.bytes += length;
     this.hasMore ||= batches === null || (found.count > 0 && next < visibleEnd);
-    if (batches !== "notYet") this.places.push({ partition, offset: next, isUncommitted });
+    if (batches !== "notYet") this.targets.push({ partition, offset: next, isUncommitted });
     return {
       errorCode: ERROR_CODES.NONE,
       highWatermark: end,

@@ -16,7 +16,7 @@ export const FindCoordinator = api({
   key: 10,
   versions: [0, 4],
   flexible: 3,
-  isNeverDelayed: true,
+  isQuotaExempt: true,
   request: {
     key: { type: "string", until: 3, default: "" },
     keyType: { type: "int8", since: 1, default: 0 },

@@ -11,7 +11,7 @@ export const Heartbeat = api({
   key: 12,
   versions: [0, 4],
   flexible: 4,
-  isNeverDelayed: true,
+  isQuotaExempt: true,
   request: {
     groupId: "string",
     generationId: "int32",

@@ -15,7 +15,7 @@ export const JoinGroup = api({
   key: 11,
   versions: [0, 9],
   flexible: 6,
-  isNeverDelayed: true,
+  isQuotaExempt: true,
   request: {
     groupId: "string",
     sessionTimeoutMs: "int32",

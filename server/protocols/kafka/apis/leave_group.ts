@@ -11,7 +11,7 @@ export const LeaveGroup = api({
   key: 13,
   versions: [0, 5],
   flexible: 4,
-  isNeverDelayed: true,
+  isQuotaExempt: true,
   request: {
     groupId: "string",
     memberId: { type: "string", until: 2, default: "" },

@@ -26,18 +26,18 @@ export const ListConfigResources = api({
   },
 }, ({ resourceTypes }, { broker, listener, version }) =>
   outcomeOf(async () => {
-    const named = async (resourceType: number, list: () => string[] | Promise<string[]>) => {
+    const list = async (resourceType: number, names: () => string[] | Promise<string[]>) => {
       const isRequested = resourceTypes.length > 0
         ? resourceTypes.includes(resourceType)
         : version > 0;
       return isRequested
-        ? (await list()).map((resourceName) => ({ resourceName, resourceType }))
+        ? (await names()).map((resourceName) => ({ resourceName, resourceType }))
         : [];
     };
     const all = await Promise.all([
-      named(RESOURCE.topic, () => broker.describeTopics().map(({ name }) => name)),
-      named(RESOURCE.broker, () => broker.describeCluster(listener).nodes.map(({ id }) => `${id}`)),
-      named(RESOURCE.group, () => broker.queues.configured()),
+      list(RESOURCE.topic, () => broker.describeTopics().map(({ name }) => name)),
+      list(RESOURCE.broker, () => broker.describeCluster(listener).nodes.map(({ id }) => `${id}`)),
+      list(RESOURCE.group, () => broker.queues.configured()),
     ]);
     return { configResources: all.flat() };
   }));

@@ -38,12 +38,12 @@ export const ListTransactions = api({
     const regex = pattern ? compilePattern(pattern) : null;
     const states = new Set(request.stateFilters);
     const producers = new Set(request.producerIdFilters);
-    const beforeMs = durationMs < 0 ? Infinity : clock.wallMs() - durationMs;
+    const cutoffMs = durationMs < 0 ? Infinity : clock.wallMs() - durationMs;
     const found = await mapAll(await broker.transactions.list(), scheduler, (id) => {
       const { producerId, startedMs, transactionalId } = id;
       const transactionState = STATE_NAMES[id.state];
       const matches = (states.size === 0 || states.has(transactionState)) &&
-        (producers.size === 0 || producers.has(producerId)) && startedMs < beforeMs &&
+        (producers.size === 0 || producers.has(producerId)) && startedMs < cutoffMs &&
         (regex === null || regex.matches(transactionalId));
       return Promise.resolve(matches ? [{ transactionalId, producerId, transactionState }] : []);
     }, 1);

@@ -63,7 +63,7 @@ export const Metadata = api({
   key: 3,
   versions: [0, 12],
   flexible: 9,
-  isNeverDelayed: true,
+  isQuotaExempt: true,
   isLookup: true,
   request: {
     topics: {
@@ -92,7 +92,7 @@ export const Metadata = api({
       default: OPERATIONS_UNKNOWN,
     },
   },
-}, async ({ topics, allowAutoTopicCreation, ...wants }, call) => {
+}, async ({ topics, allowAutoTopicCreation, ...options }, call) => {
   const { broker, budgets, mustLogIn, version } = call;
   if (mustLogIn) return rejectTopics(topics, call);
   let created = 0;
@@ -113,11 +113,11 @@ export const Metadata = api({
   // List the brokers after the topics, because a new topic may be on a node that has just become known.
   return {
     ...clusterFields(call),
-    topics: wants.includeTopicAuthorizedOperations
+    topics: options.includeTopicAuthorizedOperations
       ? described.map((topic) => withOperations(topic, call))
       : described,
     clusterAuthorizedOperations: authorizedOperations(call, {
-      isRequested: wants.includeClusterAuthorizedOperations,
+      isRequested: options.includeClusterAuthorizedOperations,
       resource: "cluster",
     }),
   };

@@ -35,7 +35,7 @@ export const OffsetCommit = api({
   key: 8,
   versions: [2, 9],
   flexible: 8,
-  isNeverDelayed: true,
+  isQuotaExempt: true,
   request: {
     groupId: "string",
     generationIdOrMemberEpoch: { type: "int32", default: -1 },

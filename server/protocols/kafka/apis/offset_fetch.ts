@@ -17,7 +17,7 @@ type RequestedTopics = readonly {
 }[];
 
 const REQUESTED_TOPICS = [{ name: "string", partitionIndexes: ["int32"] }] as const;
-const FOUND = [{
+const RESPONSE_TOPICS = [{
   name: "string",
   partitions: [{
     partitionIndex: "int32",
@@ -36,7 +36,7 @@ export const OffsetFetch = api({
   key: 9,
   versions: [1, 9],
   flexible: 6,
-  isNeverDelayed: true,
+  isQuotaExempt: true,
   isLookup: true,
   request: {
     groupId: { type: "string", until: 7, default: "" },
@@ -51,11 +51,11 @@ export const OffsetFetch = api({
   },
   response: {
     throttleTimeMs: { type: "int32", since: 3, default: 0 },
-    topics: { type: FOUND, until: 7, default: [] },
+    topics: { type: RESPONSE_TOPICS, until: 7, default: [] },
     errorCode: { type: "int16", since: 2, until: 7, default: 0 },
     groups: optional([{
       groupId: "string",
-      topics: FOUND,
+      topics: RESPONSE_TOPICS,
       errorCode: { type: "int16", default: 0 },
     }], { since: 8 }),
   },
@@ -78,7 +78,7 @@ export const OffsetFetch = api({
 
 /** Fetches the offsets of one group. `topics: null` selects all topics. */
 async function fetchGroup(
-  { groupId, requireStable, topics: named }: {
+  { groupId, requireStable, topics: listedTopics }: {
     groupId: string;
     topics: RequestedTopics | null;
     requireStable: boolean;
@@ -86,7 +86,7 @@ async function fetchGroup(
   { broker, version }: Call,
   member: MemberOfGeneration | null = null,
 ) {
-  const topics = named && eachPartitionOnce(named);
+  const topics = listedTopics && eachPartitionOnce(listedTopics);
   const names = topics?.flatMap(({ name, partitionIndexes }) =>
     partitionIndexes.map((index) => offsetName(name, index))
   );
@@ -97,7 +97,7 @@ async function fetchGroup(
     topics.map(({ name, partitionIndexes }) => ({
       name,
       partitions: partitionIndexes.map((partitionIndex) => (
-        { partitionIndex, ...positionFields(resultOf(offsetName(name, partitionIndex))) }
+        { partitionIndex, ...offsetFields(resultOf(offsetName(name, partitionIndex))) }
       )),
     }));
   try {
@@ -118,7 +118,7 @@ async function fetchGroup(
   }
 }
 
-function positionFields(found: CommittedGroupOffset | Error | undefined) {
+function offsetFields(found: CommittedGroupOffset | Error | undefined) {
   const isError = found instanceof Error;
   const { commitMetadata = null, offset = -1 } = isError ? {} : found ?? {};
   return {

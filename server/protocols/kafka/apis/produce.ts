@@ -34,7 +34,7 @@ const REQUEST_HEAD_BYTES = 64 * 1024;
 const PARTITIONS_PER_STEP = 256;
 /** The versions that introduced TRANSACTION_ABORTABLE and implicit partition registration. */
 const ABORTABLE_SINCE = 11;
-const ADDS_SINCE = 12;
+const IMPLICIT_ADD_SINCE = 12;
 
 /**
  * Version 5: log start offset. 7: zstd. 8: record errors and error messages. 11: TRANSACTION_ABORTABLE. 12: a batch
@@ -92,7 +92,7 @@ export const Produce = api(PRODUCE, (request, call) => {
   const { acks, topicData, transactionalId } = request;
   const write = transactionalId === null
     ? undefined
-    : { transactionalId, mayAdd: call.version >= ADDS_SINCE };
+    : { transactionalId, mayAdd: call.version >= IMPLICIT_ADD_SINCE };
   const shared = { acks, call, write };
   // Pending appends must not be referenced from the request or from array literals, or the garbage collector would
   // retain them longer. See `world/short_lived.ts`.
@@ -123,11 +123,11 @@ export function acksZeroError({ errorCode, errorMessage }: PartitionResult): Err
 
 function appendAll(all: readonly ProducedPartition[], call: Call): Promise<unknown> {
   if (all.length <= PARTITIONS_PER_STEP) return appendConcurrently(all);
-  const { promise: haveBegun, resolve: onBegun } = Promise.withResolvers<void>();
-  call.holdBack(haveBegun);
+  const { promise: allStarted, resolve: onStarted } = Promise.withResolvers<void>();
+  call.blockNextRequest(allStarted);
   return mapAll(all, call.budgets.scheduler, (partition) => {
     const appended = new Promise<void>((resolve) => partition.append(resolve));
-    if (partition === all.at(-1)) onBegun();
+    if (partition === all.at(-1)) onStarted();
     return appended;
   }, PARTITIONS_PER_STEP);
 }
@@ -215,7 +215,7 @@ class ProducedPartition implements BatchWaiter, PartitionResult {
 /** Maps transaction errors by request version, because older clients don't know some codes or treat them as fatal. */
 function errorFor(error: unknown, version: number): unknown {
   const code = errorCodeOf(error);
-  if (code === "transactionEnding" && version < ADDS_SINCE) {
+  if (code === "transactionEnding" && version < IMPLICIT_ADD_SINCE) {
     return new KafkaError("NOT_ENOUGH_REPLICAS", wireMessage(error));
   }
   if (code === "invalidTransactionState" && version >= ABORTABLE_SINCE) {
@@ -225,7 +225,7 @@ function errorFor(error: unknown, version: number): unknown {
 }
 
 /** Whether all batches of the request were appended. */
-export function isStored({ responses }: ProduceResponse): boolean {
+export function isAllAppended({ responses }: ProduceResponse): boolean {
   return responses.every(({ partitionResponses }) =>
     partitionResponses.every(({ errorCode }) => errorCode === ERROR_CODES.NONE)
   );

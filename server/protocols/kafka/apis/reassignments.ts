@@ -90,10 +90,10 @@ async function reassign(
     { index: partitionIndex, nodes: replicas! }
   ));
   const replicationFactor = assignments[0]!.nodes.length;
-  const present = allowReplicationFactorChange ? null : await findTopic(broker, name);
-  if (present !== null && present.replicationFactor !== replicationFactor) {
+  const current = allowReplicationFactorChange ? null : await findTopic(broker, name);
+  if (current !== null && current.replicationFactor !== replicationFactor) {
     throw new InvalidReplicationFactorError(
-      `the request does not allow changing the replication factor from ${present.replicationFactor} to ${replicationFactor}`,
+      `the request does not allow changing the replication factor from ${current.replicationFactor} to ${replicationFactor}`,
     );
   }
   await broker.reassign(name, { replicationFactor, assignments });

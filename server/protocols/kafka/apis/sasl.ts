@@ -14,7 +14,7 @@ export const SaslHandshake = api({
   key: 17,
   versions: [0, 1],
   flexible: Infinity,
-  isNeverDelayed: true,
+  isQuotaExempt: true,
   request: { mechanism: "string" },
   response: { errorCode: "int16", mechanisms: ["string"] },
 }, ({ mechanism }, { login, version }) => {
@@ -28,7 +28,7 @@ export const SaslAuthenticate = api({
   key: 36,
   versions: [0, 2],
   flexible: 2,
-  isNeverDelayed: true,
+  isQuotaExempt: true,
   request: { authBytes: "bytes" },
   response: {
     ...RESULT,

@@ -60,7 +60,7 @@ export const ShareFetch = api({
   flexible: 0,
   isPrompt: true,
   // Not throttled, because it carries acknowledgements. A member over quota receives no records instead.
-  isNeverDelayed: true,
+  isQuotaExempt: true,
   request: {
     ...SESSION,
     maxWaitMs: "int32",
@@ -135,7 +135,7 @@ export const ShareAcknowledge = api({
   versions: [1, 2],
   flexible: 0,
   isPrompt: true,
-  isNeverDelayed: true,
+  isQuotaExempt: true,
   request: { ...SESSION, isRenewAck: IS_RENEW, topics: [TOPIC] },
   response: {
     ...HEAD,
@@ -181,10 +181,10 @@ class PartitionResults {
   readonly #byTopic: Map<string, Map<number, PartitionResult>> = new Map();
 
   of(topicId: string, index: number): PartitionResult {
-    const ofTopic = this.#byTopic.get(topicId) ?? new Map<number, PartitionResult>();
-    const result = ofTopic.get(index) ??
+    const byPartition = this.#byTopic.get(topicId) ?? new Map<number, PartitionResult>();
+    const result = byPartition.get(index) ??
       { acknowledged: NO_ERROR, fetched: NO_ERROR, acquired: [] };
-    this.#byTopic.set(topicId, ofTopic.set(index, result));
+    this.#byTopic.set(topicId, byPartition.set(index, result));
     return result;
   }
 

@@ -24,7 +24,7 @@ export const ShareGroupHeartbeat = api({
   key: 76,
   versions: [1, 1],
   flexible: 0,
-  isNeverDelayed: true,
+  isQuotaExempt: true,
   request: {
     groupId: "string",
     memberId: "string",

@@ -15,11 +15,11 @@ export const SHARE_SESSIONS_MAX = 2000;
 const CONNECTION_SESSIONS_MAX = 4;
 /** Maximum number of partitions in a node's sessions, including nonexistent ones. A topic counts as 20 partitions. */
 const PARTITIONS_MAX = 2_000_000;
-const TOPIC_PARTITIONS = 20;
+const TOPIC_WEIGHT = 20;
 /** Memory used by one partition in a session, in bytes. */
 const PARTITION_BYTES = 24;
-/** A session above this size may grow only while the node is below half of {@link PARTITIONS_MAX}, in partitions. */
-const SMALL_PARTITIONS = PARTITIONS_MAX / 2 / SHARE_SESSIONS_MAX;
+/** A session with more partitions than this may grow only while the node is below half of {@link PARTITIONS_MAX}. */
+const SMALL_SESSION_PARTITIONS = PARTITIONS_MAX / 2 / SHARE_SESSIONS_MAX;
 /** Maximum length of a member id. Kafka clients generate at most 36 characters. */
 const MEMBER_CHARS_MAX = 255;
 const EPOCH_MAX = 0x7fff_ffff;
@@ -61,7 +61,7 @@ export class ShareSession {
 
   /** Memory usage, in units of one partition. */
   get size(): number {
-    return this.partitions.values().reduce((sum, { size }) => sum + size + TOPIC_PARTITIONS, 0);
+    return this.partitions.values().reduce((sum, { size }) => sum + size + TOPIC_WEIGHT, 0);
   }
 
   remove(topicId: string, indexes: readonly number[]): void {
@@ -155,7 +155,7 @@ export class ShareSessions {
 
   /** Checks the partition limit after a session has grown. @throws {KafkaError} The member must reopen the session. */
   requireCapacityFor(session: ShareSession): void {
-    if (session.size <= SMALL_PARTITIONS) return;
+    if (session.size <= SMALL_SESSION_PARTITIONS) return;
     const all = this.#all.values().reduce((sum, entry) => sum + entry.session.size, 0);
     if (all <= PARTITIONS_MAX / 2) return;
     session.partitions.clear();

@@ -11,7 +11,7 @@ export const SyncGroup = api({
   key: 14,
   versions: [0, 5],
   flexible: 4,
-  isNeverDelayed: true,
+  isQuotaExempt: true,
   request: {
     groupId: "string",
     generationId: "int32",

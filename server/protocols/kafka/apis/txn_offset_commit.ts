@@ -16,7 +16,7 @@ export const TxnOffsetCommit = api({
   key: 28,
   versions: [0, 5],
   flexible: 3,
-  isNeverDelayed: true,
+  isQuotaExempt: true,
   request: {
     transactionalId: "string",
     groupId: "string",
@@ -42,10 +42,10 @@ export const TxnOffsetCommit = api({
 }, async (request, { broker, budgets: { scheduler }, version }) => {
   const { generationIdOrMemberEpoch: generation, groupId, memberId, topics } = request;
   const { producerEpoch: epoch, producerId, transactionalId } = request;
-  const named = { generation, memberId, instanceId: request.groupInstanceId };
+  const identity = { generation, memberId, instanceId: request.groupInstanceId };
   const requested = {
     groupId,
-    member: isNonMember(named) ? null : named,
+    member: isNonMember(identity) ? null : identity,
     isOldProtocol: version < 5,
   };
   const errors = await commitAll(

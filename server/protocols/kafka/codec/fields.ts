@@ -197,7 +197,7 @@ class FieldsDecoder {
 
   #null({ name, nullableSince }: FieldLayout): null {
     if (this.#version >= nullableSince) return null;
-    throw new MalformedError(`Non-nullable field ${name} is null before byte ${this.#reader.at}.`);
+    throw new MalformedError(`Non-nullable field "${name}" is null near byte ${this.#reader.at}.`);
   }
 
   #value(type: TypeLayout): unknown {
@@ -245,7 +245,7 @@ class FieldsDecoder {
   #element(type: TypeLayout): unknown {
     const value = this.#value(type);
     if (value !== null) return value;
-    throw new MalformedError(`Null array element before byte ${this.#reader.at}.`);
+    throw new MalformedError(`Null array element near byte ${this.#reader.at}.`);
   }
 
   /** Reads a length or a count, or -1 for null. */
@@ -253,7 +253,7 @@ class FieldsDecoder {
     const reader = this.#reader;
     if (this.#isFlexible) return reader.unsigned() - 1;
     const length = isShort ? reader.int16() : reader.int32();
-    if (length < -1) throw new MalformedError(`Invalid length ${length} before byte ${reader.at}.`);
+    if (length < -1) throw new MalformedError(`Invalid length ${length} near byte ${reader.at}.`);
     return length;
   }
 }

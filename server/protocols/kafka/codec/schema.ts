@@ -76,9 +76,9 @@ export interface ApiSchema {
    * or end transactions. ⛔ Otherwise a throttled member would be removed from its group and its successor would reread
    * the same data, or a transaction would time out. The data that they store is still throttled (auth/call_costs.ts).
    */
-  readonly isNeverDelayed?: true;
+  readonly isQuotaExempt?: true;
   /**
-   * Marks an `isNeverDelayed` API whose response grows with the cluster, such as Metadata. Users over quota get a
+   * Marks an `isQuotaExempt` API whose response grows with the cluster, such as Metadata. Users over quota get a
    * separate rate limit for these APIs.
    */
   readonly isLookup?: true;

@@ -78,7 +78,7 @@ export class WireReader extends ByteReader {
       value |= (byte & 0x7f) << shift;
       if (byte < 0x80) return wrapU32(value);
     }
-    throw new MalformedError(`Varint before byte ${this.place} is longer than 5 bytes.`);
+    throw new MalformedError(`Varint near byte ${this.place} is longer than 5 bytes.`);
   }
 
   /** Decodes UTF-8. Invalid bytes become U+FFFD, as in Kafka. */
