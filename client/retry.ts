@@ -31,7 +31,7 @@ export async function retry<T>(send: () => Promise<T>, options: RetryOptions): P
     try {
       return await send();
     } catch (error) {
-      // No attempt was committed. Otherwise the node would have recognized the idempotency key, which it checks first.
+      // No attempt was committed: the node checks the idempotency key first, and would have recognized it.
       if (error instanceof PositionMovedError) throw error;
       if (error instanceof OutcomeUnknownError) unknown = error;
       const failingMs = clock.nowMs() - (sinceMs ??= clock.nowMs());

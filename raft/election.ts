@@ -71,8 +71,8 @@ export function onOwnVoteDurable(state: CoreState): void {
 }
 
 /**
- * Whether to ignore a vote request because the leader is healthy. Otherwise a removed or isolated node could depose a
- * leader that all other nodes can reach (thesis §4.2.3).
+ * Whether to ignore a vote request because the leader is healthy. Without this check, a removed or isolated node could
+ * depose a leader that all other nodes can reach (thesis §4.2.3).
  */
 export function isLeaseHeld(state: CoreState, request: VoteRequest): boolean {
   if (request.transfer || state.leader === NO_NODE) return false;
@@ -85,8 +85,9 @@ export function isLeaseHeld(state: CoreState, request: VoteRequest): boolean {
 
 /**
  * Breaks ties between pre-candidates. Returns true if this node is also a pre-candidate, with an equal log and a higher
- * id; it then ignores the request. Otherwise both would win their pre-votes and split the vote, leaving the group
- * without a leader for another timeout. This applies for only one heartbeat interval, as this node may be isolated.
+ * id; it then ignores the request. Without a tie-breaker, both would win their pre-votes and split the vote, leaving
+ * the group without a leader for another timeout. The tie-breaker applies for only one heartbeat interval, because this
+ * node may be isolated.
  */
 function winsTieBreak(state: CoreState, request: VoteRequest): boolean {
   return request.preVote && state.role === "preCandidate" && request.from < state.id &&

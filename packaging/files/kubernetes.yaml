@@ -60,7 +60,7 @@ spec:
     metadata:
       labels: { app: walrus }
     spec:
-      # Otherwise Kubernetes injects service variables such as WALRUS_PORT, which nodes would read as settings.
+      # By default, Kubernetes injects service variables such as WALRUS_PORT, which nodes would read as settings.
       enableServiceLinks: false
       automountServiceAccountToken: false
       # Time for a controlled shutdown, in which the node transfers leadership.

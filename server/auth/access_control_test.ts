@@ -179,7 +179,7 @@ Deno.test("An invalid password, an unknown user and an invalid proof get the sam
   ];
   const messages = new Set<string>();
   for (const [host, attempt] of attempts.entries()) {
-    // Otherwise the later attempts would be throttled.
+    // Use a new address for each attempt. Otherwise the later attempts would be throttled.
     const access = world.open(`10.0.0.${host}`);
     const error = await attempt(access).catch((error) => error);
     assert.ok(error instanceof UnauthenticatedError);

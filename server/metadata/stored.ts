@@ -67,7 +67,7 @@ export function isPinned(partition: PartitionInfo, segment: SegmentInfo): boolea
     segment.baseOffset + segment.count! > (firstUnstableOffset ?? Infinity);
 }
 
-/** Returns the end offset of the last offloaded segment, or 0. All later messages are stored locally. */
+/** Returns the end offset of the last offloaded segment, or 0. All later messages are on local disks. */
 export function offloadedEndOf({ segments }: PartitionInfo): number {
   const last = segments.findLast(isOffloaded);
   return last === undefined ? 0 : last.baseOffset + last.count!;
@@ -79,7 +79,7 @@ export function storedEndOf({ segments }: PartitionInfo): number {
   return last === undefined ? 0 : last.baseOffset + last.count!;
 }
 
-/** Applies a command to each log that it lists. Returns the rejection reason, or `null` on success. */
+/** Applies a command to each segment that it lists. Returns the rejection reason, or `null` on success. */
 export function applyStored(
   state: MetadataState,
   command: CommandOf<"storeSegments" | "offloadSegments">,
@@ -91,7 +91,8 @@ export function applyStored(
   }
   for (const { partition: name, segment: number, ...log } of command.segments) {
     const partition = state.partitions.get(name);
-    // A folded range moves to another prefix as a unit, identified by the digest of its manifest.
+    // A folded range (offloaded segments that share one metadata entry) moves to another prefix as a unit. The digest
+    // of its manifest identifies it.
     const segment = partition && (segmentOf(partition, number) ?? foldedRangeOf(partition, number));
     if (!segment || !applyToLog(command, { ...log, partition, segment })) continue;
     changes.push({ kind: "partition", partition: name, segment: number });

@@ -32,7 +32,7 @@ import type { AcceptedClient } from "./session.ts";
 export const PARTITION_STATE_BYTES = 512;
 /** State and responses of up to this many bytes need no reservation. The connection limit bounds their total. */
 const UNRESERVED_BYTES_MAX = 64 * 1024;
-/** Maximum fraction of `requestState` per estimate. Otherwise a large request would wait for all others. */
+/** Maximum fraction of `requestState` per estimate. Without a cap, a large request would wait for all others. */
 const ESTIMATE_FRACTION_MAX = 1 / 2;
 /** Maximum time that a request waits for memory, in milliseconds. It matches Kafka's default request timeout. */
 export const ADMISSION_TIMEOUT_MS = 30_000;

@@ -229,8 +229,8 @@ export class Peers {
 
   /**
    * Records data from a node on its incoming connection. The address from the node's handshake takes precedence over
-   * the one in metadata, which may be stale. Otherwise, after several nodes change their addresses, every metadata
-   * update would restore the old ones, and those nodes could never register their new addresses.
+   * the one in metadata, which may be stale. If metadata took precedence, each metadata update would restore the old
+   * addresses. After several nodes changed their addresses, they could then never register the new ones.
    */
   onContact(nodeId: number, address?: Address): void {
     this.#recordContact(nodeId);

@@ -654,7 +654,7 @@ testBackends(
   async (backend) => {
     for (const first of ["commit", "sync"] as const) {
       await onVolume(backend, async (disk, { file, volume }) => {
-        // Otherwise the second call would always fail.
+        // Disable the check for an earlier failure. Otherwise the second call would always fail.
         Object.assign(disk, { assertWritable: () => {} });
         const calls = { commit: () => disk.commit([], [file]), sync: () => disk.sync([file]) };
         const second = first === "commit" ? "sync" : "commit";

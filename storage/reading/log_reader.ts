@@ -428,7 +428,7 @@ const STALE_READS_MAX = 1000;
 
 /**
  * Returns the error for a record that precedes all extents. The record is lost if it is in a corrupt range whose extent
- * was freed. Otherwise the log has changed, and the read is stale.
+ * was freed. If it is in no such range, the log has changed, and the read is stale.
  */
 function errorBeforeFirstExtent(log: LogState, { at, measure }: LogTarget): Error | StaleRead {
   const damage = log.damaged.find(({ first, next }) => first[measure] <= at && at < next[measure]);

@@ -2,8 +2,8 @@
  * Finds the end of a log. Scans its frames from the known end through all later extents, and classifies bad frames.
  *
  * ⛔ A bad frame is *torn* if no later frame shows that it had been synced. It was then never acknowledged as durable,
- * and the log is truncated there. Otherwise it is *corrupt*. Nothing is truncated: the range is recorded as corrupt,
- * and the log continues after it.
+ * and the log is truncated there. If it had been synced, it is *corrupt*. Nothing is truncated then: the range is
+ * recorded as corrupt, and the log continues after it.
  *
  * @module
  */

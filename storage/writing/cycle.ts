@@ -363,7 +363,8 @@ function fitsJournalRecord(parts: readonly BufferedRecords[]): boolean {
 
 /**
  * ⛔ Returns an empty data record that stores the log's end in the journal. It is needed when a log switches from the
- * journal to its extents. Otherwise, if the disk lost the new frames, recovery would end the log at its journaled data.
+ * journal to its extents. Without it, if the disk lost the new frames, recovery would end the log at its journaled
+ * data.
  */
 function writtenRecord({ id, laidOut, extentsSyncedPosition }: LogState): CatalogRecord {
   const { offset, position } = laidOut;

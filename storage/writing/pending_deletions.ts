@@ -38,8 +38,8 @@ export class PendingDeletions {
   }
 
   /**
-   * Resolves when the deletion of the named log is durable. `begun` is the deletion if the caller has just started it.
-   * `sync` runs another cycle, which retries a record that failed to be written.
+   * Resolves when the deletion of the named log is durable. `begun` is the deletion that the caller has just started,
+   * or `null` if it started none. `sync` runs another cycle, which retries a record that failed to be written.
    */
   async finish(
     name: string,

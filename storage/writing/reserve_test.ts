@@ -302,7 +302,7 @@ Deno.test("The cold list does not use a released reserve, so a restart on a full
   };
   for (const name of names) store.create(name);
   await clock.settle(store.close());
-  // This frees the journal now. Otherwise its file would free space later.
+  // Reopen and erase, to free the journal now. Otherwise its file would free space later.
   store = await open();
   await clock.settle(store.erase());
   await clock.settle(store.close());

@@ -8,7 +8,7 @@
 /** Pages that run in one shell. */
 export interface Session {
   readonly pages: readonly string[];
-  /** Programs that must be installed. Otherwise the test is skipped. */
+  /** Programs that must be installed. If one is missing, the test is skipped. */
   readonly needs?: readonly string[];
 }
 

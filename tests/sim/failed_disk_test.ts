@@ -51,7 +51,7 @@ for (
     assert.equal(metrics.current_leader, null);
     assert.notEqual(metrics.state, "Leader");
     assert.ok(clock.nowMs() - fromMs < 100, "it answers immediately");
-    // The console's view of the cluster is built from these. Otherwise it would show stale data.
+    // The console's view of the cluster is built from these reports, so they must not be stale.
     const reports = victim.node!.broker;
     assert.match(reports.notReadyReason()!, /^the node's storage has failed: ./);
     assert.equal(machines[victimId % 3]!.node!.broker.notReadyReason(), null);

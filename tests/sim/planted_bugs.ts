@@ -124,7 +124,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       from: "    await durable;\n    const replica = this.#replicaOf(target);",
       to: "    durable.catch(() => {});\n    const replica = this.#replicaOf(target);",
     }, {
-      // Otherwise the sync of its records makes the fence durable, too.
+      // Without this edit, the sync of the replica's records makes the fence durable, too.
       file: REPLICAS,
       from: "const { durable } = await replica.settle();\n      const { log }",
       to: "const { durable } = replica.extent;\n      const { log }",
@@ -158,7 +158,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       from: "this.#isCertain(name) && !fences.has(name);",
       to: "!fences.has(name);",
     }, {
-      // Otherwise a restarted node rejects the append, because its metadata shows that the seal has started.
+      // Without this edit, a restarted node rejects the append, because its metadata shows that the seal has started.
       file: "server/replication/follower/replicas.ts",
       from: "info.number === target.segment && !info.isSealing &&",
       to: "info.number === target.segment &&",
@@ -474,7 +474,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       from: "Math.max(this.#next, this.#firstOffset());",
       to: "Math.max(this.#next, 0 * this.#firstOffset());",
     }, {
-      // Otherwise it retries forever.
+      // Without this edit, the cursor retries the read forever.
       file: "server/replication/leader/shared_cursor.ts",
       from: "if (this.#firstOffset() > reading) {",
       to: "if (this.#firstOffset() > reading && consumers.length === 0) {",

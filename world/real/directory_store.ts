@@ -49,7 +49,10 @@ const DIRECTORY_MODE = 0o770;
 /** Maximum number of rename attempts. A concurrent `delete` may remove the empty target directory. */
 const RENAME_ATTEMPTS_MAX = 5;
 
-/** The root directory must already exist. Otherwise a missing mount would send the backup to the underlying disk. */
+/**
+ * An object store in a directory. It never creates the root directory. If it did, a missing mount would send the backup
+ * to the underlying disk.
+ */
 export class DirectoryStore implements ObjectStore {
   readonly url: string;
   readonly #root: string;
@@ -279,7 +282,7 @@ export class DirectoryStore implements ObjectStore {
     const { after, prefix } = wanted;
     await using chain = await this.#openForList(directory);
     if (chain === null) return;
-    // Otherwise the number of open descriptors would be quadratic in the directory depth.
+    // Close the parents. Otherwise the number of open descriptors would be quadratic in the directory depth.
     await chain.closeParents();
     for (const name of await this.#namesIn(directory, chain.last)) {
       if (!name.startsWith(prefix)) continue;

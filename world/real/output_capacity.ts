@@ -35,8 +35,8 @@ export function openOutputCapacity(descriptor: number): () => boolean {
 }
 
 /**
- * Returns a function that blocks briefly until the pipe is writable. ⛔ Otherwise any burst would lose lines even with a
- * healthy reader, because the reader needs time to wake up.
+ * Returns a function that blocks briefly until the pipe is writable. ⛔ Without the wait, any burst would lose lines
+ * even with a healthy reader, because the reader needs time to wake up.
  *
  * @param awaitCapacity Waits up to `waitMs` for the pipe to become writable, and returns whether it is.
  */

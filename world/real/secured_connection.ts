@@ -151,7 +151,7 @@ export class SecuredConnection implements Connection {
 }
 
 /**
- * Resolves when the socket is not paused. Otherwise TLS would buffer without limit while it is paused.
+ * Resolves when the socket is not paused. Without this wait, TLS would buffer without limit during a pause.
  */
 async function untilResumed(socket: Socket): Promise<void> {
   if (socket.isPaused()) await new Promise((resolve) => socket.once("resume", resolve));

@@ -52,7 +52,7 @@ public class Shares {
     producer = new KafkaProducer<>(Map.of("bootstrap.servers", bootstrap), new ByteArraySerializer(), new ByteArraySerializer());
     var settings = new HashMap<String, Object>(
         Map.of("bootstrap.servers", bootstrap, "group.id", topic, "max.poll.records", pollRecords));
-    // Otherwise Kafka delivers complete batches, which can exceed the requested number of records.
+    // By default, Kafka delivers complete batches, which can exceed the requested number of records.
     if (pollRecords != USUAL_POLL) settings.put("share.acquire.mode", "record_limit");
     for (int i = 0; i < CONSUMERS; i++) new Thread(() -> consume(settings)).start();
   }

@@ -40,7 +40,7 @@ export function serveAvailability({ answered, metadata, unavailableNodes }: {
     /**
      * Called by a stopping node after it has transferred leadership. The response means that earlier RPCs to the
      * caller have completed and that no new ones will be sent. Only then may the caller close its connections.
-     * Otherwise client requests would fail with "outcome unknown".
+     * If it closed them earlier, client requests would fail with "outcome unknown".
      */
     awaitDrained: async (nodeEpoch, { nodeId }) => {
       unavailableNodes.record(nodeId, nodeEpoch);

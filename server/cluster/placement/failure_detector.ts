@@ -153,7 +153,7 @@ export class FailureDetector {
     return outage;
   }
 
-  /** ⛔ One voter is not enough. Otherwise restarting a firewall between two nodes would cause a failover. */
+  /** ⛔ Requires a majority. If one voter sufficed, restarting a firewall between two nodes would cause a failover. */
   #hasMajority(node: number, { confirmingVoters }: Outage): boolean {
     if (confirmingVoters === null || this.#processWithClosedPort(node) === null) return false;
     const { voters } = this.#deps.raft.status.config;

@@ -111,7 +111,7 @@ export class Topology {
 
   /**
    * Returns the nodes eligible to lead: those with at least `freeRatioMin` free. If fewer than half qualify, all are
-   * eligible. Otherwise a node added to a nearly full cluster would receive all client traffic.
+   * eligible. Without this exception, a node added to a nearly full cluster would receive all client traffic.
    */
   leadersAmong(nodes: readonly number[], freeRatioMin: number = FREE_RATIO_MIN): readonly number[] {
     const withSpace = nodes.filter((id) => this.freeRatioOf(id) >= freeRatioMin);

@@ -165,7 +165,7 @@ export class MovePlan {
     this.#pairs.clear();
   }
 
-  /** Whether the segment is fully replicated on the sources. Otherwise it is offloaded or needs repair first. */
+  /** Whether the segment is fully replicated on the sources. If not, it is offloaded or needs repair first. */
   #isMovable({ topic }: PartitionInfo, { replicas }: SegmentInfo): boolean {
     return replicas.length === topic.replicationFactor &&
       replicas.every((id) => this.#nodeBytes.has(id));

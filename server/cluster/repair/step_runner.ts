@@ -132,7 +132,7 @@ export class StepRunner {
     const next = this.#isUnchanged(afterAdd) ? this.#nextStep(step) : null;
     if (next?.kind === "drop") {
       // ⛔ V2. Query the target again. If this node was paused before the addition, the target may have
-      // garbage-collected the copy. Otherwise the digest is usually cached (`SharedDigests`).
+      // garbage-collected the copy. The query is usually cheap, because the digest is cached (`SharedDigests`).
       digests.set(step.node, await this.#deps.link.digest(step.node, sealed.target));
       await this.#drop(next, { sealed: afterAdd, digests });
     }

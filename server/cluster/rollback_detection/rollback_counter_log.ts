@@ -1,6 +1,7 @@
 /**
  * Persists the data directory's rollback counter and the counters received from peers. They are stored in a dedicated
- * log, `marks/N`, so that they are rolled back together with the rest of the log store.
+ * log, `marks/N`, so that they are rolled back together with the rest of the log store. `marks` is only the on-disk
+ * name for these counters, and is unrelated to a checkpoint's mark.
  *
  * The record at position `p` of `marks/N` represents counter `N + p + 1`, so the counter is known even if the record is
  * unreadable. Each record contains all peer counters, so only the last record is needed:
@@ -8,8 +9,8 @@
  * | bytes | field |
  * | ----- | ----- |
  * | 4 | number of peers; for each peer: |
- * | 16 | UUID of its incarnation |
- * | 16 | UUID of the node epoch that sent the counter |
+ * | 16 | UUID of its incarnation, which identifies its data directory |
+ * | 16 | UUID of the node epoch that sent the counter; each process start has a new one |
  * | 8 | the highest counter received |
  *
  * @module

@@ -45,7 +45,10 @@ export interface ObjectPlan {
 /** The destination of an object. With `null`, only the fingerprint is computed. */
 export type ObjectTarget = { name: string; isCreateOnly: boolean } | null;
 
-/** Builds and uploads an object. Fails like `ObjectStore.put`, or with `UnreadableFramesError` (no object). */
+/**
+ * Builds and uploads an object. Throws the errors of `ObjectStore.put`. If a frame can't be read, it throws
+ * `UnreadableFramesError` and creates no object.
+ */
 export type ObjectBuilder = (plan: ObjectPlan, target: ObjectTarget) => Promise<void>;
 
 type Writer = Pick<ObjectStore, "put">;

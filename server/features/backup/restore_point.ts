@@ -139,8 +139,8 @@ export function encodeSnapshotObject(snapshot: Uint8Array): Uint8Array {
 }
 
 /**
- * Reads the metadata as it was before step 1 of the restore point's survey. Yields to the event loop if given a clock.
- * The commands after `indexBefore` advance the result to step 3.
+ * Reads the metadata as it was before the backup cycle's first pass. Yields to the event loop if given a clock.
+ * The commands after `indexBefore` advance the result to the end of the second pass.
  *
  * @throws {ObjectStoreError | MalformedError}
  */

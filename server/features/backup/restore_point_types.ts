@@ -4,7 +4,7 @@
  * @module
  */
 
-/** A partition's committed end at an append boundary. The position and the offset are segment-relative. */
+/** A partition's high watermark, at an append boundary. The position and the offset are segment-relative. */
 export interface SurveyedEnd {
   readonly segment: number;
   readonly position: number;
@@ -21,9 +21,9 @@ export interface IndexedCommand {
 export interface RestorePointPartition {
   readonly name: string;
   readonly topicEpoch: number;
-  /** The end found by the first pass (step 1). For a partition created later, its start. */
+  /** The end found by the first pass. For a partition created later, its start. */
   readonly first: SurveyedEnd;
-  /** The end found by the second pass (step 3). For `$offsets`, both fields have the result of step 2. */
+  /** The end found by the second pass. For `$offsets`, `first` has this value too. */
   readonly second: SurveyedEnd;
   /** Payload bytes in the segment of `second`, up to that position. */
   readonly bytes: number;
@@ -43,7 +43,7 @@ export interface RestorePoint {
   readonly timeMs: number;
   /** Bucket time before the survey. The restore point contains everything acknowledged before it. */
   readonly startMs: number;
-  /** Raft indexes of the snapshot, of metadata before step 1, and of metadata after step 3. */
+  /** Raft indexes of the snapshot, of metadata before the first pass, and of metadata after the second pass. */
   readonly snapshotIndex: number;
   readonly indexBefore: number;
   readonly indexAfter: number;

@@ -1,7 +1,7 @@
 /**
- * The offset survey of one backup cycle. It queries each partition's committed end, and tracks the segments that the
- * restore point will reference. Step 1 is a first pass over all partitions, step 2 queries the offsets topic again, and
- * step 3 is a second pass over the other partitions.
+ * Captures each partition's high watermark for one backup cycle, and tracks the segments that the restore point will
+ * reference. This *survey* has two passes. The first pass queries all partitions. The second pass queries the offsets
+ * topic, and then the other partitions.
  *
  * Rules M1, M2 and M6 are defined in docs/internals/backup.md.
  *
@@ -23,8 +23,8 @@ import type { BackupContext, LogEnd } from "./backup_calls.ts";
 /** Number of partitions per RPC. Each side then spends about a millisecond on it. */
 const QUERY_BATCH_SIZE = 1024;
 /**
- * Time that steps 2 and 3 wait for a leader, in milliseconds. It is short, because during the wait consumers produce
- * output that the captured committed offsets do not reflect.
+ * Time that each query of the second pass waits for a leader, in milliseconds. It is short, because input that
+ * consumers process during the wait is processed again after a restore.
  */
 const LATER_STEP_MS = 1000;
 /** Backoff before a leader is queried again. */
@@ -33,7 +33,7 @@ const BACKOFF = new Backoff({ minMs: 10, maxMs: 1000 });
 /** The end of an empty log. */
 export const NO_END: LogEnd = { position: 0, offset: 0, bytes: 0 };
 
-/** The committed end of a partition. */
+/** The high watermark of a partition. */
 export interface PartitionEnd extends LogEnd {
   readonly segment: number;
 }
@@ -42,8 +42,8 @@ export interface PartitionEnd extends LogEnd {
 export interface Surveyed {
   readonly info: PartitionInfo;
   /**
-   * ⛔ M6. The segments before step 1 that were not uploaded yet, plus all started since. The last one is open. Unlike
-   * the list in metadata, this one is not modified by compaction or retention.
+   * ⛔ M6. The segments that were not yet uploaded when the first pass began, plus those created since. The last one is
+   * open. Unlike the list in metadata, this one is not modified by compaction or retention.
    */
   readonly segments: SegmentInfo[];
   /** The result of the first pass. Initially the start of the open segment, after any imported segments. */
@@ -83,17 +83,17 @@ export class Survey {
     this.close = context.machine.follow((applied) => this.#onApplied(applied));
   }
 
-  /** Runs step 1, waiting for any failovers. */
+  /** Runs the first pass, waiting for any failovers. */
   queryFirstPass(): Promise<void> {
     return this.#runPass([...this.partitions.values()], "first", Infinity);
   }
 
   /**
-   * Runs steps 2 and 3. ⛔ M1. Committed offsets must be captured before the topics that consumers write to. Otherwise:
+   * Runs the second pass. ⛔ M1. It must query the offsets topic before the topics that consumers write to. Otherwise:
    *
-   * 1. The topic `invoices` is surveyed.
+   * 1. The topic `invoices` is queried.
    * 2. A consumer of `orders` writes an invoice, and commits the order's offset.
-   * 3. `$offsets` is surveyed. After a restore, the order counts as processed, but its invoice is missing.
+   * 3. `$offsets` is queried. After a restore, the order counts as processed, but its invoice is missing.
    */
   async querySecondPass(): Promise<void> {
     await this.#refreshMetadata();
@@ -157,8 +157,8 @@ export class Survey {
   }
 
   /**
-   * Refreshes metadata. ⛔ M2. Otherwise a deposed leader could report end offset 900 after its successor has
-   * acknowledged offset 950.
+   * ⛔ M2. Metadata must be refreshed before leaders are queried. Otherwise a deposed leader could report end offset 900
+   * after its successor has acknowledged offset 950.
    */
   #refreshMetadata(): Promise<void> {
     return this.#context.metadata.refresh();

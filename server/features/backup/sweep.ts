@@ -215,7 +215,8 @@ export class Sweeper {
 
   /**
    * Whether the partition is busy and has sealed a segment since the last sweep. A segment object will then probably
-   * replace its chunks soon, so consolidating them would waste gigabytes. Otherwise the next sweep consolidates them.
+   * replace its chunks soon, so consolidating them would waste gigabytes. If it doesn't, the next sweep
+   * consolidates them.
    */
   #willSealSoon(
     { segments }: PartitionInfo,

@@ -376,7 +376,7 @@ export class PartitionQueues {
     throw new OutcomeUnknownError(`timed out persisting the queue state of ${this.name}`);
   }
 
-  /** Persists leases before the segment closes. ⛔ Otherwise every restart would redeliver in-flight messages. */
+  /** ⛔ Persists leases before the segment closes. Otherwise every restart would redeliver in-flight messages. */
   handOver(): void {
     const changed = [...this.#states?.values() ?? []].filter((state) => state.persistLeases());
     if (changed.length > 0) this.#pendingWrite();

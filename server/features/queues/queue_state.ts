@@ -305,8 +305,8 @@ export class QueueState {
     { action, holder }: Acknowledgement,
     { history, offset, run }: { history: LeaseHistory; offset: number; run: Run | undefined },
   ): boolean {
-    // ⛔ Q20: a late acknowledgement is valid only while the message is waiting. Otherwise another worker has acquired
-    // the message, or it may have been dead-lettered.
+    // ⛔ Q20: a late acknowledgement is valid only while the message is waiting. If it is not waiting, another worker
+    // has acquired it, or it may have been dead-lettered.
     const isFree = run !== undefined && isWaiting(run);
     if (isFree && run.expiredLease?.holder === holder) return true;
     const ending = history.endingOf(offset);

@@ -409,7 +409,7 @@ export class TransactionCoordinator {
 
   /**
    * Returns the partitions in which the group has pending transactional offsets. ⛔ Call this before reading the
-   * offsets. An offset is pending as soon as its append starts. Otherwise:
+   * offsets. An offset is pending as soon as its append starts. Without these two rules:
    *
    * 1. Member 1 sends offset 100. While that is being appended, the group rebalances.
    * 2. Member 2 fetches the committed offset, and gets the old value, 50.

@@ -17,8 +17,8 @@ import { segmentsIn } from "./folded_segments.ts";
 import type { Routes } from "../routing/routes.ts";
 
 /**
- * Validates a client's leader epoch. Returns `undefined` synchronously in the common case that it is valid. Otherwise
- * it refreshes metadata before rejecting the epoch.
+ * Validates a client's leader epoch. Returns `undefined` synchronously in the common case that it is valid. If it
+ * appears invalid, this function refreshes metadata before rejecting it.
  *
  * An old epoch is not an error, because any node can serve any request. The exception is an epoch from before the topic
  * was re-created, which means that the client's offsets refer to the deleted topic.

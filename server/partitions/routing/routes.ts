@@ -169,8 +169,8 @@ export class Routes {
   }
 
   /**
-   * ⛔ Whether metadata must be refreshed before a read. Otherwise an isolated node could serve a value from an obsolete
-   * log, and the consumer could continue on another node where the value's tombstone has already been removed.
+   * ⛔ Whether metadata must be refreshed before a read. With stale metadata, an isolated node could serve a value from
+   * an obsolete log. The consumer could then continue on another node, which has already removed the value's tombstone.
    */
   mayMissTombstones({ topic }: PartitionInfo): boolean {
     if (!isCompacted(topic)) return false;

@@ -68,8 +68,8 @@ const FAILED_LOGIN_MS_MAX = 1000;
 const DISCARD_BYTES = 256;
 
 /**
- * Maximum request size before authentication, in bytes. ⛔ Otherwise unauthenticated clients could exhaust the shared
- * request memory. A Metadata request for many topics may exceed this limit.
+ * Maximum request size before authentication, in bytes. ⛔ Without a limit, unauthenticated clients could exhaust the
+ * shared request memory. A Metadata request for many topics may exceed this limit.
  */
 const LOGIN_FRAME_BYTES_MAX = 64 * 1024;
 

@@ -43,7 +43,7 @@ export interface ProduceHeader {
 export class SingleProduceReader implements ProduceHeader {
   version = 0;
   correlationId = 0;
-  /** 0 means that the client expects no response. Otherwise -1 or 1. */
+  /** 0 means that the client expects no response. The other values are -1 and 1. */
   acks = 0;
   topic = "";
   index = 0;

@@ -32,8 +32,8 @@ import { type Control, CURSOR_RECORD_BYTES } from "../segment/mod.ts";
 const DELETED_BYTES_MIN = 16 * 1024 * 1024;
 /**
  * A segment below {@link DELETED_BYTES_MIN} is sealed once all its messages have been below the log start offset for
- * this many consecutive checks (one minute by default). Otherwise an idle partition would retain deleted messages
- * indefinitely.
+ * this many consecutive checks (one minute by default). Without this seal, an idle partition would retain deleted
+ * messages indefinitely.
  */
 export const DELETED_CHECKS_MIN = 6;
 

@@ -263,7 +263,7 @@ export class SegmentWriter {
   /**
    * Appends records atomically, even beyond the segment's limit. Call it only when {@link mustWait} returns `null`. The
    * records are copied before this returns. When they are committed, `caller` is resolved with the first offset
-   * relative to the segment. Otherwise it is rejected with:
+   * relative to the segment. If the append fails, `caller` is rejected with:
    *
    * - `NotLeaderError`, `SegmentClosedError`: nothing was appended.
    * - `OutcomeUnknownError`: the write quorum timed out, a recovery started, or the local disk failed after a follower

@@ -1,10 +1,10 @@
 /**
  * The shared cursor: the one read position that all plain `GET` requests for a partition advance. It is owned by the
- * leader of the open segment. A *move* is a control record that stores the cursor's new offset.
+ * leader of the open segment. A *cursor update* is a control record that stores the cursor's new offset.
  *
- * A `GET` completes when the cursor move past its messages is committed. All waiting `GET`s share one read and one
- * control record. ⛔ The move is appended only after its messages are read. Otherwise a read that fails after a durable
- * move would skip messages permanently.
+ * A `GET` completes when the cursor update that covers its messages is committed. All waiting `GET`s share one read and
+ * one update. ⛔ The update is appended only after its messages are read. Otherwise a read that fails after a durable
+ * update would skip messages permanently.
  *
  * @module
  */
@@ -33,7 +33,7 @@ interface WaitingConsumer {
   reject: (error: unknown) => void;
 }
 
-/** A consumer and its messages, waiting for the cursor move to commit. */
+/** A consumer and its messages, waiting for the cursor update to commit. */
 interface ServedConsumer {
   consumer: WaitingConsumer;
   entries: ConsumedEntries;
@@ -48,14 +48,14 @@ export class SharedCursor {
   readonly #baseOffset: number;
   readonly #emit: SegmentEmitter;
   readonly #firstOffset: () => number;
-  /** Offset of the next message to deliver. It is ahead of `#committed` by the move in flight. */
+  /** Offset of the next message to deliver. It is ahead of `#committed` by the update in flight. */
   #next: number;
   #committed: number;
-  /** The target offset of the last move in the log, whether committed or not. */
+  /** The target offset of the last update in the log, whether committed or not. */
   #recorded: number;
   #waiting: WaitingConsumer[] = [];
   #isServing = false;
-  /** The move in flight; there is at most one. */
+  /** The update in flight; there is at most one. */
   #moving: Promise<void> | null = null;
   #failure: unknown = null;
 
@@ -83,14 +83,14 @@ export class SharedCursor {
     return this.#next >= this.#lastStableOffset;
   }
 
-  /** The target offset of the last move that is known to be committed. */
+  /** The target offset of the last update that is known to be committed. */
   get committed(): number {
     return this.#committed;
   }
 
   /**
    * The initial cursor of the next segment. Valid once the writer is closed and `settled` has resolved. ⛔ It is the
-   * last move in the log, which a recovery would also use. That move is committed once the writer is drained, even if
+   * last update in the log, which a recovery would also use. It is committed once the writer is drained, even if
    * its consumers got an unknown outcome.
    */
   get finalOffset(): number {
@@ -98,8 +98,8 @@ export class SharedCursor {
   }
 
   /**
-   * Resolves when the move in flight, if any, has been applied. ⛔ A seal must await this. The writer drains in the
-   * event loop turn that commits the last move, before `finalOffset` is updated. Without the wait, the next segment
+   * Resolves when the update in flight, if any, has been applied. ⛔ A seal must await this. The writer drains in the
+   * event loop turn that commits the last update, before `finalOffset` is updated. Without the wait, the next segment
    * would deliver the same messages again.
    */
   async settled(): Promise<void> {
@@ -132,8 +132,8 @@ export class SharedCursor {
   }
 
   /**
-   * Serves all waiting consumers with one read and one move. The read overlaps with the previous move. Only one move is
-   * in flight, so a commit cycle has one move regardless of the number of consumers.
+   * Serves all waiting consumers with one read and one update. The read overlaps with the previous update. Only one
+   * update is in flight, so a commit cycle has one update regardless of the number of consumers.
    */
   async #serveWaiting(): Promise<void> {
     const consumers = this.#waiting;
@@ -141,7 +141,7 @@ export class SharedCursor {
     let reading = Infinity;
     try {
       this.#writer.ensureWritable();
-      // Skip messages below the log start offset. The next move makes that durable.
+      // Skip messages below the log start offset. The next update makes that durable.
       const from = this.#next = Math.max(this.#next, this.#firstOffset());
       const lastStableOffset = this.#lastStableOffset;
       const requested = consumers.reduce((sum, { count }) => sum + count, 0);
@@ -160,7 +160,7 @@ export class SharedCursor {
       }
       this.#emit?.({ kind: "take", offset: entries.firstOffset, batch: entries });
       await this.#moving;
-      // The previous move failed. Its messages must be delivered first, so discard this read.
+      // The previous update failed. Its messages must be delivered first, so discard this read.
       if (this.#next !== from) throw this.#failure;
       this.#next = entries.firstOffset + entries.count;
       const served = distribute(entries, consumers, { isAll: this.#next >= lastStableOffset });

@@ -230,8 +230,8 @@ export class Failover {
   }
 
   #startDue(): void {
-    // Nothing can be committed now, and the next Raft leader finds these segments again. Otherwise the last node in a
-    // cluster-wide shutdown would run thousands of recoveries, each until its request timeout.
+    // Drop the queue if this node is no longer the Raft leader. Otherwise the last node in a cluster-wide shutdown
+    // would run thousands of recoveries, each until its request timeout. The next leader finds these segments again.
     if (!this.#deps.isRaftLeader()) this.#due = [];
     while (this.#startableCount > 0 && !this.#awaitsScheduler) {
       const count = Math.min(this.#startableCount, RECOVERY_BATCH_SIZE_MAX);

@@ -353,7 +353,7 @@ Deno.test("Verification and restore detect a missing folded segment and a forged
     const object = named("/segments/t~")[1]!, manifest = named("/manifests/").at(-1)!;
     bucket.objects.delete(object);
     bucket.objects.set(manifest, bucket.objects.get(named("/manifests/")[0]!)!);
-    // Otherwise the restore would read the records from these objects.
+    // Delete the tail objects. Otherwise the restore would read the records from them.
     for (const name of named("/tail/")) bucket.objects.delete(name);
     const missing = () => machine.node!.inspect().backup!.missing.toSorted().join();
     await until(

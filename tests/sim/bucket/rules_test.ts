@@ -309,7 +309,7 @@ test("M1 and M3: clients make progress between all RPCs of a backup cycle", {}, 
 test("M1: a queue's restored state is older than the output of its workers", {
   leaders: { all: 1, [ORDERS]: 2 },
 }, async (site) => {
-  // In step 3, node 1 has already reported the outputs when node 2 is queried for the queue.
+  // In the second pass, node 1 has already reported the outputs when node 2 is queried for the queue.
   const work = () => site.clients.order(site.own).then(() => site.clients.work(site.own));
   site.onStep = ({ kind }) => kind === "ends" ? work() : undefined;
   await site.awaitRestorePoint();

@@ -119,7 +119,7 @@ async function openProvider(deps: CredentialSourceDeps): Promise<Provider> {
   const { environment, region, transport } = deps;
   const profile = await readProfile(environment);
   const hasNamedProfile = Boolean(environment("AWS_PROFILE"));
-  // Otherwise the SDK would fall back to the host's IAM role, which is a different identity.
+  // Reject a missing profile. Otherwise the SDK would fall back to the host's IAM role, which is a different identity.
   if (hasNamedProfile && profile.values === null) {
     const advice = `Correct AWS_PROFILE, or add the profile to ${profile.credentialsPath}`;
     throw denied(`profile ${profile.name} was not found`, advice);

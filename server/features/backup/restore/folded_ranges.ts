@@ -1,6 +1,7 @@
 /**
- * Handles the folded ranges of a restore plan (`metadata/folds.ts`). They can contain millions of segments, so only a
- * few manifests are in memory at a time.
+ * Handles the folded ranges of a restore plan. A *folded range* is a run of offloaded segments that share one metadata
+ * entry and are listed in a manifest (`metadata/folds.ts`). The ranges can contain millions of segments, so only a few
+ * manifests are in memory at a time.
  *
  * @module
  */
@@ -53,7 +54,7 @@ export function downloadedRangesOf({ inBucket, partitions }: RestorePlan): Plann
   );
 }
 
-/** Whether all folded segments that the plan downloads fit into metadata. */
+/** Whether the ranges that the plan downloads are small enough to expand into one metadata entry per segment. */
 export function isUnfoldable(plan: RestorePlan): boolean {
   const counts = downloadedRangesOf(plan).map(({ range }) => segmentCountOf(range));
   return counts.reduce((sum, count) => sum + count, 0) <= UNFOLDED_MAX;
@@ -94,7 +95,7 @@ async function segmentsOf(
   return [lost];
 }
 
-/** Yields the segments in order. Each batch is one folded range, or a run of unfolded segments. */
+/** Yields the segments in order. Each batch is one folded range, or a run of segments outside any range. */
 export async function* inBatches(
   plan: RestorePlan,
   all: readonly SegmentToRestore[],
@@ -112,7 +113,10 @@ export async function* inBatches(
   if (unfoldedRun.length > 0) yield unfoldedRun;
 }
 
-/** Yields all segments that the backup must contain. Unfolded ones form one batch, because they share tail objects. */
+/**
+ * Yields all segments that the backup must contain. Segments with their own metadata entry form one batch, because they
+ * share tail objects.
+ */
 export function expectedBatchesOf(plan: RestorePlan): AsyncGenerator<SegmentToRestore[]> {
   const rank = ({ segment }: SegmentToRestore) => Number(isFolded(segment));
   return inBatches(plan, expectedOf(plan).sort((a, b) => rank(a) - rank(b)));
@@ -126,7 +130,7 @@ async function segmentsToRestore(
   return segments.map((segment) => segmentToRestore(planned, segment));
 }
 
-/** Lists the objects of the plan's unfolded segments, under each prefix that may contain them. */
+/** Lists the objects of the segments that have their own metadata entry, under each prefix that may contain them. */
 export async function listUnfoldedObjects({ backup, partitions }: RestorePlan): Promise<Listing> {
   const { clusterId, store } = backup, infos = partitions.map(({ info }) => info);
   const unfolded = infos.flatMap(({ segments }) => segments.filter((each) => !isFolded(each)));

@@ -1,6 +1,6 @@
 /**
- * Plans a restore: which segments of each partition are restored, and where the last one ends. It only reads. The steps
- * and passes that the comments mention are those of the backup's offset survey (`../survey.ts`).
+ * Plans a restore: which segments of each partition are restored, and where the last one ends. It only reads.
+ * The *first pass* and the *second pass* are the backup cycle's two queries of all high watermarks (`../survey.ts`).
  *
  * Rules 8, M3 and M6 are defined in docs/internals/backup.md.
  *
@@ -39,17 +39,17 @@ import { BackupRecords, type Wanted } from "./backup_records.ts";
 import { CoordinatorState } from "./coordinator_state.ts";
 
 /**
- * Number of segment numbers that a restore skips. ⛔ Rule 8. Otherwise a client that has seen leader epoch 58 would
- * ignore metadata with epoch 57, and keep connecting to the old leader.
+ * ⛔ Rule 8. Segment numbers are leader epochs, so a restore advances them by this amount. Otherwise a client that has
+ * seen leader epoch 58 would ignore metadata with epoch 57, and keep connecting to the old leader.
  */
 export const SKIPPED_SEGMENTS = 1000;
 
 /** The restore plan for one partition. */
 export interface PlannedPartition {
   /**
-   * The partition's metadata before step 1 of the survey, plus the segments started since. All are sealed, the last one
-   * at the restore point. Fields derived from that segment's records are not set. `cursor` and `queuesSegment` have
-   * their values from before the segment of the first pass.
+   * The partition's metadata before the first pass, plus the segments created since. All segments are sealed. The last
+   * one ends at the restore point, and lacks the fields that are derived from its records. `cursor` and `queuesSegment`
+   * are as of the start of segment `first.segment`.
    */
   readonly info: PartitionInfo;
   /** The offset after its last message. */
@@ -74,7 +74,10 @@ export interface RestorePlan {
   /** The offsets topic, or `null` if there is none. */
   readonly cursors: PlannedPartition | null;
   readonly coordinator: CoordinatorState;
-  /** Number of incomplete segments of the offsets topic. If any, offsets may be stale and transactions aborted. */
+  /**
+   * Number of incomplete segments of the offsets topic. If nonzero, committed offsets may be stale, and committed
+   * transactions may be restored as aborted.
+   */
   readonly lostOffsetsSegments: number;
   /** The segments that are restored in place, with their objects (`in_place_restore.ts`). Default: none. */
   readonly inBucket?: ReadonlyMap<SegmentInfo, { stored: string; sha256: string }>;
@@ -199,7 +202,7 @@ async function readMetadata(
 
 /** Segment metadata observed during the backup cycle. Both maps use {@link keyOf}. */
 interface CycleMetadata {
-  /** Each partition's state before step 1, or at its creation if that was later. */
+  /** Each partition's state before the first pass, or at its creation if that was later. */
   readonly before: Map<string, PartitionInfo>;
   readonly seals: Map<string, CommandOf<"sealSegment">>;
 }
@@ -208,7 +211,7 @@ function keyOf(partition: string, segment: number): string {
   return `${partition} ${segment}`;
 }
 
-/** Replays the cycle's commands, which advances `state` from before step 1 to step 3. */
+/** Replays the cycle's commands, which advances `state` from before the first pass to after the second pass. */
 function replayCycle(state: MetadataState, { commands, indexBefore }: RestorePoint): CycleMetadata {
   const cycle: CycleMetadata = { before: new Map(), seals: new Map() };
   const capture = (partition: PartitionInfo | undefined) => {
@@ -305,11 +308,11 @@ async function newestSegments(
 }
 
 /**
- * ⛔ M6. Uses the segments from before step 1, plus those started since. With the segments of step 3, this could happen:
+ * ⛔ M6. Uses the segments that existed when the first pass began, plus those created since. Otherwise:
  *
- * 1. The offsets topic is surveyed.
+ * 1. The second pass queries the end of the offsets topic.
  * 2. The group `billing` commits offset 200, and compaction removes its earlier commit of 100.
- * 3. Step 3 reads metadata. Neither commit is restored.
+ * 3. The restore uses the compacted segment, up to the end that was queried. Neither commit is restored.
  */
 function planPartition(
   now: PartitionInfo,
@@ -376,7 +379,7 @@ function truncateAt(planned: Omit<PlannedPartition, "nextSegment">, end: Surveye
   const { info, info: { segments } } = planned;
   segments.length = segments.findIndex(({ number }) => number === end.segment) + 1;
   const last = segments.at(-1)!;
-  // An unresponsive partition also lacks messages from before the restore point.
+  // Don't set the flag for an unresponsive partition. It may lack older messages too, which is reportable data loss.
   if (!last.mayHaveLost && planned.status === "whole") last.isTruncatedByRestore = true;
   Object.assign(last, { count: end.offset, length: end.position, mayHaveLost: true });
   planned.endOffset = last.baseOffset + end.offset;
@@ -409,8 +412,8 @@ async function readCoordinator(
  * ⛔ M3. Truncates each partition at the first commit marker that follows the survey's first pass and whose commit is
  * not in the restored offsets topic. Otherwise:
  *
- * 1. Transaction T commits after step 2.
- * 2. In step 3, its marker is in partition `a` but not yet in `b`.
+ * 1. Transaction T commits after the second pass has queried the offsets topic.
+ * 2. When the second pass queries the other partitions, T's marker is in partition `a` but not yet in `b`.
  * 3. The restore aborts T in `b`, so only half of T is restored.
  */
 async function truncateUnknownCommits(

@@ -139,7 +139,7 @@ export class KeyIndex {
   /**
    * Indexes the next unstable messages. `end` must be at least the last stable offset, and below the high watermark.
    *
-   * @param isUncompacted Whether no compaction has started since the caller read the last stable offset. ⛔ Otherwise
+   * @param isUncompacted Whether no compaction has started since the caller read the last stable offset. ⛔ If one has,
    * an abort marker may be missing, and its messages would be committed with the producer's next transaction.
    */
   async readUnstable(isUncompacted: () => boolean): Promise<void> {
