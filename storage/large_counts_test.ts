@@ -12,8 +12,11 @@ import {
   WRITABLE_LOG_ID_MAX,
 } from "./mod.ts";
 
-/** Production limits, with small files. A frame can hold gap records for 2^33 positions. */
-const LIMITS = { fileBytesMin: 1024 * 1024 };
+/**
+ * Production limits, with small files. A frame can hold gap records for 2^33 positions. No log counts as busy, so that
+ * journaled records are still in the journal at the crash, and aren't moved to extents in the background.
+ */
+const LIMITS = { fileBytesMin: 1024 * 1024, busyLogBytesMin: 512 * 1024 };
 
 function gapOf(positions: number): RecordBatchBuilder {
   const records = new RecordBatchBuilder();
@@ -23,7 +26,7 @@ function gapOf(positions: number): RecordBatchBuilder {
 }
 
 /** Reads the entire log, and checks that each result contains the positions that it reports. */
-async function requireReplica(log: Log, positions: number): Promise<void> {
+async function assertReadable(log: Log, positions: number): Promise<void> {
   assert.equal(log.endPosition, positions);
   for (let position = 0; position < positions;) {
     const read = await log.read(position, { maxBytes: 2 ** 24 });
@@ -53,11 +56,11 @@ for (const [name, cycles] of Object.entries(SCHEDULES)) {
     const total = cycles.flat().reduce((sum, positions) => sum + positions);
     let store = await open(drive, { limits: LIMITS });
     for (const gaps of cycles) await appendTogether(store, gaps);
-    await requireReplica(store.get("log")!, total);
+    await assertReadable(store.get("log")!, total);
     // The records come from the journal after a crash, and from the extents after a clean shutdown.
     for (const _ of ["crash", "clean stop"]) {
       store = await open(drive, { limits: LIMITS });
-      await requireReplica(store.get("log")!, total);
+      await assertReadable(store.get("log")!, total);
       await store.close();
     }
   });
@@ -92,6 +95,6 @@ Deno.test("LogStore rejects appends to new logs when its log ids are exhausted, 
   store = await reopenAt(store, 2 ** 32 - 1);
   assert.throws(() => store.create("one more"), rejection);
   await store.get("last")!.append(entry);
-  await requireReplica(store.get("last")!, 2);
+  await assertReadable(store.get("last")!, 2);
   await store.close();
 });
