@@ -50,7 +50,7 @@ function rangesOf(
 }
 
 /** Runs ranges until the deadline. All seeds must pass. */
-async function requireReplica(
+async function assertSeedsPass(
   ranges: readonly SeedRange[],
   budget: Omit<TimeBudget, "what">,
 ): Promise<ParallelRunReport> {
@@ -73,7 +73,7 @@ async function requireReplica(
 
 Deno.test("Simulated clusters uphold all guarantees under faults, and recover from them", async () => {
   const ranges = rangesOf(null, { to: SEEDS_MAX });
-  const { seeds, totals } = await requireReplica(ranges, { atLeast: WORKERS, seconds: 20 });
+  const { seeds, totals } = await assertSeedsPass(ranges, { atLeast: WORKERS, seconds: 20 });
   assert.ok(totals.acknowledged! > 100 * seeds, `only ${totals.acknowledged} were acknowledged`);
 });
 
@@ -86,12 +86,12 @@ Deno.test("Simulated clusters uphold all guarantees when one kind of fault is fr
   const more = scenarios.flatMap((scenario) =>
     rangesOf(scenario, { from: 2, to: SCENARIO_SEEDS_MAX })
   );
-  await requireReplica([...ranges, ...more], { atLeast: scenarios.length, seconds: 10 });
+  await assertSeedsPass([...ranges, ...more], { atLeast: scenarios.length, seconds: 10 });
 });
 
 Deno.test("Simulated clusters report every data loss when faults exceed their tolerance", async () => {
   const ranges = rangesOf("beyondPromise", { to: LOSING_SEEDS });
-  const { totals } = await requireReplica(ranges, { atLeast: ranges.length, seconds: 0 });
+  const { totals } = await assertSeedsPass(ranges, { atLeast: ranges.length, seconds: 0 });
   assert.ok(totals.lost! > 0, "something was lost, and reported");
 });
 
@@ -100,7 +100,7 @@ Deno.test("Simulated clusters can be restored to any restore point", async () =>
     { from: 1, to: 1, scenario: "bucket" as const },
     ...rangesOf("briefBucket", { to: SEEDS_MAX }),
   ];
-  const { totals } = await requireReplica(ranges, { atLeast: 6, seconds: 15 });
+  const { totals } = await assertSeedsPass(ranges, { atLeast: 6, seconds: 15 });
   for (
     const count of ["restores", "sweptRestorePoints", "sweptTails", "released", "swaps", "lost"]
   ) {
@@ -110,7 +110,7 @@ Deno.test("Simulated clusters can be restored to any restore point", async () =>
 
 Deno.test("Simulated clusters uphold all guarantees through moves, folds, power losses and restores", async () => {
   const ranges = [{ from: 1, to: AGING_SEEDS, scenario: "aging" as const }];
-  const { totals } = await requireReplica(ranges, { atLeast: 1, seconds: 0 });
+  const { totals } = await assertSeedsPass(ranges, { atLeast: 1, seconds: 0 });
   assert.ok(totals.seedsWithAll! >= AGING_SEEDS / 2, `only ${totals.seedsWithAll} have all four`);
   for (const count of ["reassignments", "erasures", "coldLogsAtPowerCuts", "triggeredCuts"]) {
     assert.ok(totals[count]! > 0, `no ${count}`);
@@ -118,7 +118,7 @@ Deno.test("Simulated clusters uphold all guarantees through moves, folds, power 
 });
 
 Deno.test("Simulated clusters survive consecutive zone outages", async () => {
-  await requireReplica(rangesOf("zoneOutages", { to: SEEDS_MAX }), { atLeast: 4, seconds: 3 });
+  await assertSeedsPass(rangesOf("zoneOutages", { to: SEEDS_MAX }), { atLeast: 4, seconds: 3 });
 });
 
 Deno.test("A seed replays a cluster with a bucket and its restores exactly", async () => {
@@ -131,6 +131,6 @@ for (const scenario of Object.keys(CRASH_SCENARIOS) as CrashScenarioName[]) {
     const { steps = 0, problems } = await simulate({ seed: 0, scenario });
     assert.deepEqual(problems, []);
     assert.ok(steps >= STEPS_MIN, `only ${steps} steps`);
-    await requireReplica(rangesOf(scenario, { to: steps }), { atLeast: 1, seconds: 3 });
+    await assertSeedsPass(rangesOf(scenario, { to: steps }), { atLeast: 1, seconds: 3 });
   });
 }
