@@ -36,10 +36,6 @@ export const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
     summary: "Raft's core and driver",
     program: new URL("raft/main.ts", import.meta.url),
   },
-  "raft-processes": {
-    summary: "Raft on three processes: rates, idle cost, failover",
-    program: new URL("raft/processes.ts", import.meta.url),
-  },
   compaction: {
     summary: "disk space, read time and memory of compacted topics",
     program: new URL("peers/compaction.ts", import.meta.url),

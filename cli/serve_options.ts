@@ -10,13 +10,13 @@ import {
   BOOTSTRAP_WAIT_MS,
   type ClientListenerConfig,
   explicitValueOf,
-  FAILOVER_MS_DEFAULT,
   flagOf,
   InvalidSettingError,
   MEMORY_BYTES_MIN,
   NODE_ID_MAX,
   NODE_SETTINGS,
   type NodeConfig,
+  type NodeSettingValues,
   parseSettings,
   parseValue,
   type Setting,
@@ -283,6 +283,7 @@ export function planServe(flags: ServeFlags, environment: Environment): ServePla
     ...configuredValues(NODE_SETTINGS, flags, environment),
   };
   const settings = valuesOf(NODE_SETTINGS, configured);
+  checkTimeouts(settings);
   const hasEntryLimit = NODE_SETTINGS.maxSegmentEntries.name in configured;
   const bucket = { everyMs: settings.backupIntervalMs, keepMs: settings.backupRetentionMs };
   const { disableUring, logThreshold } = PROCESS_SETTINGS;
@@ -301,7 +302,6 @@ export function planServe(flags: ServeFlags, environment: Environment): ServePla
       ...(flags.joinToken !== undefined && { joinToken: flags.joinToken }),
       bootstrapWaitMs: bootstrapWaitMs(flags, raftAdvertiseHost),
       ...(!hasEntryLimit && { maxTextSegmentEntries: TEXT_SEGMENT_ENTRIES_DEFAULT }),
-      failoverMs: FAILOVER_MS_DEFAULT,
       ...(flags.bucket !== undefined && { bucket }),
       hasPublicMetrics: flags.publicMetrics === true,
       version: VERSION,
@@ -386,6 +386,15 @@ function tlsFiles({ tlsCert, tlsKey, tlsCa }: ServeFlags): TlsFiles | null {
     throw new UsageError("--tls-cert and --tls-key must be specified together.");
   }
   return { certificate: tlsCert, key: tlsKey, authority: tlsCa || null };
+}
+
+/** @throws {UsageError} if a node's replicas would be replaced before the node is failed over. */
+function checkTimeouts({ failureTimeoutMs, repairAfterMs }: NodeSettingValues): void {
+  if (failureTimeoutMs < repairAfterMs) return;
+  throw new UsageError(
+    `${NODE_SETTINGS.repairAfterMs.name} is ${repairAfterMs}, but must exceed ` +
+      `${NODE_SETTINGS.failureTimeoutMs.name}, which is ${failureTimeoutMs}: increase it.`,
+  );
 }
 
 function checkDev(flags: ServeFlags): void {

@@ -221,6 +221,11 @@ Deno.test("planServe() rejects invalid settings, and names them", () => {
     ["--node-id 1", /"0" for WALRUS_MAX_SEGMENT_ENTRIES/, { WALRUS_MAX_SEGMENT_ENTRIES: "0" }],
     ["--node-id 1", /"soon" for WALRUS_MONITOR_CHECK_MS/, { WALRUS_MONITOR_CHECK_MS: "soon" }],
     ["--node-id 1", /"5" for WALRUS_REPAIR_AFTER_MS/, { WALRUS_REPAIR_AFTER_MS: "5" }],
+    ["--node-id 1 --config failure.timeout.ms=500", /failure\.timeout\.ms.*1000 to 30000/],
+    [
+      "--node-id 1 --config failure.timeout.ms=9000 --config repair.after.ms=9000",
+      /repair\.after\.ms is 9000, but must exceed failure\.timeout\.ms, which is 9000/,
+    ],
     ["--node-id 1 --config num.io.threads=9", /unsupported setting num\.io\.threads=9/],
     ["--node-id 1", /"loud" for WALRUS_LOG/, { WALRUS_LOG: "loud" }],
   ];

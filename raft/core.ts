@@ -123,7 +123,7 @@ export class RaftCore {
     if (state.role !== "leader") return tickElection(state);
     // Abort a leadership transfer after one election timeout, and accept proposals again (thesis §3.10).
     if (++state.transferElapsed >= state.limits.electionTicks) state.transferee = NO_NODE;
-    if (++state.electionElapsed >= state.limits.electionTicks) {
+    if (++state.electionElapsed >= state.leaderTimeoutTicks) {
       state.electionElapsed = 0;
       checkQuorum(state);
       if ((state.role as Role) !== "leader") return;

@@ -152,6 +152,11 @@ export class CoreState {
     return this.configs.current;
   }
 
+  /** Minimum number of ticks without contact after which a leader and its followers give up on each other. */
+  get leaderTimeoutTicks(): number {
+    return this.limits.electionTicks + this.limits.leaderGraceTicks;
+  }
+
   /**
    * Whether this node may start elections. It must be a voter in some configuration that may still apply. Checking
    * only the latest configuration is not enough (thesis §4.2.2):

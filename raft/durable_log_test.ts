@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { DiskFullError, openLogStore } from "../storage/mod.ts";
 import { silentLogger } from "../world/mod.ts";
 import { SeededRandom, SimClock, SimDrive } from "../tests/sim/world/mod.ts";
-import { seedsFrom, withinTime } from "../tests/helpers/world/mod.ts";
+import { testSeeds } from "../tests/helpers/world/mod.ts";
 import { EMPTY_STATE } from "./core.ts";
 import type { RestoredState } from "./core_state.ts";
 import { DurableRaftLog, RAFT_LOG_NAME } from "./durable_log.ts";
@@ -264,8 +264,7 @@ Deno.test("DurableRaftLog.open() rejects unknown records and a corrupt log", asy
 });
 
 Deno.test("DurableRaftLog on the real store preserves acknowledged writes across power losses", async () => {
-  const budget = { what: "simulated Raft logs", atLeast: 3, seconds: 2 };
-  for (const seed of withinTime(seedsFrom(0), budget)) {
+  for (const seed of testSeeds(3)) {
     const random = new SeededRandom(`durable ${seed}`);
     const clock = new SimClock();
     const drive = new SimDrive({ clock, random, latencyMs: { min: 0.1, max: 2 } });

@@ -16,7 +16,8 @@ export type Campaign = "preVote" | "real" | "transfer";
 /** Advances the election timer of a follower or candidate. */
 export function tickElection(state: CoreState): void {
   state.electionElapsed++;
-  if (state.electionElapsed >= state.electionTimeout) return onTimeout(state);
+  const graceTicks = state.leader === NO_NODE ? 0 : state.limits.leaderGraceTicks;
+  if (state.electionElapsed >= state.electionTimeout + graceTicks) return onTimeout(state);
   // Resend requests that have no reply (§3.4). They can be lost, or ignored under the old leader's lease.
   if (state.role !== "follower" && state.electionElapsed % state.limits.heartbeatTicks === 0) {
     requestVotes(state);
@@ -80,7 +81,7 @@ export function isLeaseHeld(state: CoreState, request: VoteRequest): boolean {
   return state.role === "leader" ||
     // The lease is one tick shorter than the minimum election timeout, because ticks are not synchronized between
     // nodes. With a full-length lease, this node could ignore the first candidate after a leader fails.
-    state.electionElapsed < state.limits.electionTicks - 1;
+    state.electionElapsed < state.leaderTimeoutTicks - 1;
 }
 
 /**

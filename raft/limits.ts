@@ -25,6 +25,11 @@ export const ENTRY_OVERHEAD_BYTES = 32;
 export interface CoreLimits {
   /** Minimum election timeout. The timeout is randomized up to twice this value. */
   readonly electionTicks: number;
+  /**
+   * Added to the election timeout while a leader is known, on followers and in the leader's quorum check. Elections
+   * without a leader, as after a restart, are not delayed.
+   */
+  readonly leaderGraceTicks: number;
   /** Heartbeat interval. */
   readonly heartbeatTicks: number;
   /** Maximum number of append messages in flight to one follower. */
@@ -51,6 +56,7 @@ export interface CoreLimits {
 
 export const DEFAULT_LIMITS: CoreLimits = {
   electionTicks: 10,
+  leaderGraceTicks: 0,
   heartbeatTicks: 3,
   inflightMessages: 64,
   inflightBytes: 8 * 1024 * 1024,

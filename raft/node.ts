@@ -31,6 +31,7 @@ import {
 } from "./errors.ts";
 import {
   type CoreLimits,
+  DEFAULT_LIMITS,
   MAX_COMMAND_BYTES,
   MAX_SNAPSHOT_BYTES,
   MAX_WAITING_PROPOSALS,
@@ -113,6 +114,8 @@ export interface RaftOptions {
   snapshotEntries?: number;
   /** Called after each snapshot attempt, with the error or `null`. */
   onSnapshot?(error: Error | null): void;
+  /** Minimum time without contact after which the leader is replaced, in milliseconds. Default and minimum: 500. */
+  leaderTimeoutMs?: number;
   /** Limits of the core, for tests and tuning. */
   limits?: Partial<CoreLimits>;
   /** Called when the status has changed. It must not call the node synchronously. */
@@ -182,7 +185,9 @@ export class RaftNode {
       await begin(log, restored, options.signal);
     }
     restored ??= EMPTY_STATE;
-    const limits = options.limits ?? {};
+    const leaderTicks = Math.ceil((options.leaderTimeoutMs ?? 0) / TICK_MS);
+    const leaderGraceTicks = Math.max(0, leaderTicks - DEFAULT_LIMITS.electionTicks);
+    const limits = { leaderGraceTicks, ...options.limits };
     const node = new RaftNode(options, new RaftCore({ id, random, restored, limits }), log);
     node.#start();
     return node;
@@ -236,9 +241,9 @@ export class RaftNode {
    * member is not stalled, or if this node is not the leader.
    */
   stalledMs(id: number): number {
-    const { limits, progress } = this.#core.state;
+    const { leaderTimeoutTicks, progress } = this.#core.state;
     const checks = progress.get(id)?.stalledChecks ?? 0;
-    return checks * limits.electionTicks * TICK_MS;
+    return checks * leaderTimeoutTicks * TICK_MS;
   }
 
   /**

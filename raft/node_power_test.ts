@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { type LogLevel, silentLogger } from "../world/mod.ts";
-import { seedsFrom, withinTime } from "../tests/helpers/world/mod.ts";
+import { testSeeds } from "../tests/helpers/world/mod.ts";
 import { DiskBackedGroup } from "../tests/helpers/raft/mod.ts";
 
 const bytes = (text: string) => new TextEncoder().encode(text);
@@ -76,8 +76,7 @@ async function agreeAtEnd(group: DiskBackedGroup, client: Client): Promise<void>
 }
 
 Deno.test("RaftNode on the real store preserves acknowledged commands across power losses", async () => {
-  const budget = { what: "Raft groups with power losses", atLeast: 2, seconds: 4 };
-  for (const seed of withinTime(seedsFrom(0), budget)) {
+  for (const seed of testSeeds(4)) {
     const group = new DiskBackedGroup(seed, { snapshotEntries: 40, limits: { retainEntries: 10 } });
     await group.start();
     const client = new Client(group);

@@ -3,7 +3,7 @@ import { type Address, silentLogger } from "../world/mod.ts";
 import { SeededRandom, SimClock, SimDrive, SimNetwork } from "../tests/sim/world/mod.ts";
 import {
   BOOTSTRAP_WAIT_MS,
-  FAILOVER_MS_DEFAULT,
+  FAILURE_TIMEOUT_MS_DEFAULT,
   NODE_SETTINGS,
   type NodeConfig,
 } from "./common/mod.ts";
@@ -26,7 +26,7 @@ function configOf(
     maxSegmentEntries: 1000,
     maxSegmentBytes: 1_000_000,
     monitorCheckMs: 10_000,
-    failoverMs: FAILOVER_MS_DEFAULT,
+    failureTimeoutMs: FAILURE_TIMEOUT_MS_DEFAULT,
     repairAfterMs: NODE_SETTINGS.repairAfterMs.default,
     maxFrameBytes: 1_000_000,
     version: "test",

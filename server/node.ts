@@ -25,6 +25,8 @@ import {
   CLIENT_DRAIN_TIMEOUT_MS,
   DirectoryRejectedError,
   DRAIN_TIMEOUT_MS,
+  type FailureTimeouts,
+  failureTimeoutsOf,
   HANDOVER_TIMEOUT_MS,
   LAST_HANDOVER_TIMEOUT_MS,
   LoginThrottle,
@@ -127,7 +129,8 @@ class RunningNode implements Node {
   readonly #decompression: DecompressionBudget;
   readonly #memory: MemoryBudget;
   readonly #machine = new MetadataMachine();
-  readonly #rejections = new RejectionTracker();
+  readonly #timeouts: FailureTimeouts;
+  readonly #rejections: RejectionTracker;
   readonly #dispatcher: RpcDispatcher;
   readonly #bootstrapGuard: BootstrapGuard;
   /** See `ReplicasDeps.urgent`. */
@@ -167,6 +170,8 @@ class RunningNode implements Node {
     this.nodeId = config.nodeId;
     this.#config = config;
     this.#world = world;
+    this.#timeouts = failureTimeoutsOf(config.failureTimeoutMs);
+    this.#rejections = new RejectionTracker(this.#timeouts.connectionMs);
     this.#logger = world.logger.child({ node: config.nodeId });
     this.jobs = new BackgroundJobs({ clock: world.clock, logger: this.#logger });
     this.#passwords = config.passwords ?? new Passwords();
@@ -298,6 +303,7 @@ class RunningNode implements Node {
     );
     this.#services = await Services.make({
       config: this.#config,
+      timeouts: this.#timeouts,
       world: this.#world,
       logger: this.#logger,
       jobs: this.jobs,
@@ -398,6 +404,7 @@ class RunningNode implements Node {
         rotating: this.#secret,
       }),
       admit: this.#admit,
+      connectionTimeoutMs: this.#timeouts.connectionMs,
     };
     this.#peers = new Peers({
       ...shared,
@@ -601,6 +608,7 @@ class RunningNode implements Node {
       clock,
       random,
       logger: this.#logger,
+      leaderTimeoutMs: this.#timeouts.raftLeaderMs,
       stateMachine: this.#machine,
       send: (to, message) => void METADATA_RPC.raft.send(this.#peers!, to, message),
       // Only the bootstrap node may start as the sole voter, and only with an empty log.

@@ -61,7 +61,11 @@ export async function openNodeStore(
     { disk, clock, random, logger, ...(crc32c && { crc: crc32c }) },
     {
       durability: config.durability,
-      limits: { ...memoryLimitsOf(config), ...config.bounds?.storage },
+      limits: {
+        ...memoryLimitsOf(config),
+        stallMs: config.failureTimeoutMs,
+        ...config.bounds?.storage,
+      },
       mustExist: isMember,
       ...reserveOf(config, urgent),
       powerLossMarker: powerLossLogName,

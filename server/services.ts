@@ -165,7 +165,7 @@ export class Services {
     const readOnly = { ...base, metadata: () => metadata.state };
 
     // Liveness and placement.
-    const unavailableNodes = new UnavailableNodes(clock);
+    const unavailableNodes = new UnavailableNodes(clock, deps.timeouts.unusableMs);
     const availability = this.availability = new AvailabilityAnnouncer(base);
     store.onStalled = (resumed) => void availability.announceStalledDisk(resumed);
     const liveness = new Liveness({ ...readOnly, unavailableNodes, own: availability });

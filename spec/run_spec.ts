@@ -11,9 +11,10 @@
  *
  * Requires Java 11 or newer and the TLA+ tools jar, which is not part of this repository:
  * `TLA2TOOLS_JAR=/path/to/tla2tools.jar deno task spec [--large] [--workers=N] [--jobs=N] [--minutes=N] [NAME…]`.
- * If either is missing, the task prints a notice and exits with 0.
+ * If either is missing, the task fails.
  *
- * NAME selects a file, such as `crash` or `transactions/offsets`, or a module's directory. `--large` includes the
+ * NAME selects a file, such as `crash` or `transactions/offsets`, a module's directory, or `replication` for the
+ * models of `WalrusProperties.tla`. `--large` includes the
  * `large/` directories, whose models otherwise run only by name. `--jobs` runs several models concurrently. `--minutes`
  * stops a model after that time and prints its progress.
  *
@@ -70,8 +71,8 @@ async function main(args: string[]): Promise<number> {
   const jar = Deno.env.get("TLA2TOOLS_JAR");
   const missing = await missingPrerequisite(jar);
   if (missing !== null) {
-    print(`spec: skipped, ${missing}`);
-    return 0;
+    print(`spec: no model was checked: ${missing}`);
+    return 1;
   }
   const names = args.filter((arg) => !arg.startsWith("--"));
   const models = chosenModels({ names, isLarge: args.includes("--large") });
@@ -128,7 +129,8 @@ async function missingPrerequisite(jar: string | undefined): Promise<string | nu
 function chosenModels({ isLarge, names }: { names: string[]; isLarge: boolean }): Model[] {
   return configurationsIn(MODELS).flatMap((path) => {
     const name = path.slice(MODELS.length + 1).replace(/\b(broken|large)\/|\.cfg$/g, "");
-    const isInFolder = names.length === 0 || names.some((folder) => name.startsWith(`${folder}/`));
+    const folder = name.includes("/") ? name.split("/")[0]! : "replication";
+    const isInFolder = names.length === 0 || names.includes(folder);
     const isChosen = names.includes(name) || isInFolder && (isLarge || !path.includes("/large/"));
     return isChosen ? [{ name, ...headOf(path) }] : [];
   });

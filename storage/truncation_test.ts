@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { SeededRandom, SimClock, SimDrive } from "../tests/sim/world/mod.ts";
-import { seedsFrom, withinTime } from "../tests/helpers/world/mod.ts";
+import { testSeeds } from "../tests/helpers/world/mod.ts";
 import { batchOf, type Log, LogClosedError, openLogStore, OutOfRangeError } from "./mod.ts";
 import { simulatedStore, withMethods } from "../tests/helpers/storage/mod.ts";
 import { TINY_LIMITS } from "../tests/helpers/storage/tiny_limits.ts";
@@ -9,7 +9,7 @@ const RECORDS = 30;
 
 /** The seeds for one test. */
 function stores(): Iterable<number> {
-  return withinTime(seedsFrom(), { what: "simulated stores", atLeast: 20, seconds: 1 });
+  return testSeeds(50);
 }
 
 /** Truncates a log, and starts another change shortly afterwards. Returns both outcomes. */

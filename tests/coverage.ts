@@ -14,9 +14,9 @@ import { globSync, rmSync } from "node:fs";
 import { relative } from "node:path";
 import { describeResults, totalOf, withStatus } from "./runner/results.ts";
 import { ROOT } from "./runner/step.ts";
-import { isWithin, unitFiles } from "./runner/suites.ts";
+import { isWithin, unitFiles } from "./runner/test_files.ts";
 import { TestRun } from "./runner/test_run.ts";
-import { runOnAllCpus, unitSteps } from "./runner/unit_tests.ts";
+import { unitPhase } from "./runner/phases.ts";
 
 const PARTS = ["world", "ffi", "storage", "raft", "client", "server", "console", "cli"];
 const OUTPUT = ".cache/coverage";
@@ -34,14 +34,13 @@ async function deno(...args: string[]): Promise<boolean> {
 /** Runs the test files with coverage enabled, and returns whether no test failed. */
 async function collect(files: readonly string[]): Promise<boolean> {
   const logs = ".cache/tests/coverage";
-  const run = new TestRun({ logs, startMinutesMax: Infinity, showsOutput: false });
+  const run = new TestRun({ logs, showsOutput: false, signal: new AbortController().signal });
   const flags = [`--coverage=${OUTPUT}`, "--coverage-raw-data-only"];
-  await runOnAllCpus(
-    unitSteps(files),
-    (step) => run.step({ ...step, args: step.args.toSpliced(1, 0, ...flags) }),
-  );
-  console.log([...describeResults(run.results), "", totalOf(run.results)].join("\n"));
-  return withStatus(run.results, "failed").length === 0;
+  const phase = unitPhase(files);
+  const steps = phase.steps.map((step) => ({ ...step, args: step.args.toSpliced(1, 0, ...flags) }));
+  const results = await run.run([{ ...phase, steps }]);
+  console.log([...describeResults(results), "", totalOf(results)].join("\n"));
+  return withStatus(results, "failed").length === 0;
 }
 
 /** Returns the line counts by path, relative to the repository root. */

@@ -1,16 +1,15 @@
 /**
- * Runs a test suite: `deno run -A tests/run.ts SUITE`. The test tasks in `deno.json` and `.ci/run` call it.
+ * Runs tests. The test tasks in `deno.json` and `.ci/run` call it.
  *
- * | option | meaning |
- * | ------ | ------- |
- * | `--minutes N` | starts no step after N minutes, and reports the remaining steps as not run |
- * | `--timeout N` | aborts and fails the run after N minutes |
+ * | arguments | meaning |
+ * | --------- | ------- |
+ * | `SUITE` | runs a suite of `runner/gate.ts` |
+ * | `nightly [PART…]` | runs these parts of `runner/nightly.ts`, or all of them |
+ * | `nightly --list` | lists the parts |
  * | `--results FILE` | also writes the results as JSON |
  *
  * It prints one line per step, then the skipped and failed tests, and finally the totals. Each step's output is written
  * to `.cache/tests/SUITE/`. ⛔ A test that fails once fails the run: nothing is retried.
- *
- * `runner/suites.ts` lists the files of each suite, and `runner/gate.ts` the steps of the CI gate.
  *
  * @module
  */
@@ -18,7 +17,9 @@
 // deno-lint-ignore-file no-console
 
 import { parseArgs } from "node:util";
-import { runGate } from "./runner/gate.ts";
+import { SUITES } from "./runner/gate.ts";
+import { PARTS } from "./runner/nightly.ts";
+import type { Phase } from "./runner/phases.ts";
 import {
   countsOf,
   describeResults,
@@ -26,88 +27,74 @@ import {
   totalOf,
   withStatus,
 } from "./runner/results.ts";
-import type { Step } from "./runner/step.ts";
-import {
-  CHECKS,
-  CLUSTER_FILES,
-  isSimulated,
-  largeFiles,
-  queuesOf,
-  runQueues,
-  SHORT_FILES,
-  TYPES,
-  unitFiles,
-} from "./runner/suites.ts";
+import { failUnexpectedSkips } from "./runner/skips.ts";
 import { TestRun } from "./runner/test_run.ts";
-import { EXAMPLES, runOnAllCpus, unitSteps } from "./runner/unit_tests.ts";
 
-const SUITES: Readonly<Record<string, (run: TestRun) => Promise<TestResult[]>>> = {
-  unit: (run) => runUnitTestsBeside(run, []),
-  ok: (run) => runUnitTestsBeside(run, CHECKS),
-  short: async (run) => {
-    await runUnitTestsBeside(run, [TYPES]);
-    return await runFiles(run, SHORT_FILES);
-  },
-  all: (run) => runFiles(run, largeFiles().filter((file) => !SHORT_FILES.includes(file))),
-  cluster: (run) => runFiles(run, CLUSTER_FILES),
-  "cluster:long": (run) => {
-    const files = largeFiles().filter((file) => /^tests\/(cluster|console|raft_real)\//.test(file));
-    return runFiles(run, files.filter((file) => !CLUSTER_FILES.includes(file)));
-  },
-  sim: (run) => runFiles(run, largeFiles().filter(isSimulated)),
-  docs: (run) => runFiles(run, largeFiles().filter((file) => file.startsWith("tests/docs/"))),
-  executable: (run) => runFiles(run, largeFiles().filter((file) => file.startsWith("packaging/"))),
-  gate: runGate,
-};
+/** The gate aborts after this time, so that it can print its results before CI kills it at 90 minutes. */
+const GATE_MINUTES_MAX = 80;
 
-async function runUnitTestsBeside(run: TestRun, checks: readonly Step[]): Promise<TestResult[]> {
-  await runOnAllCpus([...checks, ...unitSteps(unitFiles()), EXAMPLES], (step) => run.step(step));
-  return run.results;
-}
-
-async function runFiles(run: TestRun, files: readonly string[]): Promise<TestResult[]> {
-  await runQueues(queuesOf(files), (step) => run.step(step));
-  return run.results;
-}
-
-const { positionals: [name = ""], values } = parseArgs({
+const { positionals: [suite = "", ...parts], values } = parseArgs({
   allowPositionals: true,
-  options: {
-    minutes: { type: "string", default: "1440" },
-    timeout: { type: "string", default: "1440" },
-    results: { type: "string" },
-  },
+  options: { list: { type: "boolean" }, results: { type: "string" } },
 });
-if (!Object.hasOwn(SUITES, name) || !(Number(values.minutes) > 0 && Number(values.timeout) > 0)) {
-  const names = Object.keys(SUITES).join("|");
-  console.error(`usage: tests/run.ts ${names} [--minutes N] [--timeout N] [--results FILE]`);
+const stop: Readonly<AbortController> = new AbortController();
+Deno.addSignalListener("SIGINT", () => stop.abort("SIGINT"));
+if (Deno.build.os !== "windows") Deno.addSignalListener("SIGTERM", () => stop.abort("SIGTERM"));
+
+if (suite === "nightly") {
+  const unknown = parts.find((part) => !Object.hasOwn(PARTS, part));
+  if (values.list || unknown !== undefined) listParts(unknown);
+  await finish(await runNightly(parts.length > 0 ? parts : Object.keys(PARTS)));
+} else if (suite === "gate") {
+  const reason = `the gate timed out after ${GATE_MINUTES_MAX} minutes`;
+  setTimeout(() => stop.abort(reason), GATE_MINUTES_MAX * 60_000);
+  for (const name of ["WALRUS_TEST_SEED", "WALRUS_TEST_EFFORT"]) Deno.env.delete(name);
+  await finish(failUnexpectedSkips(await run(suite, SUITES.gate())));
+} else if (Object.hasOwn(SUITES, suite)) {
+  await finish(await run(suite, SUITES[suite as keyof typeof SUITES]()));
+} else {
+  console.error(`usage: tests/run.ts ${Object.keys(SUITES).join("|")}|nightly [--results FILE]`);
   Deno.exit(2);
 }
-Deno.exit(await main() ? 0 : 1);
 
-/** Runs the suite, and returns whether no test failed. */
-async function main(): Promise<boolean> {
-  const run = new TestRun({
-    logs: `.cache/tests/${name.replace(":", "-")}`,
-    startMinutesMax: Number(values.minutes),
-    // The gate parses the results of the tasks that it calls, and prints their output.
-    showsOutput: name === "gate" || values.results !== undefined,
-  });
-  setTimeout(
-    () => run.stop(`the run timed out after ${values.timeout} minutes`),
-    Number(values.timeout) * 60_000,
-  );
-  Deno.addSignalListener("SIGINT", () => run.stop("SIGINT"));
-  if (Deno.build.os !== "windows") Deno.addSignalListener("SIGTERM", () => run.stop("SIGTERM"));
+async function run(name: string, phases: readonly Phase[]): Promise<TestResult[]> {
+  // CI's log files are not accessible, and the gate prints the output of the tasks that it calls.
+  const showsOutput = Deno.env.has("CI") || suite === "gate" || values.results !== undefined;
+  const testRun = new TestRun({ logs: `.cache/tests/${name}`, showsOutput, signal: stop.signal });
+  return await testRun.run(phases);
+}
 
-  const results = await SUITES[name]!(run);
+async function runNightly(names: readonly string[]): Promise<TestResult[]> {
+  const seed = Deno.env.get("WALRUS_TEST_SEED") ?? `${Math.floor(Math.random() * 1e8)}`;
+  const chosenEffort = Deno.env.get("WALRUS_TEST_EFFORT");
+  const results: TestResult[] = [];
+  for (const name of names) {
+    const { allowsSkips, effort = 1, phases, prepare } = PARTS[name]!;
+    Deno.env.set("WALRUS_TEST_SEED", seed);
+    Deno.env.set("WALRUS_TEST_EFFORT", chosenEffort ?? `${effort}`);
+    console.log(`== WALRUS_TEST_SEED=${seed} deno task nightly ${name}`);
+    prepare?.();
+    const ofPart = await run(`nightly/${name}`, phases());
+    results.push(...allowsSkips ? ofPart : failUnexpectedSkips(ofPart));
+  }
+  return results;
+}
+
+function listParts(unknown: string | undefined): never {
+  if (unknown !== undefined) console.error(`There is no part "${unknown}". Choose from these:`);
+  for (const [name, { summary }] of Object.entries(PARTS)) console.log(name.padEnd(17) + summary);
+  Deno.exit(unknown === undefined ? 0 : 2);
+}
+
+/** Prints the summary, and exits with 1 if a test failed. */
+async function finish(results: readonly TestResult[]): Promise<never> {
   if (values.results !== undefined) {
     await Deno.writeTextFile(values.results, JSON.stringify(results));
   }
   console.log([...describeResults(results), ""].join("\n"));
-  if (name === "gate") {
+  if (suite === "gate") {
     console.log(countsOf(results, ["skipped", "not run"]));
     console.log(countsOf(results, ["passed", "failed"]));
   } else console.log(totalOf(results));
-  return withStatus(results, "failed").length === 0;
+  Deno.exit(withStatus(results, "failed").length === 0 ? 0 : 1);
 }

@@ -1,4 +1,4 @@
-# Checks that are too slow for every commit: more seeds, every planted bug, and the TLA+ models.
+# The tests that the gate omits. tests/runner/nightly.ts defines the parts.
 name: Nightly
 
 on:
@@ -10,19 +10,7 @@ permissions:
   contents: read
 
 jobs:
-  simulations:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 300
-    env:
-      WALRUS_TEST_EFFORT: "5"
-    steps:
-      - uses: actions/checkout@v4
-      - uses: denoland/setup-deno@v2
-        with:
-          deno-version: 2.9.6
-      - run: deno task test:sim
-
-  models:
+  nightly:
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     env:
@@ -32,9 +20,8 @@ jobs:
       - uses: denoland/setup-deno@v2
         with:
           deno-version: 2.9.6
-      # Without Java or the jar the task checks nothing, and exits with 0.
-      - run: java -version
+      - run: .ci/install nightly
       - run: gh release download --repo tlaplus/tlaplus --pattern tla2tools.jar --output "$TLA2TOOLS_JAR"
         env:
           GH_TOKEN: ${{ github.token }}
-      - run: deno task spec
+      - run: deno task nightly

@@ -7,6 +7,7 @@
 // The CLI loads this file for its flags, so it must not import the entire storage engine.
 import { DEFAULT_LIMITS, type StorageLimits } from "../../storage/layout/limits.ts";
 import { type Address, assert } from "../../world/mod.ts";
+import { FAILURE_TIMEOUT_MS_DEFAULT, FAILURE_TIMEOUT_MS_MAX } from "./failure_timeouts.ts";
 import type { Passwords } from "./passwords.ts";
 import {
   BOOLEAN,
@@ -25,6 +26,7 @@ export type NodeSettingValues = ValuesOf<typeof NODE_SETTINGS>;
 /** The settings that components read from `NodeConfig`. They read all others from `NodeSettings`. */
 type RequiredSetting =
   | "durability"
+  | "failureTimeoutMs"
   | "maxFrameBytes"
   | "maxSegmentBytes"
   | "maxSegmentEntries"
@@ -65,8 +67,6 @@ export interface NodeConfig
   bootstrapWaitMs?: number;
   /** A smaller message limit for segments that `PUT` appends to, as in the original Walrus. Default: none. */
   maxTextSegmentEntries?: number;
-  /** Time without contact with a leader after which other nodes seal its segments, in milliseconds. */
-  failoverMs: number;
   /** Backup settings for `World.objectStore`. Default: no bucket. */
   bucket?: BucketConfig;
   /** Memory budget of the process, in bytes (memory_budget.ts). Default: 4 GiB. */
@@ -205,17 +205,16 @@ const MESSAGE_HEAD_BYTES_MAX = 1024;
  */
 export const APPEND_BYTES_MAX: number = MAX_BODY_BYTES - READ_BYTES_MAX -
   DEFAULT_LIMITS.frameBytesTarget - MESSAGE_HEAD_BYTES_MAX;
-/** Default of `failoverMs`. It spans several heartbeats, which nodes send every 250 ms. */
-export const FAILOVER_MS_DEFAULT = 1000;
 /** `bootstrapWaitMs` for a cluster on several hosts. Nodes retry a connection to a peer within four seconds. */
 export const BOOTSTRAP_WAIT_MS = 5000;
 /** `bootstrapWaitMs` on a single host, where nodes reconnect much more often (`LOOPBACK_BACKOFF`). */
 export const BOOTSTRAP_WAIT_LOOPBACK_MS = 500;
 /** Interval for rechecking an expired lease, in milliseconds. Metadata changes also trigger a check. */
 export const LEASE_CHECK_MS = 100;
-/** Duration of the leader lease after the last contact with a Raft quorum, in milliseconds. */
-export const LEASE_MS = 1500;
-/** Maximum time that a request waits for a leader, a seal or a quorum, in milliseconds. */
+/**
+ * Maximum time that a request waits for a leader, a seal or a quorum, in milliseconds. With the default
+ * `failure.timeout.ms`, it outlasts a failover. It doesn't scale with that setting, because clients have timeouts too.
+ */
 export const REQUEST_TIMEOUT_MS = 5000;
 /** Timeout for another node to read or copy a complete segment, in milliseconds. */
 export const COMPLETE_TIMEOUT_MS = 60_000;
@@ -321,9 +320,18 @@ export const NODE_SETTINGS = defineSettings("node", {
     description: "Interval between background checks, such as the retention check.",
     isReadOnly: true,
   },
+  failureTimeoutMs: {
+    name: "failure.timeout.ms",
+    type: milliseconds(FAILURE_TIMEOUT_MS_DEFAULT, FAILURE_TIMEOUT_MS_MAX),
+    default: FAILURE_TIMEOUT_MS_DEFAULT,
+    description:
+      "Time without contact after which a node is failed over. The timeouts for elections, leases, " +
+      "connections and stalled disks scale with it. Use the same value on all nodes.",
+    isReadOnly: true,
+  },
   repairAfterMs: {
     name: "repair.after.ms",
-    type: milliseconds(FAILOVER_MS_DEFAULT + 1),
+    type: milliseconds(FAILURE_TIMEOUT_MS_DEFAULT + 1),
     // Long enough that a restart or an upgrade does not trigger any copying.
     default: 60_000,
     description:
@@ -397,13 +405,8 @@ export function checkConfig(config: NodeConfig): void {
     "a client frame fits in an append",
   );
   assert(
-    config.failoverMs < config.repairAfterMs,
+    config.failureTimeoutMs < config.repairAfterMs,
     "failover starts before repair",
-  );
-  assert(LEASE_CHECK_MS < LEASE_MS, "the lease check interval is shorter than the lease");
-  assert(
-    LEASE_MS < REQUEST_TIMEOUT_MS,
-    "the request timeout exceeds the lease duration",
   );
   const stopMs = SET_AVAILABILITY_TIMEOUT_MS + HANDOVER_TIMEOUT_MS + TRANSFER_TIMEOUT_MS +
     CLIENT_DRAIN_TIMEOUT_MS + CLIENTS_MOVE_MS + DRAIN_TIMEOUT_MS +

@@ -12,6 +12,7 @@ export * from "./concurrency.ts";
 export * from "./config.ts";
 export * from "./counts.ts";
 export * from "./errors.ts";
+export * from "./failure_timeouts.ts";
 export * from "./memory_budget.ts";
 export * from "./memory_pool.ts";
 export * from "./linear_search.ts";

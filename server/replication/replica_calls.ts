@@ -24,6 +24,7 @@ import {
 import {
   COMPLETE_TIMEOUT_MS,
   errorCodeOf,
+  type FailureTimeouts,
   READ_BYTES_MAX,
   RemoteCorruptionError,
   REQUEST_TIMEOUT_MS,
@@ -39,7 +40,7 @@ import type {
   ReplicateResponse,
 } from "./follower/mod.ts";
 import type { ReplicaLink, ReplicateListener, Segments } from "./leader/mod.ts";
-import { FENCE_TIMEOUT_MS, type RecoveryLink } from "./recovery/mod.ts";
+import type { RecoveryLink } from "./recovery/mod.ts";
 import {
   BoundedLog,
   BUCKET,
@@ -122,11 +123,7 @@ const LONG_TIMEOUT = { timeoutMs: COMPLETE_TIMEOUT_MS };
 export const REPLICA_RPC = defineService("replicas", {
   replicate: rpc({ request: RAW, response: binary(list(extent)) }),
   probe: rpc({ request: binary(segmentTarget), response: binary(extent) }),
-  fence: rpc({
-    request: binary(segmentTarget),
-    response: binary(fenceResponse),
-    timeoutMs: FENCE_TIMEOUT_MS,
-  }),
+  fence: rpc({ request: binary(segmentTarget), response: binary(fenceResponse) }),
   /** Makes the node copy its missing records, up to `end`, from node `from`. */
   completeReplica: rpc<ForLog<{ from: number; end: number }>, void>(LONG_TIMEOUT),
   /** Makes the node copy the next slice of a sealed segment. */
@@ -309,9 +306,10 @@ export interface RepairLink extends RecoveryLink, Pick<ReplicaCalls, "digest"> {
 
 /** Routes the requests of recovery and repair to the local replica or to remote ones. */
 export function recoveryLink(
-  { nodeId, peers }: { nodeId: number; peers: Peers },
+  { nodeId, peers, timeouts }: { nodeId: number; peers: Peers; timeouts: FailureTimeouts },
   { others, own }: { others: ReplicaCalls; own: Replicas },
 ): RepairLink {
+  const fenceOptions = { timeoutMs: timeouts.fenceMs };
   return {
     copySlice: (node, target, slice) =>
       node === nodeId
@@ -319,7 +317,9 @@ export function recoveryLink(
         : REPLICA_RPC.copySlice.call(peers, node, { target: logOf(target), ...slice }),
     digest: (node, target) => node === nodeId ? own.digest(target) : others.digest(node, target),
     fence: (node, target) =>
-      node === nodeId ? own.fence(target) : REPLICA_RPC.fence.call(peers, node, target),
+      node === nodeId
+        ? own.fence(target)
+        : REPLICA_RPC.fence.call(peers, node, target, fenceOptions),
     complete: (node, target, source) =>
       node === nodeId
         ? own.complete(target, source)

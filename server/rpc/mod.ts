@@ -23,5 +23,5 @@ export {
 export { ClaimKind, type NodeKeys, type ProvableClaim, type RotatingSecret } from "./proof.ts";
 export { Peers } from "./peers.ts";
 export { ACCEPT_MS, type PortProbe } from "./port_probe.ts";
-export { DEAD_AFTER_MS, type Reply, type ResponseMemory } from "./rpc_connection.ts";
+export type { Reply, ResponseMemory } from "./rpc_connection.ts";
 export { type Caller, type RpcHandler, RpcServer } from "./rpc_server.ts";

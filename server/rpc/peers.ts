@@ -29,10 +29,8 @@ import {
   type Rejection,
 } from "./handshake.ts";
 import { PortProbe } from "./port_probe.ts";
-import { type CallOptions, DEAD_AFTER_MS, RpcConnection } from "./rpc_connection.ts";
+import { type CallOptions, RpcConnection } from "./rpc_connection.ts";
 
-/** Timeout for connecting, and separately for the handshake, in milliseconds. */
-const CONNECT_TIMEOUT_MS = 2000;
 /** Backoff between connection attempts. */
 const CONNECT_BACKOFF = new Backoff({ minMs: 100, maxMs: 2000 });
 /** Number of attempts without backoff after a disconnect. A dying process often still accepts one more connection. */
@@ -57,6 +55,8 @@ const MAX_WAITING_CALLS = 1024;
 export interface PeersOptions extends Omit<HandshakeOptions, "timeoutMs"> {
   network: Network;
   logger: Logger;
+  /** Timeout for connecting, for the handshake, and for any input on an open connection. */
+  connectionTimeoutMs: number;
   /** Called when a peer, or another process at its address, rejects this node. */
   onRejected?: (nodeId: number, rejection: Rejection) => void;
   /** Called, possibly repeatedly, when a peer's port is found closed. See {@link Peers.epochIfPortClosed}. */
@@ -193,12 +193,12 @@ export class Peers {
     body: Uint8Array,
     options: { timeoutMs: number },
   ): Promise<Uint8Array> {
-    const { clock, network } = this.#options;
+    const { clock, connectionTimeoutMs, network } = this.#options;
     const deadlineMs = clock.nowMs() + options.timeoutMs;
     const ownBody = body.slice();
     const timeLeft = () => Math.max(1, deadlineMs - clock.nowMs());
     const connection = await network.connect(address, {
-      timeoutMs: Math.min(timeLeft(), CONNECT_TIMEOUT_MS),
+      timeoutMs: Math.min(timeLeft(), connectionTimeoutMs),
     }).catch((error) => {
       throw new PeerUnavailableError(error.message, { cause: error });
     });
@@ -206,12 +206,13 @@ export class Peers {
     try {
       const session = await initiateHandshake(connection, {
         ...this.#options,
-        timeoutMs: Math.min(timeLeft(), CONNECT_TIMEOUT_MS),
+        timeoutMs: Math.min(timeLeft(), connectionTimeoutMs),
         purpose: "visit",
         forNode: 0,
       });
       const rpc = new RpcConnection(session.connection, session.reader, {
         clock,
+        connectionTimeoutMs,
         onContact: () => {},
         onClosed: () => {},
       });
@@ -295,7 +296,7 @@ export class Peers {
   }
 
   /** Whether there was contact with the node within the last `withinMs`. */
-  hadContact(nodeId: number, withinMs: number = DEAD_AFTER_MS): boolean {
+  hadContact(nodeId: number, withinMs: number): boolean {
     return this.#options.clock.nowMs() - this.lastContactMs(nodeId) < withinMs;
   }
 
@@ -458,7 +459,7 @@ class PeerLink {
 
   /** Connects, and resolves when the connection has closed. */
   async #connect(): Promise<void> {
-    const timeoutMs = CONNECT_TIMEOUT_MS;
+    const timeoutMs = this.#options.connectionTimeoutMs;
     const connection = await this.#options.network.connect(this.address, { timeoutMs });
     const { hello, ...session } = await initiateHandshake(connection, {
       ...this.#options,
@@ -477,10 +478,11 @@ class PeerLink {
   }
 
   #adopt(connection: Connection, reader: FrameReader): Promise<void> {
-    const { clock, onContact, onWallClock } = this.#options;
+    const { clock, connectionTimeoutMs, onContact, onWallClock } = this.#options;
     return new Promise((resolve) => {
       const rpc = new RpcConnection(connection, reader, {
         clock,
+        connectionTimeoutMs,
         onContact: () => onContact(this.nodeId),
         onWallClock: (wallMs) => onWallClock(this.nodeId, wallMs),
         onClosed: (reason) => {

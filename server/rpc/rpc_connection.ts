@@ -5,7 +5,6 @@
  */
 
 import {
-  assert,
   ByteReader,
   ByteWriter,
   type Clock,
@@ -51,13 +50,6 @@ const SMALL_RESPONSE_BYTES = 4096;
 export const IDLE_PING_MS = 250;
 /** Ping interval on a busy connection, in milliseconds. Pings carry the sender's wall clock. */
 const SEND_WALL_CLOCK_MS = 10_000;
-/** A connection is closed after this time without any input, in milliseconds. */
-export const DEAD_AFTER_MS = 2000;
-
-assert(
-  DEAD_AFTER_MS >= 4 * IDLE_PING_MS,
-  "the idle timeout spans several ping intervals",
-);
 
 const EMPTY = new Uint8Array(0);
 
@@ -91,6 +83,8 @@ export interface CallOptions {
 /** Dependencies and callbacks of a connection. */
 export interface RpcConnectionOptions {
   clock: Clock;
+  /** The connection is closed after this time without any input. It must span several {@link IDLE_PING_MS}. */
+  connectionTimeoutMs: number;
   /** Absent on the calling side, where an incoming request is a protocol error. */
   dispatch?: Dispatch;
   /** Maximum size of the responses that wait for queue capacity. Beyond it, all but small responses are dropped. */
@@ -422,7 +416,7 @@ export class RpcConnection {
     const isLate = nowMs - this.#lastTickMs > 2 * IDLE_PING_MS;
     this.#lastTickMs = nowMs;
     const silentMs = nowMs - this.#lastContactMs;
-    if (silentMs >= DEAD_AFTER_MS && !isLate) {
+    if (silentMs >= this.#options.connectionTimeoutMs && !isLate) {
       return this.close(`No data received for ${Math.round(silentMs)} ms.`);
     }
     const isIdle = silentMs >= IDLE_PING_MS || !this.#sentSinceTick;

@@ -65,6 +65,8 @@ export interface RpcServerOptions extends Omit<HandshakeOptions, "timeoutMs"> {
   address: Address;
   handler: RpcHandler;
   /** See `RpcConnectionOptions`. */
+  connectionTimeoutMs: number;
+  /** See `RpcConnectionOptions`. */
   waitingBytesMax?: number;
   loginThrottle: LoginThrottleGuard;
   /** Called when data arrives from a node, with its advertised address. See `Peers.onContact`. */
@@ -212,6 +214,7 @@ export class RpcServer {
     };
     const rpc = new RpcConnection(session.connection, reader, {
       clock,
+      connectionTimeoutMs: this.#options.connectionTimeoutMs,
       dispatch: (method, body) => handler(caller, method, body),
       waitingBytesMax: this.#options.waitingBytesMax,
       onContact,

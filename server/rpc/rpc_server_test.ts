@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
+import { DEFAULT_TIMEOUTS } from "../common/mod.ts";
 import { NO_CLUSTER, RejectionCode } from "./handshake.ts";
-import { DEAD_AFTER_MS, IDLE_PING_MS } from "./rpc_connection.ts";
+import { IDLE_PING_MS } from "./rpc_connection.ts";
 import { FAILURES_LOGGED_MAX, MAX_PENDING_CONNECTIONS, RpcServer } from "./rpc_server.ts";
 import {
   makeSimWorld,
@@ -10,6 +11,8 @@ import {
   type TestNode,
 } from "../../tests/helpers/rpc/mod.ts";
 import { type Listener, type Logger, silentLogger } from "../../world/mod.ts";
+
+const { connectionMs } = DEFAULT_TIMEOUTS;
 
 /** Adds each message to `lines`. */
 function loggerTo(lines: string[]): Logger {
@@ -39,7 +42,7 @@ Deno.test("RpcServer.hasStreamOf() turns false immediately after a process crash
   const killedMs = await runs(() => simNetwork.killProcess("node2"));
   assert.ok(killedMs < IDLE_PING_MS, `${killedMs}`);
   const deadMs = await runs(() => simNetwork.powerOff("node2"));
-  assert.ok(deadMs > IDLE_PING_MS && deadMs <= DEAD_AFTER_MS + IDLE_PING_MS, `${deadMs}`);
+  assert.ok(deadMs > IDLE_PING_MS && deadMs <= connectionMs + IDLE_PING_MS, `${deadMs}`);
   first.close();
 });
 
@@ -68,7 +71,7 @@ Deno.test("RpcServer accepts a node after a host crash, once the old connection 
   const after = await start();
   await world.until(() => first.server.hasStreamOf(2, after.identity.nodeEpoch));
   const tookMs = simClock.nowMs() - startMs;
-  assert.ok(tookMs < 2 * DEAD_AFTER_MS + IDLE_PING_MS, `${tookMs}`);
+  assert.ok(tookMs < 2 * connectionMs + IDLE_PING_MS, `${tookMs}`);
   after.close();
   first.close();
 });
@@ -150,6 +153,7 @@ Deno.test("RpcServer logs repeated accept failures once", async () => {
   };
   const { identity, close } = await startNode(world, 1);
   const server = await RpcServer.listen({
+    connectionTimeoutMs: connectionMs,
     loginThrottle: { delay: () => Promise.resolve(), recordFailure: () => {} },
     clock: world.clock,
     random: world.random,

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { DEFAULT_TIMEOUTS } from "../common/mod.ts";
 import { assert as invariant, type Logger, silentLogger, sleep } from "../../world/mod.ts";
 import { RealNetwork } from "../../world/real/mod.ts";
 import {
@@ -14,7 +15,7 @@ import {
 import { MAX_BODY_BYTES } from "../common/config.ts";
 import { encodeFrame, FrameKind } from "./frame.ts";
 import { encodeHello, HandshakeRejectedError, NO_CLUSTER } from "./handshake.ts";
-import { DEAD_AFTER_MS, MAX_CALLS_HANDLED } from "./rpc_connection.ts";
+import { MAX_CALLS_HANDLED } from "./rpc_connection.ts";
 import {
   makeRealWorld,
   makeSimWorld,
@@ -23,6 +24,8 @@ import {
   type TestNodeOptions,
   type TestWorld,
 } from "../../tests/helpers/rpc/mod.ts";
+
+const { connectionMs } = DEFAULT_TIMEOUTS;
 
 const soon = { timeoutMs: 5000 };
 const bytesOf = (text: string) => new TextEncoder().encode(text);
@@ -287,8 +290,8 @@ testBoth(
     const connectedMs = world.clock.nowMs();
     await world.until(() => node.peers.lastContactMs(2) > connectedMs + 200);
     await world.until(() => other.peers.lastContactMs(1) > connectedMs + 200);
-    assert.equal(node.peers.hadContact(2), true);
-    assert.equal(node.peers.hadContact(3), false);
+    assert.equal(node.peers.hadContact(2, connectionMs), true);
+    assert.equal(node.peers.hadContact(3, connectionMs), false);
   },
 );
 
@@ -386,12 +389,12 @@ Deno.test("RpcServer keeps a connection to a slow reader, and closes one to a st
   const call = () => node.peers.call(2, 1, bytesOf("all of it"), { timeoutMs: 60_000 });
   const startMs = simClock.nowMs();
   assert.equal((await world.settle(call())).length, reply.length);
-  assert.ok(simClock.nowMs() - startMs > 2 * DEAD_AFTER_MS, "it took longer than silence may last");
+  assert.ok(simClock.nowMs() - startMs > 2 * connectionMs, "it took longer than silence may last");
 
   const lost = call().catch(() => {});
-  await simClock.runFor(DEAD_AFTER_MS / 2);
+  await simClock.runFor(connectionMs / 2);
   simNetwork.partition(["node1"], ["node2"]);
-  await simClock.runFor(2 * DEAD_AFTER_MS);
+  await simClock.runFor(2 * connectionMs);
   assert.equal(other.server.connections, 0);
   node.close();
   other.close();
@@ -534,7 +537,7 @@ Deno.test("Peers detects a half-open connection, and reconnects when the network
   await world.until(() => node.peers.isConnected(2));
   world.simNetwork.partition(["node1"], ["node2"]);
   await world.until(() => !node.peers.isConnected(2));
-  assert.equal(node.peers.hadContact(2), false);
+  assert.equal(node.peers.hadContact(2, connectionMs), false);
   await world.until(() => other.server.connections === 0);
   world.simNetwork.healAll();
   await world.until(() => node.peers.isConnected(2));
@@ -546,7 +549,7 @@ Deno.test("Peers.lastContactMs() includes the peer's incoming connection", async
   const world = makeSimWorld();
   const [node, other] = [await startNode(world, 1), await startNode(world, 2)];
   other.peers.setAddress(1, node.server.address);
-  await world.until(() => node.peers.hadContact(2));
+  await world.until(() => node.peers.hadContact(2, connectionMs));
   assert.equal(node.peers.isConnected(2), false);
   node.close();
   other.close();
@@ -559,7 +562,7 @@ Deno.test("Peers.lastContactMs() ignores a non-member that uses a member's id", 
   const empty = await startNode(world, 2, { clusterId: NO_CLUSTER });
   const options = { timeoutMs: 1000 };
   await world.settle(empty.peers.callAddress(node.server.address, 1, new Uint8Array(1), options));
-  assert.equal(node.peers.hadContact(2), false);
+  assert.equal(node.peers.hadContact(2, connectionMs), false);
   for (const { close } of [node, empty]) close();
 });
 

@@ -247,7 +247,7 @@ export interface LogStore {
   drained(): Promise<void>;
   /** Resolves when `failure` is set. */
   readonly failed: Promise<Error>;
-  /** Called when a commit has been in flight for more than a second. `resumed` resolves when it completes. */
+  /** Called when a commit has been in flight for more than `stallMs`. `resumed` resolves when it completes. */
   onStalled: ((resumed: Promise<void>) => void) | null;
   /** Calls `listener` when a checkpoint starts. If the checkpoint fails, the store retains its journal. */
   observeCheckpoints(listener: (writing: Promise<void>) => void): void;

@@ -87,6 +87,8 @@ export interface StorageLimits {
   recoveryProbeBytes: number;
   /** Maximum amount of never-written space that is zero-filled ahead of small frames. 0 disables this. */
   zeroAheadBytes: number;
+  /** Interval of the check for a stalled commit, in milliseconds. A stall is detected after one to two intervals. */
+  stallMs: number;
 }
 
 const KIB = 1024;
@@ -128,6 +130,7 @@ export const DEFAULT_LIMITS: StorageLimits = {
   coldDeadBytesMin: MIB,
   recoveryProbeBytes: 4 * KIB,
   zeroAheadBytes: MIB,
+  stallMs: 1000,
 };
 
 /**

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
-import { inFolder, seedsFrom, withinTime } from "../../tests/helpers/world/mod.ts";
+import { inFolder, testRounds } from "../../tests/helpers/world/mod.ts";
 import {
   type AcknowledgedEnds,
   mustHaveAll,
@@ -13,8 +13,7 @@ for (const backend of ["auto", "file"]) {
   Deno.test(`LogStore retains acknowledged entries when its process is killed (${backend})`, () =>
     inFolder(async (directory) => {
       const ends: AcknowledgedEnds = new Map();
-      const budget = { what: `killed writers (${backend})`, atLeast: 2, seconds: 3 };
-      for (const _ of withinTime(seedsFrom(), budget)) {
+      for (const _ of testRounds(3)) {
         const writer = new WriterProcess({ directory, backend, ends });
         await writer.begun;
         await delay(Math.random() * LIFE_MS_MAX);

@@ -27,8 +27,6 @@ import type { StoreDeps } from "./store_parts.ts";
 /** The next cycle syncs when a log has more unsynced records than this. */
 const UNSYNCED_RECORDS_MAX = 2 ** 30;
 
-/** Interval of the stall check, in milliseconds. A stall is detected after one to two intervals. */
-const STALL_CHECK_MS = 1000;
 /** Maximum number of waiters that are acknowledged without yielding to the event loop, which costs about 4 µs. */
 const FEW_WAITERS = 4;
 
@@ -361,7 +359,7 @@ export class GroupCommit {
   }
 
   #watchStall(previousCycleCount: number | null): void {
-    this.#stallTimer = this.#store.clock.after(STALL_CHECK_MS, () => {
+    this.#stallTimer = this.#store.clock.after(this.#store.limits.stallMs, () => {
       this.#stallTimer = null;
       if (this.#inFlight === null) return;
       if (this.#cycles === previousCycleCount) this.onStalled?.(this.inFlightDone());

@@ -9,7 +9,7 @@
 import assert from "node:assert/strict";
 import { WalrusClient } from "../../client/mod.ts";
 import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
-import { skippable, withinTime } from "../helpers/world/mod.ts";
+import { skippable, testRounds } from "../helpers/world/mod.ts";
 import { GroupWork } from "../checkers/group_work.ts";
 import {
   clientSource,
@@ -173,13 +173,9 @@ async function nextVictim(round: number, { clientPorts, nodes }: RunningCluster)
   return nodes.find(({ options }) => options.nodeId === leader_node)!;
 }
 
-function* rounds(): Generator<number> {
-  for (let round = 0;; round++) yield round;
-}
-
-/** Kills nodes and members until the deadline. Then waits until the groups have processed all messages. */
+/** Kills nodes and members. Then waits until the groups have processed all messages. */
 async function killAlternately(running: RunningCluster, clients: Clients): Promise<void> {
-  for (const round of withinTime(rounds(), { what: "kills", atLeast: 2, seconds: 60 })) {
+  for (const round of testRounds(4)) {
     await clients.untilHandled(BETWEEN_KILLS, "with all nodes");
     const victim = await nextVictim(round, running);
     await victim.kill();

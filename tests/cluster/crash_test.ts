@@ -7,6 +7,7 @@ import {
   registerTopics,
   requestOnce,
   type RunningCluster,
+  SHORT_FAILURE_TIMEOUT,
   startWriter,
   testOnBackends,
   untilAcknowledged,
@@ -18,6 +19,7 @@ const TOPICS = ["alpha", "beta", "gamma"] as const;
 /** Small segments, so that some kills hit a rollover. */
 const environmentOf = (backend: Record<string, string>) => ({
   ...backend,
+  ...SHORT_FAILURE_TIMEOUT,
   WALRUS_MAX_SEGMENT_ENTRIES: "300",
 });
 /** Minimum number of acknowledged messages in each round. */

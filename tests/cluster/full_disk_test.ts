@@ -9,6 +9,7 @@ import {
   registerTopics,
   requestHttp,
   requestOnce,
+  SHORT_FAILURE_TIMEOUT,
   stateOf,
   STOP_TIMEOUT_MS,
   until,
@@ -19,7 +20,11 @@ import { inFolder } from "../helpers/world/mod.ts";
 import { valueOf } from "./reports.ts";
 
 const ACKNOWLEDGED = 300;
-const ENVIRONMENT = { WALRUS_MAX_SEGMENT_ENTRIES: "300", WALRUS_MONITOR_CHECK_MS: "500" };
+const ENVIRONMENT = {
+  ...SHORT_FAILURE_TIMEOUT,
+  WALRUS_MAX_SEGMENT_ENTRIES: "300",
+  WALRUS_MONITOR_CHECK_MS: "500",
+};
 
 const MIB = 1024 * 1024;
 const SMALL_DISK_MIB = 96;

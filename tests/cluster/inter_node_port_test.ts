@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { DEFAULT_TIMEOUTS } from "../../server/common/mod.ts";
 import { readOwnerToken } from "../../cli/common/mod.ts";
 import { newJoinToken } from "../../cli/join_token.ts";
 import { WalrusClient } from "../../client/mod.ts";
@@ -60,6 +61,7 @@ async function call(port: number, method: number, { as, keys, purpose }: NonMemb
       }),
     });
     const rpc = new RpcConnection(session.connection, session.reader, {
+      connectionTimeoutMs: DEFAULT_TIMEOUTS.connectionMs,
       clock,
       onContact: () => {},
       onClosed: () => {},

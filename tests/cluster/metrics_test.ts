@@ -3,6 +3,7 @@ import {
   registerTopics,
   requestOnce,
   samplesOf,
+  SHORT_FAILURE_TIMEOUT,
   stateOf,
   until,
   valueOf,
@@ -13,6 +14,7 @@ const TOPICS = ["m0", "m1", "m2", "m3"];
 const ENTRIES = 60;
 const VALUE = "x".repeat(100);
 const ENVIRONMENT = {
+  ...SHORT_FAILURE_TIMEOUT,
   WALRUS_MAX_SEGMENT_ENTRIES: "25",
   WALRUS_MONITOR_CHECK_MS: "300",
   WALRUS_REPAIR_AFTER_MS: "1500",

@@ -11,6 +11,7 @@ import {
   registerTopics,
   requestOnce,
   type RunningCluster,
+  SHORT_FAILURE_TIMEOUT,
   stateOf,
   until,
   untilAcknowledged,
@@ -18,7 +19,7 @@ import {
 } from "./mod.ts";
 
 const TOPICS = ["alpha", "beta"] as const;
-const ENVIRONMENT = { WALRUS_MAX_SEGMENT_ENTRIES: "300" };
+const ENVIRONMENT = { ...SHORT_FAILURE_TIMEOUT, WALRUS_MAX_SEGMENT_ENTRIES: "300" };
 const ACKNOWLEDGED = 300;
 /** Maximum time for a request to fail: four times the documented bound. */
 const ERROR_TIMEOUT_MS = 20_000;

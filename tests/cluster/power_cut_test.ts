@@ -11,7 +11,7 @@ import {
   mustHaveAll,
   WriterProcess,
 } from "../sim/storage/writer_process.ts";
-import { FaultyVolume, seedsFrom, skippable, withinTime } from "../helpers/world/mod.ts";
+import { FaultyVolume, skippable, testRounds } from "../helpers/world/mod.ts";
 
 const VOLUME_MIB = 192;
 /** Maximum duration of one load phase. */
@@ -111,9 +111,8 @@ for (const backend of ["auto", "file"]) {
     fn: () =>
       FaultyVolume.with({ sizeMiB: VOLUME_MIB }, async (volume) => {
         const machine = new Machine(volume, backend);
-        const budget = { what: `power cuts (${backend})`, atLeast: 4, seconds: 8 };
-        for (const seed of withinTime(seedsFrom(), budget)) {
-          await machine.run(FAULTS[seed % FAULTS.length]!);
+        for (const round of testRounds(FAULTS.length)) {
+          await machine.run(FAULTS[round % FAULTS.length]!);
         }
         console.log(JSON.stringify(machine.counts));
         assert(machine.counts.records > 0);

@@ -10,7 +10,7 @@ import { WalrusClient } from "../../client/mod.ts";
 import type { JobResults, Jobs, QueueDetails } from "../../server/protocols/http/api.ts";
 import { type Delivery, JobHistory } from "../checkers/jobs.ts";
 import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
-import { seedsFrom, withinTime } from "../helpers/world/mod.ts";
+import { testRounds } from "../helpers/world/mod.ts";
 import { pause, type RunningCluster, stateOf, STOP_TIMEOUT_MS, until, withCluster } from "./mod.ts";
 
 const PATH = "/v1/topics/mails/queues/senders";
@@ -188,8 +188,7 @@ function watchStalls({ logOf, nodes }: RunningCluster, history: JobHistory): Dis
 
 async function injectFaults(running: RunningCluster, clients: Clients, client: WalrusClient) {
   const { history } = clients;
-  const budget = { what: "faults", atLeast: GRACEFUL_EVERY, seconds: 20 };
-  for (const round of withinTime(seedsFrom(1), budget)) {
+  for (const round of testRounds(GRACEFUL_EVERY).map((index) => index + 1)) {
     await clients.feed(client, round);
     const goal = clients.takes + BETWEEN_FAULTS;
     await until("workers go on", () => clients.takes >= goal);

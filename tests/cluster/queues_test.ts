@@ -13,7 +13,7 @@ import type {
   RedriveResult,
 } from "../../server/protocols/http/api.ts";
 import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
-import { pause, until, withCluster } from "./mod.ts";
+import { until, withCluster } from "./mod.ts";
 
 const PATH = "/v1/topics/mails/queues/senders";
 const WORKERS = 20;
@@ -23,26 +23,25 @@ const textOf = ({ value }: Job) => new TextDecoder().decode(value!);
 const connect = (ports: readonly number[]) =>
   WalrusClient.connect(ports.map((port) => `127.0.0.1:${port}`).join(), LONG_TIMEOUT);
 
-Deno.test("client.queue() accepts jobs, renews leases, and releases failed jobs", async () => {
+Deno.test("client.queue() accepts jobs, and releases failed jobs", async () => {
   await withCluster({}, async ({ clientPorts }) => {
     await using client = await connect(clientPorts);
     await client.register("mails");
     await client.http(`PUT ${PATH}`, {
       settings: { "share.delivery.count.limit": 2, "share.release.backoff.mode": "off" },
     });
-    await client.produce("mails", ["long", "bad"]);
-    const queue = client.queue("mails", "senders", { leaseMs: 3000, onError() {} });
+    await client.produce("mails", ["good", "bad"]);
+    const queue = client.queue("mails", "senders", { onError() {} });
     const seen: string[] = [];
     const work = async () => {
       for await (const job of queue) {
         seen.push(`${textOf(job)} ${job.attempt}`);
         if (textOf(job) === "bad") throw new Error("no such address");
-        await pause(4000);
       }
     };
     await assert.rejects(work(), /no such address/);
     await assert.rejects(work(), /no such address/);
-    assert.deepEqual(seen, ["long 1", "bad 1", "bad 2"]);
+    assert.deepEqual(seen, ["good 1", "bad 1", "bad 2"]);
     const numbers = () => client.http<QueueDetails>(`GET ${PATH}`);
     await until("it has its dead letter", async () => (await numbers()).deadLetters === 1);
     const { dead, retried, acquired, waiting } = await numbers();

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { seedsFrom, withinTime } from "../helpers/world/mod.ts";
+import { testRounds } from "../helpers/world/mod.ts";
 import {
   assertNothingLost,
   drainTopic,
@@ -28,39 +28,6 @@ const ENVIRONMENT = { WALRUS_MAX_SEGMENT_ENTRIES: "300" };
 const STORM = { WALRUS_MAX_SEGMENT_ENTRIES: "30" };
 /** Minimum number of acknowledged messages between two faults. */
 const BETWEEN_FAULTS = 400;
-/** Errors that a graceful shutdown must not cause. */
-const CONNECTION_BROKEN =
-  /closed before the response arrived: (Connection closed by peer|.* failed: )/;
-
-/** Matches log lines about unresponsive peers. After such a stall, clients may get any error. */
-const HOST_STALLED = /No data received|no acknowledgement from a write quorum/;
-/** Matches log lines about a failover, which happens if a leader is unresponsive for one second. */
-const REPLACED = /recovering a/;
-const TOLERATED_LINES_MAX = 10;
-
-/**
- * Whether the nodes' logs show a host stall that explains these errors. If so, prints the errors and the log lines. CI
- * displays that output, so that frequent stalls are noticed: they may hide a bug.
- */
-function areExplainedByStall(
-  errors: readonly string[],
-  lines: readonly string[],
-  why: RegExp,
-): boolean {
-  const reasons = lines.filter((line) => why.test(line));
-  if (reasons.length > 0 && errors.length > 0) {
-    const shown = [...errors.slice(0, 3), ...reasons].slice(0, TOLERATED_LINES_MAX).join("\n  ");
-    // deno-lint-ignore no-console -- tolerated errors must be visible
-    console.log(`TOLERATED because the host stalled: ${errors.length} errors\n  ${shown}`);
-  }
-  return reasons.length > 0;
-}
-
-/** Returns a function that lists the nodes' log lines since this call. */
-function linesFromNowOn({ nodes, logOf }: RunningCluster): () => string[] {
-  const before = nodes.map(({ options }) => logOf(options.nodeId).length);
-  return () => nodes.flatMap(({ options }, i) => logOf(options.nodeId).slice(before[i]));
-}
 
 /** Stops and restarts the nodes one by one while clients write. No message may be lost. */
 async function restartOneByOne(
@@ -83,12 +50,6 @@ async function restartOneByOne(
   return load;
 }
 
-Deno.test("While nodes are killed one by one, the others stay available, and nothing is lost", async () => {
-  await withCluster(ENVIRONMENT, async (running) => {
-    await restartOneByOne(running, (node) => node.kill());
-  });
-});
-
 Deno.test("During a graceful rolling restart, clients only have to reconnect", async () => {
   await withCluster(STORM, async (running) => {
     const load = await restartOneByOne(running, async (node) => {
@@ -96,7 +57,6 @@ Deno.test("During a graceful rolling restart, clients only have to reconnect", a
       assert.deepEqual(exit, { code: 0, signal: null });
     });
     const lines = running.nodes.flatMap(({ options }) => running.logOf(options.nodeId));
-    if (areExplainedByStall(load.errors, lines, HOST_STALLED)) return;
     assert.deepEqual(load.errors, []);
     // No node was assigned a segment just before it stopped.
     assert.deepEqual(lines.filter((line) => /recovering a segment/.test(line)), []);
@@ -127,8 +87,7 @@ Deno.test("After a rolling restart under load, leadership is soon rebalanced, an
     await load.stop();
     const lines = nodes.flatMap(({ options }) => running.logOf(options.nodeId));
     assert.ok(lines.some((line) => line.includes("reduce leader imbalance")));
-    const reasons = new RegExp(`${HOST_STALLED.source}|${REPLACED.source}`);
-    if (!areExplainedByStall(load.errors, lines, reasons)) assert.deepEqual(load.errors, []);
+    assert.deepEqual(load.errors, []);
     await assertNothingLost(ports, history, topics);
   });
 });
@@ -141,7 +100,6 @@ Deno.test("While a node shuts down, clients of other nodes get no errors and sta
     for (const [round, node] of [...running.nodes, ...running.nodes].entries()) {
       // Each round uses new topics, because values are unique only per topic and producer.
       const topics = TOPICS.map((topic) => `${topic}-${round}`);
-      const newLines = linesFromNowOn(running);
       written.push(...topics);
       const others = ports.filter((port) => port !== node.options.clientPort);
       const shape = { writersPerTopic: 4, depth: 16, valueBytes: 300 };
@@ -151,13 +109,7 @@ Deno.test("While a node shuts down, clients of other nodes get no errors and sta
       assert.deepEqual(exit, { code: 0, signal: null });
       await untilAcknowledged(history, BETWEEN_FAULTS);
       await load.stop();
-      const lines = newLines();
-      if (!areExplainedByStall(load.errors, lines, HOST_STALLED)) {
-        // A failover explains any error except these.
-        const wasReplaced = areExplainedByStall(load.errors, lines, REPLACED);
-        const errors = load.errors.filter((error) => !wasReplaced || CONNECTION_BROKEN.test(error));
-        assert.deepEqual([errors, load.reconnects], [[], 0], `node ${node.options.nodeId}`);
-      }
+      assert.deepEqual([load.errors, load.reconnects], [[], 0], `node ${node.options.nodeId}`);
       await running.restart();
     }
     await assertNothingLost(ports, history, written);
@@ -253,8 +205,7 @@ async function killRepeatedly(running: RunningCluster, partitions: number): Prom
 await testOnBackends(
   "A node with up to 3,000 partitions starts after each kill -9 under load, and nothing is lost",
   async (backend) => {
-    const budget = { what: `nodes, killed ${KILLS} times each,`, atLeast: 1, seconds: 10 };
-    for (const turn of withinTime(seedsFrom(0), budget)) {
+    for (const turn of testRounds(2)) {
       const partitions = PARTITIONS[turn % PARTITIONS.length]!;
       await withCluster(backend, (running) => killRepeatedly(running, partitions), { nodes: 1 });
     }

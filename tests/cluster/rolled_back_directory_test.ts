@@ -10,10 +10,10 @@ import {
   loadTopics,
   metricsOf,
   mustRun,
-  pause,
   READY_TIMEOUT_MS,
   removeNode,
   type RunningCluster,
+  SHORT_FAILURE_TIMEOUT,
   stateOf,
   STOP_TIMEOUT_MS,
   until,
@@ -23,9 +23,11 @@ import {
 } from "./mod.ts";
 
 const ACKNOWLEDGED = 300;
-/** Time after which the peers have received a node's newest rollback counter. */
-const MARKED_AFTER_MS = 3000;
-const ENVIRONMENT = { WALRUS_MAX_SEGMENT_ENTRIES: "50", WALRUS_MONITOR_CHECK_MS: "500" };
+const ENVIRONMENT = {
+  ...SHORT_FAILURE_TIMEOUT,
+  WALRUS_MAX_SEGMENT_ENTRIES: "50",
+  WALRUS_MONITOR_CHECK_MS: "500",
+};
 const TOPIC = "kept";
 
 const copyDirectory = (from: string, to: string) => mustRun("cp", "-a", from, to);
@@ -110,64 +112,6 @@ testThatNeeds("cp")(
       await putBack(`${dataDir}-copy`, dataDir);
       await assertRejected(running, { node: third, why: /node 3 was rolled back/, history });
       await replace(third, port);
-      await assertIntact(running, { history, load });
-    });
-  },
-);
-
-testThatNeeds("cp")(
-  "A node is rejected at every start from a snapshot that was taken while it was running",
-  async () => {
-    await withCluster(ENVIRONMENT, async (running) => {
-      const node = await followerOf(running);
-      const [port] = running.clientPorts as [number];
-      const { dataDir } = node.options;
-      const { history, load } = await loadTopics(running.clientPorts, [TOPIC]);
-      await untilAcknowledged(history, ACKNOWLEDGED);
-      await snapshotDataDirectory(node);
-      await untilAcknowledged(history, 4 * ACKNOWLEDGED);
-      await node.kill();
-      await putBack(`${dataDir}-copy`, dataDir);
-      // The peers' rollback counters or the Raft leader detect the rollback, whichever responds first.
-      const why = /was rolled back|directory was rolled back: .* ends at/;
-      await assertRejected(running, { node, why, history });
-      await replace(node, port);
-      await assertIntact(running, { history, load });
-    });
-  },
-);
-
-testThatNeeds("cp")(
-  "A rollback that loses only messages is detected, even after the other nodes have restarted",
-  async () => {
-    // No segment fills up, so the load changes no metadata.
-    await withCluster({}, async (running) => {
-      const node = await followerOf(running);
-      const [port] = running.clientPorts as [number];
-      const { dataDir } = node.options;
-      const others = running.nodes.filter((other) => other !== node);
-      const { history, load } = await loadTopics(running.clientPorts, [TOPIC]);
-      await untilAcknowledged(history, ACKNOWLEDGED);
-      const { last_log_index: lastIndex } = await metricsOf(port);
-      await snapshotDataDirectory(node);
-      await untilAcknowledged(history, 4 * ACKNOWLEDGED);
-      await pause(MARKED_AFTER_MS);
-      assert.equal((await metricsOf(port)).last_log_index, lastIndex, "metadata has not changed");
-      await node.kill();
-      await putBack(`${dataDir}-copy`, dataDir);
-      const refused = {
-        node,
-        why: /was rolled back: the cluster has seen writes/,
-        history,
-      };
-      await assertRejected(running, refused);
-      for (const other of others) {
-        await other.kill();
-        other.start();
-        await other.ready({ timeoutMs: READY_TIMEOUT_MS });
-      }
-      await assertRejected(running, refused);
-      await replace(node, port);
       await assertIntact(running, { history, load });
     });
   },

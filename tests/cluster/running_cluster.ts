@@ -12,6 +12,7 @@ import {
   type LocalNode,
   type NodeNamespace,
 } from "../../tools/local/mod.ts";
+import { FAILURE_TIMEOUT_MS_DEFAULT, FAILURE_TIMEOUT_MS_MAX } from "../../server/common/mod.ts";
 import { openDisk } from "../../storage/disk/mod.ts";
 import { skippable } from "../helpers/world/mod.ts";
 
@@ -23,6 +24,14 @@ export const STOP_TIMEOUT_MS = 60_000;
 const KEEP_VARIABLE = "WALRUS_TEST_KEEP";
 /** Maximum number of log lines per node to print on failure. They must suffice for failures that don't reproduce. */
 const LOG_LINES_SHOWN_MAX = 150;
+
+/** Nodes in tests have this by default, so that a stall of a busy host causes no failover. A killed node still does. */
+export const LONG_FAILURE_TIMEOUT = { WALRUS_FAILURE_TIMEOUT_MS: `${FAILURE_TIMEOUT_MS_MAX}` };
+/**
+ * The product's default, for tests with faults that only a timeout detects. Any stall may then cause a failover, so such
+ * a test asserts only safety: nothing is lost, duplicated or reordered.
+ */
+export const SHORT_FAILURE_TIMEOUT = { WALRUS_FAILURE_TIMEOUT_MS: `${FAILURE_TIMEOUT_MS_DEFAULT}` };
 
 /** The storage backends, with the environment that selects each. */
 export const BACKENDS: readonly { name: string; environment: Record<string, string> }[] = [
@@ -86,7 +95,7 @@ async function tryWithCluster(
     folder,
     raftPorts: ports.slice(0, count),
     clientPorts,
-    environment: { WALRUS_LOG: "info", ...environment },
+    environment: { WALRUS_LOG: "info", ...LONG_FAILURE_TIMEOUT, ...environment },
     ...(options.environmentOf && { environmentOf: options.environmentOf }),
     ...(options.namespaceOf && { namespaceOf: options.namespaceOf }),
     ...(options.dataDirOf && { dataDirOf: options.dataDirOf }),

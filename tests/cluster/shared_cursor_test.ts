@@ -4,16 +4,12 @@ import {
   describeProblems,
   drainTopic,
   loadTopics,
-  pause,
   RawClient,
   registerTopics,
   requestOnce,
-  stateOf,
-  until,
   untilAcknowledged,
   withCluster,
 } from "./mod.ts";
-import { fetchValues } from "./batches.ts";
 
 Deno.test("Consuming during writes returns each message once, in order, across rollovers", async () => {
   await withCluster({ WALRUS_MAX_SEGMENT_ENTRIES: "300" }, async (running) => {
@@ -78,64 +74,28 @@ Deno.test("Consumers on all nodes share a topic, and each message is delivered t
   });
 });
 
-/** An idle leader propagates its high watermark within 250 ms. This allows more time for a busy host. */
-const PROPAGATION_MS = 5000;
-
-Deno.test("Committed messages of an open segment can be fetched from the only live replica", async () => {
-  await withCluster({}, async ({ nodes, clientPorts }) => {
-    const [port] = clientPorts as [number];
-    assert.equal(await requestOnce(port, "REGISTER open"), "OK");
-    for (const value of ["a", "b"]) {
-      assert.equal(await requestOnce(port, `PUT open ${value}`), "OK");
-    }
-    await pause(PROPAGATION_MS);
-    const { leader_node: leader } = await stateOf(port, "open");
-    const left = nodes.find(({ options }) => options.nodeId !== leader)!;
-    await Promise.all(nodes.filter((node) => node !== left).map((node) => node.kill()));
-    const { clientPort } = left.options;
-    // There is no leader, and segment recovery has no quorum.
-    assert.deepEqual((await fetchValues(clientPort, "open", { offset: 0 })).values, ["a", "b"]);
-    await until(
-      "a fetch beyond the committed messages fails",
-      async () => (await fetchValues(clientPort, "open", { offset: 2 })).status === 503,
-    );
-  });
-});
-
 const TOPICS = ["busy", "busier"] as const;
 const WRITERS_PER_TOPIC = 40;
 const WRITER_DEPTH = 8;
 const CONSUMER_DEPTH = 8;
 const ACKNOWLEDGED = 8000;
 
-/** A leader that is unresponsive for this many milliseconds is replaced, so a slower request may fail. */
-const STALL_MS = 1000;
-
-/** The results of one consumer. */
-interface Consumed {
-  /** The received messages, in order. */
-  readonly entries: string[];
-  /** Duration of each failed request, in milliseconds. Each may have consumed one message. */
-  readonly failedAfterMs: number[];
-}
-
-/** Consumes a topic until `isDone()` returns true and the topic is drained. */
+/** Consumes a topic until `isDone()` returns true and the topic is drained. Returns the messages in order. */
 async function consume(
   options: { port: number; topic: string; isDone: () => boolean },
-): Promise<Consumed> {
+): Promise<string[]> {
   const { port, topic, isDone } = options;
   const client = await RawClient.connect(port);
-  const consumed: Consumed = { entries: [], failedAfterMs: [] };
+  const consumed: string[] = [];
   for (let isAtEnd = false; !isAtEnd;) {
     isAtEnd = isDone();
-    const startMs = performance.now();
     for (let i = 0; i < CONSUMER_DEPTH; i++) await client.send(`GET ${topic}`);
     for (let i = 0; i < CONSUMER_DEPTH; i++) {
       const answer = await client.receive();
       if (answer === "EMPTY") continue;
       isAtEnd = false;
-      if (answer.startsWith("OK ")) consumed.entries.push(answer.slice(3));
-      else consumed.failedAfterMs.push(performance.now() - startMs);
+      assert.match(answer, /^OK /);
+      consumed.push(answer.slice(3));
     }
   }
   client.close();
@@ -158,31 +118,14 @@ Deno.test("With eighty producers and six consumers, each message is delivered on
     await load.stop();
     isDone = true;
     const consumed = await Promise.all(consumers);
-    assert.equal(load.reconnects, 0);
-    const failedAfterMs = [
-      ...consumed.flat().flatMap(({ failedAfterMs }) => failedAfterMs),
-      ...TOPICS.flatMap((topic) => history.ofTopic(topic))
-        .filter(({ outcome }) => outcome !== "ok").map(({ endMs, startMs }) => endMs - startMs),
-    ];
-    assert.ok(
-      failedAfterMs.length === 0 || failedAfterMs.some((ms) => ms >= STALL_MS),
-      `${failedAfterMs.length} requests failed, though no node stalled: ${load.errors.slice(0, 3)}`,
-    );
+    assert.deepEqual([load.errors, load.reconnects], [[], 0]);
     for (const [index, topic] of TOPICS.entries()) {
       const attempts = history.ofTopic(topic), ofTopic = consumed[index]!;
-      const left = await drainTopic(topic, ports);
-      const acknowledged = new Set(
-        attempts.filter(({ outcome }) => outcome === "ok").map(({ value }) => value),
-      );
-      assert.deepEqual(left.filter((value) => acknowledged.has(value)), [], "nothing was left");
+      assert.deepEqual(await drainTopic(topic, ports), []);
       // Each message was delivered to one consumer.
-      const all = ofTopic.flatMap(({ entries }) => entries);
-      assert.equal(new Set(all).size, all.length);
-      const missing = acknowledged.difference(new Set(all)).size;
-      const failedGets = ofTopic.flatMap(({ failedAfterMs }) => failedAfterMs).length;
-      assert.ok(missing <= failedGets, `${missing} entries are missing, ${failedGets} GETs failed`);
+      assert.deepEqual(ofTopic.flat().sort(), attempts.map(({ value }) => value).sort());
       // Each consumer received its messages in write order.
-      for (const { entries } of ofTopic) {
+      for (const entries of ofTopic) {
         const values = new Set(entries);
         const known = attempts.filter(({ value }) => values.has(value));
         assert.equal(describeProblems(checkTopic(known, entries)), "");

@@ -14,11 +14,10 @@ import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import {
   FaultyVolume,
   inFolder,
-  seedsFrom,
   skippable,
   testEffort,
+  testRounds,
   whyNotInstalled,
-  withinTime,
 } from "../helpers/world/mod.ts";
 import {
   clientSource,
@@ -32,6 +31,7 @@ import {
   PYTHON,
   restoreFirstNode,
   type RunningCluster,
+  SHORT_FAILURE_TIMEOUT,
   startProgram,
   stateOf,
   until,
@@ -58,6 +58,7 @@ const ROUND_MS_MAX = 30_000;
 const VOLUME_MIB = 384;
 /** Causes constant rollovers: segments are small, and a restarted node soon regains leadership. */
 const ENVIRONMENT = {
+  ...SHORT_FAILURE_TIMEOUT,
   WALRUS_MAX_SEGMENT_ENTRIES: "1000",
   WALRUS_MONITOR_CHECK_MS: "500",
   WALRUS_BALANCE_AFTER_MS: "1000",
@@ -289,10 +290,9 @@ async function injectFaults(
   { clients, faults }: { clients: Clients; faults: readonly Fault[] },
 ): Promise<void> {
   const more = (count: number) => count + BETWEEN_FAULTS;
-  const budget = { what: "faults", atLeast: faults.length, seconds: 30 };
-  const lossMs = performance.now() + Math.random() * budget.seconds * testEffort() * 1000;
-  let isRestored = false;
-  for (const round of withinTime(seedsFrom(0), budget)) {
+  const rounds = testRounds(faults.length);
+  const restoreRound = Math.floor(Math.random() * rounds.length);
+  for (const round of rounds) {
     await clients.untilSeen(more, "with all nodes");
     // Each kind of fault hits the coordinator first, and a leader the next time.
     const victim = await victimOf(Math.floor(round / faults.length), running);
@@ -304,10 +304,9 @@ async function injectFaults(
     } finally {
       await end();
     }
-    if (!isRestored && performance.now() >= lossMs) isRestored = await restoreAll(running, clients);
+    if (round === restoreRound) await restoreAll(running, clients);
     await running.restart();
   }
-  if (!isRestored) await restoreAll(running, clients);
 }
 
 /** Checks that the backup has each committed copy in both topics, and no other copies. */
@@ -321,7 +320,7 @@ async function assertAtomicInBackup({ nodes }: RunningCluster): Promise<void> {
   assert.equal(new Set(left!.map((copy) => copy.split(" ")[0])).size, left!.length);
 }
 
-async function restoreAll(running: RunningCluster, clients: Clients): Promise<true> {
+async function restoreAll(running: RunningCluster, clients: Clients): Promise<void> {
   await loseAllDisks(running);
   await clients.onLoss();
   await assertAtomicInBackup(running);
@@ -330,7 +329,6 @@ async function restoreAll(running: RunningCluster, clients: Clients): Promise<tr
   await running.restart();
   clients.startReaders();
   await clients.untilCommitted("after the restore");
-  return true;
 }
 
 /** Abandons a transaction and kills a majority. Returns how long the consumers were blocked afterwards. */

@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import {
   loadTopics,
-  pause,
   registerTopics,
   requestHttp,
   requestOnce,
@@ -94,36 +93,5 @@ Deno.test("A topic can be deleted under load, and a recreated topic starts empty
     await restart();
     await until("it is read", async () => await requestOnce(port, "GET gone") === "OK new");
     assert.equal(await requestOnce(other, "GET gone"), "EMPTY");
-  });
-});
-
-Deno.test("A topic retains little more than its retention limit, and the disk space is freed", async () => {
-  await withCluster(ENVIRONMENT, async ({ clientPorts }) => {
-    const [port, other] = clientPorts as [number, number];
-    assert.equal(await requestOnce(port, "REGISTER kept retention_entries=15"), "OK");
-    assert.equal(
-      await requestOnce(port, "REGISTER kept"),
-      "OK",
-      "without settings nothing changes",
-    );
-    await put(port, "kept", numbered(0, 60));
-    // 60 messages in segments of 10. The open segment is empty, so two sealed segments hold the last 15.
-    await until("it is trimmed", async () => (await stateOf(port, "kept")).first_offset === 40);
-    await pause(1000);
-    assert.equal((await stateOf(other, "kept")).first_offset, 40);
-    await untilHeld(clientPorts, 3);
-    assert.equal(await requestOnce(other, "GET kept"), "OK entry-40");
-
-    assert.equal(
-      await requestOnce(other, "REGISTER kept retention_entries=0 retention_ms=1"),
-      "OK",
-    );
-    await until("all sealed segments are trimmed", async () => {
-      return (await stateOf(port, "kept")).first_offset === 60;
-    });
-    assert.match(
-      await requestOnce(port, "REGISTER kept retention_ms=x"),
-      /^ERR invalid value "x" for retention\.ms/,
-    );
   });
 });

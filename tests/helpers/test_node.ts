@@ -5,6 +5,7 @@
  */
 
 import { listenOnOwnerSocket, writeOwnerToken } from "../../cli/common/mod.ts";
+import { FAILURE_TIMEOUT_MS_MAX } from "../../server/common/mod.ts";
 import { WalrusClient } from "../../client/mod.ts";
 import { LONG_TIMEOUT } from "./client/mod.ts";
 import { type Node, type NodeConfig, startNode } from "../../server/mod.ts";
@@ -36,7 +37,7 @@ export async function startTestNode(
     maxSegmentEntries: 1000,
     maxSegmentBytes: 2 ** 20,
     monitorCheckMs: 1000,
-    failoverMs: 1000,
+    failureTimeoutMs: FAILURE_TIMEOUT_MS_MAX,
     repairAfterMs: 60_000,
     maxFrameBytes: 2 ** 20,
     version: "test",

@@ -116,10 +116,13 @@ function localSpecifiers(text: string): string[] {
   return [...text.matchAll(imports), ...text.matchAll(urls)].map((match) => match[1]!);
 }
 
+/** Returns the files that tasks run, or that the import map names. */
 function taskFiles(denoJson: string | undefined): string[] {
   if (denoJson === undefined) return [];
-  const tasks = JSON.stringify(JSON.parse(denoJson).tasks ?? {});
-  return [...tasks.matchAll(/[\w./-]+\.ts\b/g)].map((match) => normalizePath(match[0]));
+  const { imports, tasks } = JSON.parse(denoJson);
+  return [...JSON.stringify({ imports, tasks }).matchAll(/[\w./-]+\.ts\b/g)].map((match) =>
+    normalizePath(match[0])
+  );
 }
 
 function checkTasks(files: readonly SourceFile[]): Violation[] {

@@ -5,7 +5,7 @@
  */
 
 /**
- * `skipped`: the host can't run the test. `not run`: the time limit was reached before the test started. Neither counts
+ * `skipped`: the host can't run the test. `not run`: an earlier failure kept the test from starting. Neither counts
  * as passed.
  */
 export type Status = "passed" | "failed" | "skipped" | "not run";
@@ -49,18 +49,6 @@ const MISSING_PROGRAM = /^(?:there is )?no (C compiler|cc)|^(\S+) is not install
 /** Returns the results with this status. */
 export function withStatus(results: readonly TestResult[], status: Status): TestResult[] {
   return results.filter((result) => result.status === status);
-}
-
-/**
- * Deduplicates tests that passed in several environments. ⛔ Only passes are merged: a failure is retained, even if the
- * same test passed in another environment.
- */
-export function withoutRepeatedPasses(results: readonly TestResult[]): TestResult[] {
-  const seen = new Set<string>();
-  return results.filter(({ file, name, status }) => {
-    const key = `${file}\n${name}`;
-    return status !== "passed" || (!seen.has(key) && seen.add(key));
-  });
 }
 
 /** Returns the summary lines for the tests that were skipped, were not run, or failed. */

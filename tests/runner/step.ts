@@ -8,7 +8,6 @@
 
 import { spawn } from "node:child_process";
 import { closeSync, openSync } from "node:fs";
-import { getPriority, setPriority } from "node:os";
 import { fileURLToPath } from "node:url";
 import { parseJunit } from "./junit.ts";
 import { type TestResult, withStatus } from "./results.ts";
@@ -20,7 +19,6 @@ export const ROOT: string = fileURLToPath(new URL("../..", import.meta.url));
 const INTERRUPT_MS = 10_000;
 /** Number of output lines to report if a step fails without a failed test. */
 const TAIL_LINES = 18;
-const NICENESS_MAX = 19;
 
 /** One invocation of Deno. */
 export interface Step {
@@ -35,10 +33,6 @@ export interface Step {
   readonly file?: string;
   /** Variables to add to the inherited environment. */
   readonly environment?: Readonly<Record<string, string>>;
-  /** Increment to the inherited niceness. */
-  readonly niceness?: number;
-  /** The names to list in the summary if the step is not run. Default: the step's name. */
-  readonly contents?: readonly string[];
 }
 
 /** Options of {@link runStep}. */
@@ -104,7 +98,7 @@ async function readResults({ file, name, report }: Step, path: string): Promise<
 
 /** Resolves to the exit code, or to the signal that terminated the process. */
 function runProcess(
-  { environment, niceness = 0 }: Step,
+  { environment }: Step,
   { args, log, signal }: StepOptions & { args: readonly string[] },
 ): Promise<number | string> {
   // Use a file, because a pipe would stay open as long as any process that a test has leaked.
@@ -115,9 +109,6 @@ function runProcess(
     stdio: ["ignore", output, output],
   });
   closeSync(output);
-  if (niceness > 0 && child.pid !== undefined) {
-    setPriority(child.pid, Math.min(NICENESS_MAX, getPriority() + niceness));
-  }
   let killTimer: ReturnType<typeof setTimeout> | undefined;
   const stop = () => {
     child.kill("SIGINT");

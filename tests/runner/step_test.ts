@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { inFolder } from "../helpers/world/mod.ts";
-import { judge } from "./gate.ts";
 import { parseJunit } from "./junit.ts";
 import { describeResults, type TestResult, totalOf, withStatus } from "./results.ts";
+import { failUnexpectedSkips } from "./skips.ts";
 import { runStep, type Step } from "./step.ts";
 
 /** Runs a test file with this source as a step. */
@@ -83,23 +83,13 @@ Deno.test("parseJunit() rejects a report with missing test cases", () => {
   assert.throws(() => parseJunit(xml), /declares 2 tests, but contains 1/);
 });
 
-Deno.test("judge() retains a failure, even if the same test passed in another environment", () => {
-  const results = [result("passed"), result("failed", "once"), result("passed")];
-  const judged = judge(results, { skipsToIgnore: new Set(), canInstall: true });
-  assert.deepEqual(judged.map(({ status }) => status), ["passed", "failed"]);
-});
-
-Deno.test("judge() fails a skipped test unless the reason is a limitation of the host", () => {
-  const settled = result("skipped", "openssl is not installed");
+Deno.test("failUnexpectedSkips() fails a skipped test unless the reason is a limitation of the host", () => {
   const results = [
-    settled,
     result("skipped", "this kernel does not support io_uring"),
-    result("skipped", "liburing is not installed"),
+    result("skipped", "Chromium is not installed"),
+    result("skipped", "can't be installed here"),
     result("skipped", "the test gives no reason"),
-    result("not run", "not started within 55 minutes"),
   ];
-  const statuses = (canInstall: boolean) =>
-    judge(results, { skipsToIgnore: new Set([settled]), canInstall }).map(({ status }) => status);
-  assert.deepEqual(statuses(true), ["skipped", "failed", "failed", "not run"]);
-  assert.deepEqual(statuses(false), ["skipped", "skipped", "failed", "not run"]);
+  const statuses = failUnexpectedSkips(results).map(({ status }) => status);
+  assert.deepEqual(statuses, ["skipped", "failed", "failed", "failed"]);
 });

@@ -1,11 +1,12 @@
 /**
- * One run of a test task.
+ * One run of a test suite.
  *
  * @module
  */
 
 // deno-lint-ignore-file no-console
 
+import type { Phase } from "./phases.ts";
 import { shorten, type TestResult, withStatus } from "./results.ts";
 import { ROOT, runStep, type Step } from "./step.ts";
 
@@ -20,18 +21,16 @@ const OUTPUT_LINES_MAX = 600;
 export interface TestRunOptions {
   /** Directory for the steps' output, relative to the repository root. It is emptied first. */
   readonly logs: string;
-  /** No step starts after this many minutes. The remaining steps are reported as not run. */
-  readonly startMinutesMax: number;
+  /** Aborts and fails the steps in progress. The remaining steps are reported as not run. */
+  readonly signal: AbortSignal;
   /** Whether to print the output of failed steps. CI needs it, because its log files are not accessible. */
   readonly showsOutput: boolean;
 }
 
-/** Runs steps, prints their progress, and collects their results. `tests/run.ts` creates one for each task. */
+/** Runs steps, prints their progress, and collects their results. `tests/run.ts` creates one for each suite. */
 export class TestRun {
-  readonly results: TestResult[] = [];
   readonly #options: TestRunOptions;
   readonly #startMs = performance.now();
-  readonly #stop = new AbortController();
   /** The log of each step in progress, by the step's name. */
   readonly #running = new Map<string, string>();
   #lastLineMs = performance.now();
@@ -41,41 +40,42 @@ export class TestRun {
     const folder = `${ROOT}${options.logs}`;
     Deno.mkdirSync(folder, { recursive: true });
     for (const { name } of Deno.readDirSync(folder)) Deno.removeSync(`${folder}/${name}`);
-    Deno.unrefTimer(setInterval(() => this.#maybeShowProgress(), PROGRESS_MS / 4));
   }
 
-  /** Minutes left in which steps may start. */
-  get startMinutesLeft(): number {
-    return this.#options.startMinutesMax - (performance.now() - this.#startMs) / 60_000;
+  /** Runs the phases in order, and returns the results of all steps. */
+  async run(phases: readonly Phase[]): Promise<TestResult[]> {
+    const results: TestResult[] = [];
+    const timer = setInterval(() => this.#maybeShowProgress(), PROGRESS_MS / 4);
+    for (const { steps, workers } of phases) {
+      const waiting = steps.values();
+      await Promise.all(Array.from({ length: workers }, async () => {
+        for (const step of waiting) results.push(...await this.#runStep(step));
+      }));
+    }
+    clearInterval(timer);
+    const { aborted, reason } = this.#options.signal;
+    if (!aborted) return results;
+    return [
+      { file: "run", name: "run", status: "failed", detail: `Stopped: ${reason}.` },
+      ...results,
+    ];
   }
 
-  /** Aborts and fails the steps in progress, and starts no further steps. */
-  stop(reason: string): void {
-    if (this.#stop.signal.aborted) return;
-    this.#stop.abort(reason);
-    this.results.push({
-      file: "run",
-      name: "run",
-      status: "failed",
-      detail: `Stopped: ${reason}.`,
-    });
-  }
-
-  /** Runs a step, and returns its results. They are also added to {@link results}. */
-  async step(step: Step): Promise<TestResult[]> {
-    const canStart = this.startMinutesLeft > 0 && !this.#stop.signal.aborted;
-    const results = canStart ? await this.#run(step) : this.#notRun(step);
-    this.results.push(...results);
-    return results;
-  }
-
-  async #run(step: Step): Promise<TestResult[]> {
+  async #runStep(step: Step): Promise<TestResult[]> {
+    if (this.#options.signal.aborted) {
+      return [{
+        file: step.name,
+        name: step.name,
+        status: "not run",
+        detail: "the run was stopped",
+      }];
+    }
     const log = `${this.#options.logs}/${step.name.replaceAll(/[^\w.-]+/g, "-")}.log`;
     const startMs = performance.now();
     const timeout = new AbortController();
     const reason = `it timed out after ${STEP_MINUTES_MAX} minutes`;
     const timer = setTimeout(() => timeout.abort(reason), STEP_MINUTES_MAX * 60_000);
-    const signal = AbortSignal.any([this.#stop.signal, timeout.signal]);
+    const signal = AbortSignal.any([this.#options.signal, timeout.signal]);
     this.#running.set(step.name, `${ROOT}${log}`);
     const results = await runStep(step, { log: `${ROOT}${log}`, signal });
     this.#running.delete(step.name);
@@ -92,13 +92,6 @@ export class TestRun {
       if (this.#options.showsOutput) showOutput(`${ROOT}${log}`);
     }
     return results;
-  }
-
-  #notRun({ name, contents = [name] }: Step): TestResult[] {
-    const detail = this.#stop.signal.aborted
-      ? "the run was stopped"
-      : `not started within ${this.#options.startMinutesMax} minutes`;
-    return contents.map((content) => ({ file: name, name: content, status: "not run", detail }));
   }
 
   #maybeShowProgress(): void {

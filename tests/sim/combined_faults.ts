@@ -6,8 +6,8 @@
  */
 
 import { ByteWriter } from "../../world/mod.ts";
+import { DEFAULT_TIMEOUTS } from "../../server/common/mod.ts";
 import { openSegmentOf } from "../../server/metadata/mod.ts";
-import { STALLED_MS } from "../../server/replication/mod.ts";
 import { batchOf } from "../../storage/mod.ts";
 import { PRODUCED_TOPIC } from "../checkers/kafka_producers.ts";
 import type { MethodName } from "./rpc_tap.ts";
@@ -15,6 +15,8 @@ import type { SeededRandom, SimClock, SimNetwork } from "./world/mod.ts";
 import type { Machine } from "./machine.ts";
 import type { DiskCorruption } from "./disk_corruption.ts";
 import type { Shape } from "./shape.ts";
+
+const { quorumStallMs } = DEFAULT_TIMEOUTS;
 
 /** A fault that is triggered by a specific RPC message. */
 export interface TriggeredFault {
@@ -181,11 +183,11 @@ export class CombinedFaults {
     if (late.state !== "up" || late.node!.inspect().raft.role === "leader") return;
     this.#tools.note("lateAppends", `${short.host} and ${late.host}`);
     this.#isDelayingAppends = true;
-    const forMs = STALLED_MS + 1500;
+    const forMs = quorumStallMs + 1500;
     const deliverToShort = delayAppends(short);
     let deliver = () => {};
     clock.after(random.between(0, 100), () => deliver = delayAppends(late));
-    clock.after(STALLED_MS - 100, () => this.#tools.blockIncoming([late], 1000));
+    clock.after(quorumStallMs - 100, () => this.#tools.blockIncoming([late], 1000));
     const act = (victim: Machine) => {
       if (victim !== late) return;
       this.#tools.callOff(act);

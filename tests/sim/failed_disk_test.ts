@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
-import { UNREACHABLE_MS } from "../../server/cluster/placement/mod.ts";
-import { DISK_STALL_MS } from "../../server/replication/leader/mod.ts";
+import { DEFAULT_TIMEOUTS } from "../../server/common/mod.ts";
 import { directedCluster, ENTRIES_PER_SEGMENT, startedCluster } from "./directed_cluster.ts";
+
+const { diskStallMs, unusableMs } = DEFAULT_TIMEOUTS;
 
 /** A failover takes about a second. */
 const TAKEN_OVER_AFTER_MS = 3000;
@@ -74,7 +75,7 @@ Deno.test("When a leader's disk hangs, appends get a response and the partition 
   const { leader } = machines[2]!.node!.inspect().metadata.partitions.get("t")!.segments[0]!;
   machines[leader - 1]!.drive.latencyMs = { min: HANGING_MS, max: HANGING_MS };
   assert.equal(await ask("PUT t value"), "OK");
-  await clock.runFor(DISK_STALL_MS + TAKEN_OVER_AFTER_MS);
+  await clock.runFor(diskStallMs + TAKEN_OVER_AFTER_MS);
   assert.equal(await ask("PUT t value"), "OK");
   // The node is still assigned new segments, and transfers their leadership.
   for (let i = 0; i < 6 * ENTRIES_PER_SEGMENT; i++) {
@@ -94,7 +95,7 @@ Deno.test("A node whose disk hangs blocks no topic after a Raft leader change, a
   machines[0]!.kill();
   machines[0]!.start();
   await clock.runFor(TAKEN_OVER_AFTER_MS);
-  const endMs = clock.nowMs() + 2 * UNREACHABLE_MS;
+  const endMs = clock.nowMs() + 2 * unusableMs;
   for (let i = 0; clock.nowMs() < endMs; i++) {
     await ask(`PUT t value ${i}`);
     await clock.runFor(500);
@@ -115,13 +116,13 @@ Deno.test("A node whose disk hangs immediately transfers any leadership that it 
   const askLeader = await cluster.connect("n1");
   assert.equal(await askLeader("REGISTER t"), "OK");
   machines[2]!.drive.latencyMs = { min: HANGING_MS, max: HANGING_MS };
-  for (let i = 0; i * 1000 < 2 * UNREACHABLE_MS; i++) {
+  for (let i = 0; i * 1000 < 2 * unusableMs; i++) {
     assert.equal(await askLeader(`REGISTER other${i}`), "OK");
     await clock.runFor(1000);
   }
   for (const host of ["n2", "n3"]) {
     const ask = await cluster.connect(host);
-    const noticedMs = clock.nowMs() + DISK_STALL_MS;
+    const noticedMs = clock.nowMs() + diskStallMs;
     for (let i = 0; i < 50 * ENTRIES_PER_SEGMENT; i++) {
       const fromMs = clock.nowMs();
       const response = await ask(`PUT t value ${i}`);

@@ -9,10 +9,9 @@
 
 // deno-lint-ignore-file no-console
 import assert from "node:assert/strict";
+import { DEFAULT_TIMEOUTS } from "../../server/common/mod.ts";
 import { decodeMessage, type Message } from "../../raft/mod.ts";
-import { LEASE_MS } from "../../server/common/mod.ts";
 import { openSegmentOf, type SegmentInfo } from "../../server/metadata/mod.ts";
-import { PROCESS_PAUSE_MS } from "../../server/cluster/placement/mod.ts";
 import { FRAME_HEADER_BYTES } from "../../server/rpc/frame.ts";
 import { SimClient } from "./client.ts";
 import { type DirectedCluster, startedCluster, STEP_MS_MAX } from "./directed_cluster.ts";
@@ -21,6 +20,8 @@ import type { Machine } from "./machine.ts";
 import { framesIn, joinFrames } from "./rpc_tap.ts";
 import type { Fetched } from "./fetched.ts";
 import { ERROR_CODES } from "../../server/protocols/kafka/codec/mod.ts";
+
+const { leaseMs, processPauseMs } = DEFAULT_TIMEOUTS;
 
 /** Maximum failover time after a closed port is detected, in milliseconds. It is shorter than any timeout. */
 const QUICK_MS = 150;
@@ -342,7 +343,7 @@ export const SITUATIONS = {
       scene.isLost = ({ to, type }) =>
         to === leader.nodeId && (type === "AppendRequest" || type === "SnapshotChunk");
       end();
-      await scene.wait(LEASE_MS + 200);
+      await scene.wait(leaseMs + 200);
       const { raft, segments } = leader.node!.inspect();
       assert.equal(raft.leader, scene.raftLeader!.nodeId);
       assert.equal(segments.leaderSegment(topic)?.writer.hasLease, false);
@@ -361,7 +362,7 @@ export const SITUATIONS = {
       }
       if (seed % 2 === 0) await scene.wait(60_000);
       scene.leader.pause();
-      const limitMs = seed % 2 === 0 ? PROCESS_PAUSE_MS : 1000;
+      const limitMs = seed % 2 === 0 ? processPauseMs : 1000;
       assertWithin(await scene.until(() => scene.isTakenOver), limitMs - 250, limitMs + QUICK_MS);
       return scene;
     },

@@ -26,7 +26,7 @@ import { isObjectStoreError, MalformedError, onBrokenInvariant } from "../../wor
 import { producedBatch } from "../helpers/records/mod.ts";
 import { creation, registration, stateAfter } from "../helpers/metadata/mod.ts";
 import { renewDigest, xorPolynomial } from "../helpers/world/forged_objects.ts";
-import { testEffort } from "../helpers/world/time_budget.ts";
+import { testEffort } from "../helpers/world/test_effort.ts";
 import { setUp } from "./queues/directed.ts";
 import { SeededRandom } from "./world/mod.ts";
 

@@ -290,7 +290,7 @@ export class Machine {
       ...shape.memoryBytes && { memoryBytes: shape.memoryBytes },
       monitorCheckMs: shape.monitorCheckMs,
       groupInitialDelayMs: 100,
-      failoverMs: 1000,
+      failureTimeoutMs: 1000,
       repairAfterMs: 2000,
       balanceAfterMs: shape.balanceAfterMs,
       ...movesEagerly && { moveBytesPerSecond: shape.moveBytesPerSecond! },

@@ -65,7 +65,7 @@ export function addTotals(totals: Record<string, number>, result: SimResult): vo
   }
 }
 
-/** Runs all seeds of all ranges. Pulls one range at a time, so that an iterator can stop at a deadline. */
+/** Runs all seeds of all ranges. */
 export async function runSeedsInParallel(
   ranges: Iterable<SeedRange>,
   options: ParallelRunOptions,

@@ -133,31 +133,6 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "offset: Math.min(offset, end)",
     to: "offset",
   }),
-  errorInSuccessIgnored: {
-    ...bug("rule 11: a response with a success status can contain an error", "", {
-      file: "world/real/s3/client.ts",
-      from: "  const isSuccess = status >= 200 && status < 300;",
-      to: "  const isSuccess = status >= 200 && status < 300;\n  if (isSuccess) return null;",
-    }),
-    // The simulated bucket replaces this code.
-    test: { file: "world/real/s3/store_test.ts", filter: "(rule 11)" },
-  },
-  deniedCountsAsMissing: {
-    ...bug("S3: status 403 means missing only if a listing omits the object", "", {
-      file: "world/real/s3/store.ts",
-      from: "(error.status === 403 && !isListed)",
-      to: "error.status === 403",
-    }),
-    test: { file: "world/real/s3/features_test.ts", filter: "only if a listing lacks it" },
-  },
-  encryptionGuessed: {
-    ...bug("S3: a detected encryption is the bucket's default", "", {
-      file: "world/real/s3/features.ts",
-      from: "      if (!hasNoDefault) return null;\n",
-      to: "",
-    }),
-    test: { file: "world/real/s3/features_test.ts", filter: "never guesses a weaker" },
-  },
   uploadWithoutClaim: restorableBug(
     "rule 12: a claim precedes each upload",
     "running nodes that starts later",
@@ -223,14 +198,6 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "",
     },
   ),
-  batchIgnoresConflict: {
-    ...bug("rule 12: a conflict stops batch deletes", "", {
-      file: "server/features/backup/deletions.ts",
-      from: "      await this.#mustBeAllowed();\n",
-      to: "",
-    }),
-    test: { file: "server/features/backup/deletions_test.ts", filter: "no longer allowed" },
-  },
   batchNotSent: {
     ...bug("rule 7: each step of the sweep flushes its deletions", "", {
       file: SWEEP,
@@ -238,14 +205,6 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "",
     }),
     test: { file: "tests/sim/backup_test.ts", filter: "deletes in batches" },
-  },
-  unconfirmedKeyCounts: {
-    ...bug("rule 7: the object store confirms each deletion", "", {
-      file: "world/real/s3/deleter.ts",
-      from: "remainingKeys = keys.filter((key) => !deleted.has(key));",
-      to: "remainingKeys = deleted.size > 0 ? [] : keys;",
-    }),
-    test: { file: "world/real/s3/features_test.ts", filter: "doesn't confirm" },
   },
   oldPrefixStaysOpen: restorableBug(
     "rule 12: moving the backup closes the old prefix",

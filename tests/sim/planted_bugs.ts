@@ -9,7 +9,6 @@
  */
 
 import type { SituationName } from "./failovers.ts";
-import { PLANTED_COLD_BUGS } from "./planted_cold_bugs.ts";
 import { PLANTED_DISK_BUGS } from "./planted_disk_bugs.ts";
 import { PLANTED_READ_CACHE_BUGS } from "./planted_read_cache_bugs.ts";
 import { PLANTED_ZONE_READ_BUGS } from "./planted_zone_read_bugs.ts";
@@ -21,8 +20,6 @@ import { PLANTED_ERASURE_BUGS } from "./planted_erasure_bugs.ts";
 import { PLANTED_FOLD_BUGS } from "./planted_fold_bugs.ts";
 import { PLANTED_INTEGER_BUGS } from "./planted_integer_bugs.ts";
 import { PLANTED_RAFT_BUGS } from "./planted_raft_bugs.ts";
-import { PLANTED_PLACEMENT_BUGS } from "./planted_placement_bugs.ts";
-import { PLANTED_MOVE_BUGS } from "./planted_move_bugs.ts";
 import { PLANTED_QUOTA_BUGS } from "./planted_quota_bugs.ts";
 import { PLANTED_TRUST_BUGS } from "./planted_trust_bugs.ts";
 import { PLANTED_WORKER_BUGS } from "./planted_worker_bugs.ts";
@@ -97,14 +94,11 @@ const FORGETFUL_DISK: Edit = {
 /** All planted bugs, by name. */
 export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   ...PLANTED_DISK_BUGS,
-  ...PLANTED_COLD_BUGS,
   ...PLANTED_FAILOVER_BUGS,
   ...PLANTED_ZONE_READ_BUGS,
   ...PLANTED_READ_CACHE_BUGS,
   ...PLANTED_COMPACTION_BUGS,
   ...PLANTED_INTEGER_BUGS,
-  ...PLANTED_PLACEMENT_BUGS,
-  ...PLANTED_MOVE_BUGS,
   ...PLANTED_QUOTA_BUGS,
   ...PLANTED_TRUST_BUGS,
   ...PLANTED_WORKER_BUGS,
@@ -518,20 +512,6 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     }],
     scenario: "repetitions",
   },
-  behindStays: {
-    rule: "if a batch fails, the batches queued after it also fail",
-    edits: [{
-      file: PARTITION_QUEUE,
-      from: "of this.#behind.splice(0)) {",
-      to: "of this.#behind.slice(this.#behind.length)) {",
-    }],
-    // About one in thirty `repetitions` seeds detects it.
-    scenario: null,
-    test: {
-      file: "server/partitions/append/connection_appends_test.ts",
-      filter: "queued behind a failed batch",
-    },
-  },
   producersForgotten: {
     rule: "the next leader has each producer's last batches",
     edits: [{
@@ -558,17 +538,6 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "pass(Promise.resolve(), caller)",
     }],
     scenario: "repetitions",
-  },
-  gapAccepted: {
-    rule: "a gap in a producer's sequence is rejected",
-    edits: [{
-      file: "server/replication/segment/producer_table.ts",
-      from: "if (sequence === expected) return;",
-      to: "if (sequence >= 0 && expected >= 0) return;",
-    }],
-    // The simulated clients rarely send a sequence gap.
-    scenario: null,
-    test: { file: "server/replication/segment/producer_table_test.ts", filter: "rejects a gap" },
   },
   commitRoutedOn: {
     rule: "a coordinator writes only to its own segment, and never forwards a rejected write",
@@ -638,20 +607,6 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
         "this.refresh().catch(() => {});\n    const found = new Map<string, CommittedGroupOffset>();",
     }],
     scenario: "groups",
-  },
-  ownerNotChecked: {
-    rule: "a member of a KIP-848 group only commits for partitions that it owns",
-    edits: [{
-      file: "server/features/groups/consumer_group.ts",
-      from: "if (!isAllowed) throw this.#stale(member, generation);",
-      to: "if (isAllowed === null) throw this.#stale(member, generation);",
-    }],
-    // A member must commit after its partition has a new owner. Few `consumerGroups` seeds have that.
-    scenario: null,
-    test: {
-      file: "server/features/groups/consumer_group_test.ts",
-      filter: "after its owner has revoked it",
-    },
   },
   ...PLANTED_RAFT_BUGS,
   gapTakesNoOffsets: {

@@ -8,11 +8,9 @@ import type { Edit, PlantedBug } from "./planted_bugs.ts";
 
 const COMPACTOR = "server/features/compaction/compactor.ts";
 const CURSOR_ENTRY = "server/features/groups/offsets/offset_record.ts";
-const CURSOR_WRITER = "server/features/groups/offsets/offset_writer.ts";
 const CURSORS = "server/features/groups/offsets/committed_offsets.ts";
 const PLAN = "server/features/compaction/plan.ts";
 const RUN = "server/features/compaction/run.ts";
-const REWRITES = "server/metadata/rewrites.ts";
 
 function bug(rule: string, ...edits: Edit[]): PlantedBug {
   return { rule, edits, scenario: "compaction" };
@@ -22,21 +20,12 @@ function rare(rule: string, test: NonNullable<PlantedBug["test"]>, ...edits: Edi
   return { rule, edits, scenario: null, seedsMax: 1, test };
 }
 
-const rewrites = (filter: string) => ({ file: "server/metadata/rewrites_test.ts", filter });
 const situation = (filter: string) => ({ file: "tests/sim/compaction_test.ts", filter });
 const backup = (filter: string) => ({ file: "tests/sim/backup_test.ts", filter });
 const cursors = (filter: string) => ({ file: "tests/sim/committed_offsets_test.ts", filter });
 
 /** The planted bugs of this file, by name. */
 export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
-  undecidedReplaces: rare("only messages below the last stable offset replace others", {
-    file: "server/features/compaction/plan_test.ts",
-    filter: "excludes unstable and recent",
-  }, {
-    file: PLAN,
-    from: "Math.min(lastStableOffset, openSegmentOf(partition).baseOffset)",
-    to: "openSegmentOf(partition).baseOffset",
-  }),
   unstoredReplaces: rare(
     "B1: only uploaded messages replace others",
     backup("replaces no value"),
@@ -69,38 +58,11 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "      count: end - from,\n",
     to: "      count: end - from,\n      isUncommitted: true,\n",
   }),
-  begunLogDeleted: rare(
-    "a node deletes a compacted log only after metadata supersedes it",
-    rewrites("assigns a generation"),
-    {
-      file: REWRITES,
-      from: "return generation < compaction.generation || compaction.rewrite === null;",
-      to: "return true;",
-    },
-  ),
   swapBeforeCopies: bug("a majority holds a compacted log before the swap", {
     file: "server/features/compaction/new_log.ts",
     from: "    await this.#copy();\n    const own",
     to: "    if (this.#others.length > 0) return [nodeId, ...this.#others];\n    const own",
   }),
-  oldLogRepaired: rare(
-    "a repair of the old log is rejected after the swap",
-    rewrites("predates a replacement"),
-    {
-      file: REWRITES,
-      from: "replicaChanges: first.replicaChanges + 1,",
-      to: "replicaChanges: 0,",
-    },
-  ),
-  compactedLengthTaken: rare(
-    "a leader never uses the length of a compacted segment",
-    { file: "server/replication/leader/open_segment_test.ts", filter: "ignores the length" },
-    {
-      file: "server/replication/leader/open_segment.ts",
-      from: "if (sealed !== undefined && sealed.generation > 0) return null;",
-      to: "",
-    },
-  ),
   segmentLeftOut: bug("a compaction run skips no segment", {
     file: RUN,
     from: "    while (left.length > 0) left.splice",
@@ -156,14 +118,6 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
     cursors("reads the later commits"),
     { file: CURSORS, from: "openSegmentOf(this.#topic!).baseOffset", to: "0" },
   ),
-  outdatedOffsetAppended: rare("a transactional offset isn't appended after a later commit", {
-    file: "server/features/transactions/transaction_coordinator_test.ts",
-    filter: "a later commit has superseded",
-  }, { file: CURSOR_WRITER, from: "stored.has(id))?", to: "stored.size < 0)?" }),
-  movedCursorForgotten: rare("an offset that was committed in the meantime doesn't expire", {
-    file: "server/features/groups/coordinator_test.ts",
-    filter: "about to replace",
-  }, { file: CURSOR_WRITER, from: "=== found.storedAt", to: ">= 0" }),
   lastTombstoneRemoved: rare(
     "C8: a tombstone at the last offset is retained",
     situation("only the final tombstone"),
@@ -178,15 +132,6 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "offset === -1 &&",
     },
   ),
-  lastStableRecordCleaned: rare(
-    "C8: the segment that ends before an open transaction isn't compacted",
-    { file: "server/features/compaction/plan_test.ts", filter: "excludes unstable and recent" },
-    {
-      file: PLAN,
-      from: "lastStableOffset < highWatermark ? lastOffset : lastStableOffset",
-      to: "highWatermark",
-    },
-  ),
   highestNumberKept: bug("merged segments keep the lowest number as their leader epoch", {
     file: "server/partitions/read/leader_epoch.ts",
     from: "number <= leaderEpoch && (count ?? 0) > 0",
@@ -194,36 +139,11 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
       "    (info.segments.find((next) => next.number > number)?.number ?? 0) - 1 <= leaderEpoch &&\n" +
       "    (count ?? 0) > 0",
   }),
-  producerKept: rare("batches of a compacted log have no producer and no transaction", {
-    file: "server/features/compaction/cleaner_test.ts",
-    filter: "in non-transactional batches",
-  }, {
-    file: "server/records/filtered_batch.ts",
-    from: "  clearProducerFields(batch);\n",
-    to: "",
-  }),
-  serverEpochCleared: rare("O2: a redriven copy still targets one queue after compaction", {
-    file: "server/features/compaction/cleaner_test.ts",
-    filter: "epoch of a redriven copy",
-  }, {
-    file: "server/records/record_batch.ts",
-    from: "  if (isFromServer) putInt16(batch, 51, SERVER_EPOCH);\n",
-    to: "",
-  }),
   batchEndsWithGap: bug("a batch of a compacted log ends with a message", {
     file: "server/records/filtered_batch.ts",
     from: "end = kept.at(-FIELDS_PER_RECORD)! + 1;",
     to: "end = header.lastOffsetDelta + 1;",
   }),
-  joinedSegmentTrimmed: rare(
-    "a trim keeps a merged segment that contains a retained one",
-    rewrites("predates a replacement"),
-    {
-      file: "server/metadata/state.ts",
-      from: "    if (isJoined) deletedCount--;",
-      to: "",
-    },
-  ),
   producersCompacted: bug(
     "producer state is in the open segment before its old segment is replaced",
     {

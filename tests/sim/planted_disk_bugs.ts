@@ -18,11 +18,4 @@ export const PLANTED_DISK_BUGS: Readonly<Record<string, PlantedBug>> = {
     }],
     scenario: "blackouts",
   },
-  allocateNotRolledBack: {
-    rule: "after a failed allocate, the cached file length is the actual length",
-    edits: [{ file: "storage/disk/directory.ts", from: "rollBack(file, formerBytes);", to: "" }],
-    scenario: null,
-    seedsMax: 1,
-    test: { file: "storage/disk/failed_calls_test.ts", filter: "length of a new file" },
-  },
 };

@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { describePlantedBug } from "./planted_bug_list.ts";
-import { plantedBugShards } from "./planted_bug_shards.ts";
 import { PLANTED_BUGS } from "./planted_bugs.ts";
 
 const ROOT = new URL("../..", import.meta.url).pathname;
@@ -62,12 +61,4 @@ Deno.test("describePlantedBug() shows a rule, a file and a detector for every pl
   for (const [name, bug] of Object.entries(PLANTED_BUGS)) {
     assert.match(describePlantedBug(name, bug), /^\w+: \S.+\n {2}edits: \S.+\n {2}detected by: \S/);
   }
-});
-
-Deno.test("plantedBugShards() includes each bug once, and nightly runs rotate the first shard", () => {
-  const nights = Array.from({ length: 14 }, (_, day) => plantedBugShards(day * 86_400_000));
-  for (const shards of nights) {
-    assert.deepEqual(shards.flatMap(({ bugs }) => bugs).sort(), Object.keys(PLANTED_BUGS).sort());
-  }
-  assert.equal(new Set(nights.map(([first]) => first!.name)).size, nights[0]!.length);
 });

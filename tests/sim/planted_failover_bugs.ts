@@ -94,7 +94,7 @@ export const PLANTED_FAILOVER_BUGS: Readonly<Record<string, PlantedBug>> = {
     "a voter abandons its leader only on its own evidence",
     {
       file: "raft/election.ts",
-      from: "    state.electionElapsed < state.limits.electionTicks - 1;",
+      from: "    state.electionElapsed < state.leaderTimeoutTicks - 1;",
       to: "    false;",
     },
   ),
@@ -120,7 +120,7 @@ export const PLANTED_FAILOVER_BUGS: Readonly<Record<string, PlantedBug>> = {
   ),
   stillNodeGetsSegments: foundIn("noNewSegment", "a paused node gets no new segment", {
     file: "server/cluster/placement/liveness.ts",
-    from: "peers.hadContact(node.id, config.failoverMs)",
+    from: "peers.hadContact(node.id, timeouts.failoverMs)",
     to: "peers.hadContact(node.id)",
   }),
   probeWithTls: foundIn("standstill", "the host is probed with plain TCP", {
@@ -130,7 +130,7 @@ export const PLANTED_FAILOVER_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   noProbation: foundIn("standstill", "after a long pause, a node's timeout is one second", {
     file: DETECTOR,
-    from: "isOnProbation ? config.failoverMs : PROCESS_PAUSE_MS",
-    to: "PROCESS_PAUSE_MS",
+    from: "isOnProbation ? timeouts.failoverMs : timeouts.processPauseMs",
+    to: "timeouts.processPauseMs",
   }),
 };

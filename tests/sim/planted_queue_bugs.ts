@@ -18,11 +18,6 @@ const LISTS_TEST = "tests/sim/queue_delay_lists_test.ts";
 const STORAGE_TEST = "tests/sim/queue_storage_test.ts";
 const STEERING_TEST = "tests/sim/queue_control_headers_test.ts";
 const LIFECYCLE_TEST = "tests/sim/queue_lifecycle_test.ts";
-const WITH_MODEL = {
-  name: "delivers each message once",
-  of: "server/features/queues/delay_lists_test.ts",
-  file: LISTS,
-};
 
 /** Creates a bug that a directed test detects, because random faults rarely produce its schedule. */
 function tested(
@@ -224,16 +219,6 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "compareKeys(list.head, next.head) < 0",
     to: "list.position > next.position",
   }),
-  markForgottenAtMerge: tested("Q11: the read mark also applies to a merged delay list", {
-    ...WITH_MODEL,
-    from: "    this.#add(merged, left);\n",
-    to: "    this.#add(merged, left);\n    stored.mark = NO_MARK;\n",
-  }),
-  dateBeforeMark: tested("Q12: a message enters a delay list with a due time after the read mark", {
-    ...WITH_MODEL,
-    from: "const earliestMs = stored.mark.dateMs + 1;",
-    to: "const earliestMs = 0;",
-  }),
   listsSegmentDropped: tested("Q13: an empty segment is retained while its delay list is in use", {
     name: "without messages is retained",
     of: LISTS_TEST,
@@ -297,13 +282,6 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "held === 0 ? 1 : 0",
     to: "0",
   }),
-  sentBackWhileDying: tested("Q15: a dead letter is redriven only after its message is archived", {
-    name: "until an archiving message is complete",
-    of: "server/features/queues/queue_state_test.ts",
-    file: STATE,
-    from: '    if (run !== undefined && run.cause !== null) return "later";\n',
-    to: "",
-  }),
   startNotCommitted: tested("Q16: a queue commits its start offset before its first delivery", {
     name: "starts at the end",
     file: PARTITION,
@@ -333,13 +311,6 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
     file: "server/features/queues/queue_reads.ts",
     from: " && reader.producerEpoch === SERVER_EPOCH",
     to: "",
-  }),
-  deadLetterTopicIsShared: tested("O3: two queues never have the same default dead-letter topic", {
-    name: "same topic for two queues",
-    of: "server/metadata/dead_letter_topics_test.ts",
-    file: "server/metadata/dead_letter_topics.ts",
-    from: "if (isPlain && readable",
-    to: "if (readable",
   }),
   takeRevivesQueue: tested("O4: a take request doesn't recreate a deleted queue", {
     name: "stays deleted",

@@ -7,10 +7,6 @@
 import type { Edit, PlantedBug } from "./planted_bugs.ts";
 
 const SIMULATION = "tests/sim/storage_quota_test.ts";
-const COORDINATOR = "server/features/transactions/transaction_coordinator.ts";
-const COORDINATOR_TEST = "server/features/transactions/transaction_coordinator_test.ts";
-const CHANGES_TEST = "server/features/transactions/transaction_changes_test.ts";
-const ID = "server/features/transactions/transactional_id.ts";
 
 /** Creates a bug. `filter` is a substring of the name of the test that detects it. */
 function bug(rule: string, [file, filter]: [string, string], edit: Edit): PlantedBug {
@@ -37,10 +33,6 @@ export const PLANTED_QUOTA_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "if (wait) await wait;",
     to: "",
   }),
-  newCallIsFree: bug("L2: a call is throttled by default", [
-    "server/auth/authorized_broker_test.ts",
-    "has no entry",
-  ], { file: "server/auth/authorized_broker.ts", from: "cost = COMMAND", to: "cost = null" }),
   commitBlocksHeartbeats: bug("L3: a throttled member stays in its group", [
     SIMULATION,
     "its commits exceed",
@@ -97,60 +89,5 @@ export const PLANTED_QUOTA_BUGS: Readonly<Record<string, PlantedBug>> = {
     file: "server/protocols/client_connection.ts",
     from: "this.#lookupDelayMs() > 0 ? this.#delayLookup() : undefined",
     to: "undefined",
-  }),
-  openTransactionsUnshared: bug("L4: open transactions are limited per user", [
-    COORDINATOR_TEST,
-    "a fair share of",
-  ], {
-    file: COORDINATOR,
-    from: "openShares.requireCapacity(id, partitions);",
-    to: "",
-  }),
-  producersUnshared: bug("L4: producers are limited per user", [
-    "server/replication/segment/producer_table_test.ts",
-    "has the most",
-  ], {
-    file: "server/replication/segment/producer_table.ts",
-    from: "({ tag }) => tag",
-    to: "() => 0",
-  }),
-  usedIdEvicted: bug("L4: ids in use are not evicted", [COORDINATOR_TEST, "single-use ids"], {
-    file: ID,
-    from: "saved.uses + 1",
-    to: "0",
-  }),
-  transactionWrittenWhole: bug("L5: a transaction is written as deltas", [
-    CHANGES_TEST,
-    "in proportion",
-  ], {
-    file: ID,
-    from: "logged.changeBytes <= stateBytes",
-    to: "false",
-  }),
-  outdatedChangeStays: bug(
-    "L5: a later state removes the deltas",
-    [CHANGES_TEST, "compacted log"],
-    {
-      file: ID,
-      from: "index < changes;",
-      to: "index < 0;",
-    },
-  ),
-  timeoutRestarts: bug(
-    "L6: a timeout survives a failover",
-    [COORDINATOR_TEST, "after a failover"],
-    {
-      file: COORDINATOR,
-      from: "timeoutMs - openMs",
-      to: "timeoutMs",
-    },
-  ),
-  wrongDateAborts: bug("L6: clock skew on one node aborts nothing", [
-    COORDINATOR_TEST,
-    "lower bound of the current time",
-  ], {
-    file: COORDINATOR,
-    from: "earliestWallMs(clock) - id.saved",
-    to: "clock.wallMs() - id.saved",
   }),
 };

@@ -6,8 +6,6 @@
 
 import type { Edit, PlantedBug } from "./planted_bugs.ts";
 
-const COMMAND = "server/metadata/reassignments.ts";
-const COMMAND_TEST = "server/metadata/reassignments_test.ts";
 const CLUSTER_TEST = "tests/sim/reassignment_test.ts";
 
 function tested(rule: string, [file, filter]: [string, string], edit: Edit): PlantedBug {
@@ -16,20 +14,6 @@ function tested(rule: string, [file, filter]: [string, string], edit: Edit): Pla
 
 /** The planted bugs of this file, by name. */
 export const PLANTED_REASSIGNMENT_BUGS: Readonly<Record<string, PlantedBug>> = {
-  openSetReassigned: tested(
-    "a reassignment changes no segment's replica set",
-    [COMMAND_TEST, "no segment's replica set"],
-    {
-      file: COMMAND,
-      from: "partition.assigned = state.shared(nodes);",
-      to: "partition.assigned = partition.segments.at(-1)!.replicas = state.shared(nodes);",
-    },
-  ),
-  reassignmentRepeated: tested(
-    "a duplicate reassignment doesn't undo a later one",
-    [COMMAND_TEST, "retried after a later reassignment"],
-    { file: COMMAND, from: "topic.reassignments !== command.expectedReassignments", to: "false" },
-  ),
   offsetsFactorLowered: tested(
     "the replication factor of the offsets topic is never lowered",
     [CLUSTER_TEST, "rejects unsupported requests"],

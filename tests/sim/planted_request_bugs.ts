@@ -36,14 +36,6 @@ export const PLANTED_REQUEST_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "await untilAborted([ended], growth.done);",
     to: `ended.addEventListener("abort", () => growth.cancel()); await growth.done;`,
   }),
-  timerUnguarded: tested("X1: an exception in a session's timer closes only its connection", [
-    "server/protocols/connection_guard_test.ts",
-    "in a timer",
-  ], {
-    file: "server/protocols/connection_guard.ts",
-    from: "after(delayMs, this.wrap(task))",
-    to: "after(delayMs, task)",
-  }),
   requestBugNotLogged: tested(
     "X1: a bug in a request is logged",
     [BUGS_TEST, "in an HTTP handler"],

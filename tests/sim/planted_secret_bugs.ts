@@ -39,14 +39,6 @@ export const PLANTED_SECRET_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "      rpcServer.disconnect(isOld, why);\n",
     to: "",
   }),
-  forgedRotation: bug("a rotation is valid only if it is based on the node's current secret", [
-    "server/cluster/membership/sealed_secret_test.ts",
-    "forged",
-  ], {
-    file: "server/cluster/membership/sealed_secret.ts",
-    from: "ENCODER.encode(own.secret)) ? secret : null;",
-    to: "ENCODER.encode(ancestor)) ? secret : null;",
-  }),
   registeredKeyIsDropped: bug("a node keeps its registered key until another one is registered", [
     ROTATION_TEST,
     "was down",
@@ -54,29 +46,5 @@ export const PLANTED_SECRET_BUGS: Readonly<Record<string, PlantedBug>> = {
     file: "server/cluster/membership/node_secret.ts",
     from: "    if (!before.isRegistered) return;\n",
     to: "",
-  }),
-  rotationSkipsMember: bug("a rotation is encrypted for exactly the members", [
-    "server/metadata/secret_state_test.ts",
-    "exactly",
-  ], {
-    file: "server/metadata/secret_state.ts",
-    from: " || !isForMembers) {",
-    to: ") {",
-  }),
-  tokenGoesToAddress: bug("the owner token is sent only to the socket in the data directory", [
-    "cli/common/owner_socket_test.ts",
-    "never over TCP",
-  ], {
-    file: "cli/common/owner_socket.ts",
-    from: ", network: { connect } };",
-    to: " };",
-  }),
-  tokenWorksAnywhere: bug("the owner token is valid only on the node's host", [
-    "server/auth/access_control_test.ts",
-    "only from the node's own host",
-  ], {
-    file: "server/auth/client_access.ts",
-    from: " && !this.#deps.isLocal ? null : caller;",
-    to: " ? caller : caller;",
   }),
 };

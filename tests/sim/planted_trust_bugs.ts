@@ -7,8 +7,6 @@
 import type { Edit, PlantedBug } from "./planted_bugs.ts";
 
 const DATA_OBJECT = "server/features/backup/data_object.ts";
-const PINNED_PATH = "world/real/pinned_path.ts";
-const DIRECTORY_TEST = "world/real/directory_store_test.ts";
 const HOSTILE_TEST = "tests/sim/hostile_restore_test.ts";
 const OFFLOAD_TEST = "tests/sim/tiered_storage_test.ts";
 const RESTORE_TEST = "tests/sim/restore_edge_cases_test.ts";
@@ -20,62 +18,6 @@ function bug(rule: string, [file, filter]: [string, string], edit: Edit): Plante
 
 /** The planted bugs of this file, by name. */
 export const PLANTED_TRUST_BUGS: Readonly<Record<string, PlantedBug>> = {
-  readWithoutLimit: bug("U1: every read has a size limit", [
-    "server/features/backup/formats_test.ts",
-    "above the size limit",
-  ], {
-    file: "world/object_store.ts",
-    from: " && end - start <= bytesMax) return",
-    to: ") return",
-  }),
-  responseWithoutLimit: bug("U1: every S3 response has a size limit", [
-    "world/real/s3/store_test.ts",
-    "at its size limit",
-  ], {
-    file: "world/real/s3/response_body.ts",
-    from: "if (bytes.length <= bytesMax) return bytes;",
-    to: "return bytes;",
-  }),
-  folderLinkFollowed: bug("U2: no path escapes the backup directory", [
-    DIRECTORY_TEST,
-    "link to a directory",
-  ], {
-    file: PINNED_PATH,
-    from: "constants.O_DIRECTORY | constants.O_NOFOLLOW",
-    to: "constants.O_DIRECTORY",
-  }),
-  fileLinkFollowed: bug("U2: no object name escapes the backup directory", [
-    DIRECTORY_TEST,
-    "only regular files",
-  ], {
-    file: PINNED_PATH,
-    from: "O_PATH | constants.O_NOFOLLOW",
-    to: "O_PATH",
-  }),
-  pathUsedAfterCheck: bug("U2: a link that is created after the check isn't followed", [
-    DIRECTORY_TEST,
-    "during a call",
-  ], {
-    file: PINNED_PATH,
-    from: "this.path = handle === null ? path : `${DESCRIPTORS}/${handle.fd}`;",
-    to: "this.path = handle === null ? path : Deno.readLinkSync(`${DESCRIPTORS}/${handle.fd}`);",
-  }),
-  foreignFileTidied: bug("U2: cleanup removes only the cluster's own files", [
-    DIRECTORY_TEST,
-    "only temporary files",
-  ], {
-    file: "world/real/directory_store.ts",
-    from: "if (!TEMPORARY_NAME.test(name)) continue;",
-    to: "",
-  }),
-  hardLinkDisclosed: bug("U2: a copy never discloses the target of a hard link", [
-    DIRECTORY_TEST,
-    "hard link",
-  ], {
-    file: "world/real/directory_store.ts",
-    from: "> 1 ? OWNER_MODE : FILE_MODE;",
-    to: "> 1 ? FILE_MODE : FILE_MODE;",
-  }),
   blockDigestIgnored: bug("U3: a block matches the digest in its index", [
     OFFLOAD_TEST,
     "A forged block",

@@ -8,7 +8,6 @@ import type { Edit, PlantedBug } from "./planted_bugs.ts";
 
 const FETCH = "server/protocols/kafka/apis/fetch.ts";
 const FOLLOWED = "server/partitions/routing/followed_segments.ts";
-const FOLLOWED_TEST = "server/partitions/routing/followed_segments_test.ts";
 const ROUTER = "server/partitions/read/fetch.ts";
 const ZONE_FETCH = "server/partitions/read/zone_fetch.ts";
 
@@ -59,11 +58,6 @@ export const PLANTED_ZONE_READ_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "{ ...view, ...reported };",
     to: "{ ...view, highWatermark: reported.highWatermark };",
   }),
-  followedEndOutlivesSeal: foundBy({
-    rule: "a leader's high watermark applies only to its segment",
-    file: FOLLOWED_TEST,
-    filter: "when it is sealed",
-  }, { file: FOLLOWED, from: "if (existing?.number === number)", to: "if (existing)" }),
   preferredNodeIsNoReplica: foundBy({
     rule: "a consumer is redirected only to a replica of the open segment",
     filter: "is redirected only to",

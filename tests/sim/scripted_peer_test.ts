@@ -31,7 +31,7 @@ const config: NodeConfig = {
   maxSegmentEntries: 1000,
   maxSegmentBytes: 1_000_000,
   monitorCheckMs: 10_000,
-  failoverMs: 1000,
+  failureTimeoutMs: 1000,
   repairAfterMs: 60_000,
   maxFrameBytes: 1_000_000,
   version: "test",

@@ -12,7 +12,7 @@ import {
 } from "../../server/cluster/membership/mod.ts";
 import { type Identity, readIdentity } from "../../server/cluster/membership/identity.ts";
 import { openRotation } from "../../server/cluster/membership/sealed_secret.ts";
-import { Passwords } from "../../server/common/mod.ts";
+import { DEFAULT_TIMEOUTS, Passwords } from "../../server/common/mod.ts";
 import { NO_CLUSTER, type NodeIdentity } from "../../server/rpc/mod.ts";
 import { initiateHandshake } from "../../server/rpc/handshake.ts";
 import { NO_PAST_NODE_EPOCHS } from "../../server/rpc/node_epochs.ts";
@@ -84,6 +84,7 @@ async function setUp(seed: string, options: DirectedClusterOptions = {}) {
         forNode: 1,
       }));
       const rpc = new RpcConnection(session.connection, session.reader, {
+        connectionTimeoutMs: DEFAULT_TIMEOUTS.connectionMs,
         clock,
         onContact: () => {},
         onClosed,

@@ -41,7 +41,7 @@ export class SmallNode {
       maxSegmentEntries: 1e6,
       maxSegmentBytes: 1e9,
       monitorCheckMs: 3_600_000,
-      failoverMs: 1000,
+      failureTimeoutMs: 1000,
       repairAfterMs: 60_000,
       scrubBytesPerSecond: 0,
       maxFrameBytes: MAX_FRAME_BYTES_MAX,

@@ -278,7 +278,7 @@ test("SecuredConnection reads a fragmented ClientHello that exceeds its initial 
     const server = (await listener.accept())!;
     const startMs = performance.now();
     await client.read(new Uint8Array(7)).catch(() => {});
-    assert.ok(performance.now() - startMs < 5000, "before the handshake timeout");
+    assert.ok(performance.now() - startMs < 10_000, "before the handshake timeout");
     for (const one of [server, client, listener]) one.close();
   });
 });

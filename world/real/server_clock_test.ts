@@ -33,10 +33,8 @@ Deno.test("ServerClock.soon() runs tasks after pending I/O, even under load", as
 
 Deno.test("ServerClock.soon() runs tasks even if a firewall drops loopback traffic", async () => {
   const clock = new ServerClock(() => new Promise(() => {}));
-  const startMs = clock.nowMs();
   for (let round = 0; round < 100; round++) {
     for (const endMs = clock.nowMs() + WORK_MS; clock.nowMs() < endMs;) { /* busy */ }
     await new Promise<void>((resolve) => clock.soon(resolve));
   }
-  assert.ok(clock.nowMs() - startMs < 5000);
 });

@@ -8,7 +8,6 @@ import { formatAddress } from "../../../world/mod.ts";
 import {
   type Admission,
   ClaimKind,
-  DEAD_AFTER_MS,
   type Hello,
   NO_CLUSTER,
   type Rejection,
@@ -191,14 +190,6 @@ function alreadyRunningText({ id, raftHost, raftPort }: NodeInfo): string {
     `stop one of them, and never start a copy of a node's data directory`;
 }
 
-/**
- * Time after which repeated "already running" rejections are final, in milliseconds. It is several times the timeout
- * that detects a dead connection.
- */
-const ALREADY_RUNNING_MS = 3 * DEAD_AFTER_MS;
-/** Time after which a rejection expires, in milliseconds. The node reconnects to a rejecting peer sooner than this. */
-const REJECTION_VALID_MS = ALREADY_RUNNING_MS;
-
 /** The local state on which {@link RejectionTracker} decides. */
 export interface RejectionView {
   /** Whether the node has had contact with a Raft majority since startup. */
@@ -226,6 +217,16 @@ export interface RejectionView {
 export class RejectionTracker {
   /** The latest rejection code of each peer, with the times of its first and last occurrence. */
   readonly #last: Map<number, { code: number; firstMs: number; lastMs: number }> = new Map();
+  /**
+   * Time after which repeated "already running" rejections are final, and after which a single rejection expires. The
+   * node reconnects to a rejecting peer sooner than this.
+   */
+  readonly #finalAfterMs: number;
+
+  /** @param connectionTimeoutMs Time in which a peer detects a dead connection. */
+  constructor(connectionTimeoutMs: number) {
+    this.#finalAfterMs = 3 * connectionTimeoutMs;
+  }
 
   /** Records a rejection by peer `from`. Returns the reason if the rejection is final, otherwise `null`. */
   record(from: number, rejection: Rejection, view: RejectionView): string | null {
@@ -233,7 +234,7 @@ export class RejectionTracker {
     if (!isAuthenticated) return null;
     const { nowMs } = view;
     const previous = this.#last.get(from);
-    const isSame = previous?.code === code && nowMs - previous.lastMs < REJECTION_VALID_MS;
+    const isSame = previous?.code === code && nowMs - previous.lastMs < this.#finalAfterMs;
     const firstMs = isSame ? previous.firstMs : nowMs;
     this.#last.set(from, { code, firstMs, lastMs: nowMs });
     switch (code) {
@@ -241,7 +242,7 @@ export class RejectionTracker {
       case RejectionCode.rolledBackCopy:
         return reason;
       case RejectionCode.alreadyRunning:
-        return nowMs - firstMs >= ALREADY_RUNNING_MS ? reason : null;
+        return nowMs - firstMs >= this.#finalAfterMs ? reason : null;
       case RejectionCode.otherCluster:
         if (view.hasContactedMajority || view.isServing) return null;
         return `${reason}: check that this is the correct data directory`;

@@ -15,13 +15,13 @@ const provenRefusal = (code: number) => ({ ...refusalWith(code), isAuthenticated
 Deno.test("RejectionTracker.record() treats a rejection by an authenticated peer as final", () => {
   for (const code of [RejectionCode.removed, RejectionCode.rolledBackCopy]) {
     const refusal = provenRefusal(code);
-    assert.equal(new RejectionTracker().record(2, refusal, { ...view, isServing: true }), "no");
+    assert.equal(new RejectionTracker(2000).record(2, refusal, { ...view, isServing: true }), "no");
   }
 });
 
 Deno.test("RejectionTracker.record() ignores rejections by unauthenticated peers", () => {
   for (const code of Object.values(RejectionCode)) {
-    const refusals = new RejectionTracker();
+    const refusals = new RejectionTracker(2000);
     for (let nowMs = 0; nowMs < 60_000; nowMs += 1000) {
       for (const from of [1, 2]) {
         assert.equal(refusals.record(from, refusalWith(code), { ...view, nowMs }), null);
@@ -32,20 +32,20 @@ Deno.test("RejectionTracker.record() ignores rejections by unauthenticated peers
 
 Deno.test("RejectionTracker.record() treats `otherCluster` as final during startup", () => {
   const refusal = provenRefusal(RejectionCode.otherCluster);
-  assert.match(new RejectionTracker().record(1, refusal, view)!, /correct data directory/);
+  assert.match(new RejectionTracker(2000).record(1, refusal, view)!, /correct data directory/);
 });
 
 Deno.test("RejectionTracker.record() ignores `otherCluster` once the node serves clients or has reached a majority", () => {
   const foreign = provenRefusal(RejectionCode.otherCluster);
   for (const member of [{ ...view, hasContactedMajority: true }, { ...view, isServing: true }]) {
-    const refusals = new RejectionTracker();
+    const refusals = new RejectionTracker(2000);
     for (const from of [1, 2, 1]) assert.equal(refusals.record(from, foreign, member), null);
   }
 });
 
 Deno.test("RejectionTracker.record() never treats `otherDisk` as final, because the peer may be stale", () => {
   for (const code of [RejectionCode.otherDisk, RejectionCode.notNow, 99]) {
-    assert.equal(new RejectionTracker().record(1, provenRefusal(code), view), null);
+    assert.equal(new RejectionTracker(2000).record(1, provenRefusal(code), view), null);
   }
 });
 
@@ -221,13 +221,13 @@ Deno.test("admit() permanently rejects a node that does not support the metadata
   assert.match(admission.reject, /node 2 supports metadata up to .* upgrade node 2$/);
   const inContact = { reason: admission.reject, code: admission.code!, isAuthenticated: true };
   assert.equal(
-    new RejectionTracker().record(1, inContact, { ...view, isServing: true }),
+    new RejectionTracker(2000).record(1, inContact, { ...view, isServing: true }),
     admission.reject,
   );
 });
 
 Deno.test("RejectionTracker.record() treats `alreadyRunning` as final only after a delay", () => {
-  const refusals = new RejectionTracker();
+  const refusals = new RejectionTracker(2000);
   const running = provenRefusal(RejectionCode.alreadyRunning);
   for (const nowMs of [100, 2000, 4000, 6099]) {
     assert.equal(refusals.record(1, running, { ...view, nowMs }), null);

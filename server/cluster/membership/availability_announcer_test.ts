@@ -7,7 +7,7 @@ import { serveAvailability } from "./availability_announcer.ts";
 /** The dependencies of awaitDrained, in a cluster without a Raft leader. */
 function leaderless() {
   const answered = Promise.withResolvers<void>();
-  const unavailableNodes = new UnavailableNodes({ nowMs: () => 0 });
+  const unavailableNodes = new UnavailableNodes({ nowMs: () => 0 }, 10_000);
   const parts = {
     unavailableNodes,
     metadata: { refresh: () => Promise.reject(new Error("no leader")), settled: assert.fail },

@@ -7,22 +7,19 @@
 import type { Clock } from "../../../world/mod.ts";
 import type { NodeInfo } from "../../metadata/mod.ts";
 
-/**
- * Time that an unavailable node has to transfer leadership before a failover, in milliseconds. It is longer than a
- * controlled shutdown takes.
- */
-const TRANSFER_GRACE_MS = 10_000;
-
 /** Sent in place of a node epoch: the node is available again. */
 export const NO_NODE_EPOCH = "";
 
 /** The announcements received from peers. Each applies to one node epoch, so a restarted node is available. */
 export class UnavailableNodes {
   readonly #clock: Pick<Clock, "nowMs">;
+  readonly #graceMs: number;
   readonly #announced: Map<number, { nodeEpoch: string; sinceMs: number }> = new Map();
 
-  constructor(clock: Pick<Clock, "nowMs">) {
+  /** @param graceMs Time that an unavailable node has to transfer leadership before a failover. */
+  constructor(clock: Pick<Clock, "nowMs">, graceMs: number) {
     this.#clock = clock;
+    this.#graceMs = graceMs;
   }
 
   /**
@@ -48,7 +45,7 @@ export class UnavailableNodes {
   /** Returns the time at which the node's segments fail over even if it is live, or Infinity if it is available. */
   failoverAtMs(node: NodeInfo | undefined): number {
     return node && this.has(node)
-      ? this.#announced.get(node.id)!.sinceMs + TRANSFER_GRACE_MS
+      ? this.#announced.get(node.id)!.sinceMs + this.#graceMs
       : Infinity;
   }
 }

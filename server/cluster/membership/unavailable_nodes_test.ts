@@ -3,7 +3,7 @@ import { NO_NODE_EPOCH, UnavailableNodes } from "./unavailable_nodes.ts";
 
 Deno.test("UnavailableNodes.has() applies only to the node epoch that was announced", () => {
   let nowMs = 1000;
-  const unavailableNodes = new UnavailableNodes({ nowMs: () => nowMs });
+  const unavailableNodes = new UnavailableNodes({ nowMs: () => nowMs }, 10_000);
   const node = {
     id: 2,
     incarnation: "disk",

@@ -5,7 +5,7 @@
  * | ------------------------------ | --------------------- |
  * | closed port (`Peers.epochIfPortClosed`), confirmed by a majority of the voters | none |
  * | no contact, and the host does not keep a probe connection open | `failoverMs` |
- * | no contact, but the host keeps the probe connection open, so the process is paused | {@link PROCESS_PAUSE_MS} |
+ * | no contact, but the host keeps the probe connection open, so the process is paused | `processPauseMs` |
  *
  * ⛔ None of these observations proves a failure. For example, a firewall can refuse connections to a live node. They
  * only decide when segment recovery starts, and recovery never skips a step.
@@ -15,7 +15,7 @@
 
 import { majorityOf, type RaftNode } from "../../../raft/mod.ts";
 import type { Clock } from "../../../world/mod.ts";
-import { withLimit } from "../../common/mod.ts";
+import { type FailureTimeouts, withLimit } from "../../common/mod.ts";
 import type { MetadataState } from "../../metadata/mod.ts";
 import {
   ACCEPT_MS,
@@ -27,14 +27,7 @@ import {
   serve,
 } from "../../rpc/mod.ts";
 
-/** Maximum tolerated process pause, in milliseconds. */
-export const PROCESS_PAUSE_MS = 2500;
-/**
- * Length of a process pause that puts a node on probation, in milliseconds. During the probation, a pause longer than
- * `failoverMs` causes a failover.
- */
-export const LONG_PROCESS_PAUSE_MS = 1500;
-/** Duration of the probation, in milliseconds. */
+/** Duration of the probation after a long process pause, in milliseconds. */
 export const PROBATION_MS = 60_000;
 /** Time before the end of `failoverMs` at which the host is probed, in milliseconds. */
 const PROBE_BEFORE_MS = ACCEPT_MS + 50;
@@ -59,8 +52,7 @@ export interface FailureDetectorDeps {
   peers: Pick<Peers, "call" | "lastContactMs" | "nodeIds" | "probe" | "epochIfPortClosed">;
   raft: Pick<RaftNode, "isLeader" | "onLeaderDown" | "status">;
   clock: Clock;
-  /** See `NodeConfig`. */
-  config: { failoverMs: number };
+  timeouts: FailureTimeouts;
   /** Called when a majority of the voters has found a node's port closed. */
   onNodeDown: (node: number) => void;
 }
@@ -116,7 +108,8 @@ export class FailureDetector {
    * node's host when one is due. Call it only on the Raft leader.
    */
   msUntilDown(node: number): number {
-    const { clock, config: { failoverMs }, nodeId, peers } = this.#deps;
+    const { clock, nodeId, peers, timeouts: { failoverMs, longPauseMs, processPauseMs } } =
+      this.#deps;
     if (node === nodeId) return Infinity;
     const outage = this.#outageOf(node);
     if (this.#hasMajority(node, outage)) return 0;
@@ -125,12 +118,12 @@ export class FailureDetector {
     if (noContactMs < failoverMs - PROBE_BEFORE_MS) {
       return failoverMs - PROBE_BEFORE_MS - noContactMs;
     }
-    outage.probe ??= peers.probe(node, PROCESS_PAUSE_MS);
+    outage.probe ??= peers.probe(node, processPauseMs);
     if (noContactMs < failoverMs) return failoverMs - noContactMs;
     // ⛔ Wait until the host has had time to respond. A newly elected leader may have only just started the probe.
     if (outage.probe?.state === "pending") return PROBE_POLL_MS;
     if (outage.probe?.state !== "open") return 0;
-    if (noContactMs > LONG_PROCESS_PAUSE_MS) this.#lastLongPauseAtMs.set(node, clock.nowMs());
+    if (noContactMs > longPauseMs) this.#lastLongPauseAtMs.set(node, clock.nowMs());
     return Math.max(0, Math.min(PROBE_POLL_MS, outage.processPauseMs - noContactMs));
   }
 
@@ -140,14 +133,14 @@ export class FailureDetector {
   }
 
   #outageOf(node: number): Outage {
-    const { config, peers } = this.#deps;
+    const { peers, timeouts } = this.#deps;
     const sinceMs = peers.lastContactMs(node);
     const previous = this.#outages.get(node);
     if (previous?.sinceMs === sinceMs) return previous;
     previous?.probe?.close();
     // ⛔ Without probation, a swapping node that repeatedly pauses for two seconds would never be failed over.
     const isOnProbation = sinceMs - (this.#lastLongPauseAtMs.get(node) ?? -Infinity) < PROBATION_MS;
-    const processPauseMs = isOnProbation ? config.failoverMs : PROCESS_PAUSE_MS;
+    const processPauseMs = isOnProbation ? timeouts.failoverMs : timeouts.processPauseMs;
     const outage = { sinceMs, confirmingVoters: null, probe: null, processPauseMs };
     this.#outages.set(node, outage);
     return outage;
@@ -188,8 +181,8 @@ export class FailureDetector {
   }
 
   async #awaitPortClosed({ node, nodeEpoch }: NodeProcess): Promise<boolean> {
-    const { clock, config, peers } = this.#deps;
-    const deadlineMs = clock.nowMs() + config.failoverMs;
+    const { clock, peers, timeouts } = this.#deps;
+    const deadlineMs = clock.nowMs() + timeouts.failoverMs;
     for (let next = null; peers.epochIfPortClosed(node) !== nodeEpoch;) {
       // `stop()` resolves the promise without replacing it.
       if (next === this.#nextPortClosed) return false;

@@ -6,14 +6,9 @@
 
 import { majorityOf, type RaftNode } from "../../../raft/mod.ts";
 import type { Clock } from "../../../world/mod.ts";
+import type { FailureTimeouts } from "../../common/mod.ts";
 import type { MetadataState, NodeInfo } from "../../metadata/mod.ts";
 import type { Peers } from "../../rpc/mod.ts";
-
-/**
- * Failover timeout for a node that is still in contact but has only one-way connectivity with the Raft leader, or
- * acknowledges no Raft entries, in milliseconds. It is longer than connecting takes on a busy host.
- */
-export const UNREACHABLE_MS = 10_000;
 
 /** Dependencies of {@link Liveness}. */
 export interface LivenessDeps {
@@ -39,7 +34,8 @@ export interface LivenessDeps {
   own: { readonly isLeaving: boolean; readonly isDiskFull: boolean };
   clock: Pick<Clock, "nowMs">;
   /** See `NodeConfig`. */
-  config: { failoverMs: number; repairAfterMs: number };
+  config: { repairAfterMs: number };
+  timeouts: FailureTimeouts;
 }
 
 /** This node's view of which nodes are live, available or lost. Placement, repair and failover query it. */
@@ -66,12 +62,12 @@ export class Liveness {
    * - A paused process. It keeps its existing segments for a while.
    */
   availableNodes(): number[] {
-    const { config, unavailableNodes, metadata, nodeId, own, peers } = this.#deps;
+    const { unavailableNodes, metadata, nodeId, own, peers, timeouts } = this.#deps;
     const { draining, nodes } = metadata();
     const inContact = [...nodes.values()].filter((node) =>
       !unavailableNodes.has(node) && (node.id === nodeId ||
         (peers.isConnectedTo(node.id, node.nodeEpoch) &&
-          peers.hadContact(node.id, config.failoverMs) &&
+          peers.hadContact(node.id, timeouts.failoverMs) &&
           this.usableMsLeft(node.id) > 0))
     ).map(({ id }) => id);
     const staying = inContact.filter((id) => !draining.has(id));
@@ -83,8 +79,9 @@ export class Liveness {
 
   /** Whether the node is connected and has had recent contact. It may be draining or stopping. */
   isLive(node: number): boolean {
-    const { nodeId, peers } = this.#deps;
-    return node === nodeId || (peers.isConnected(node) && peers.hadContact(node));
+    const { nodeId, peers, timeouts } = this.#deps;
+    return node === nodeId ||
+      (peers.isConnected(node) && peers.hadContact(node, timeouts.connectionMs));
   }
 
   /** Returns the time since the last contact with the node, capped at this node's uptime, in milliseconds. */
@@ -118,12 +115,12 @@ export class Liveness {
    * - The node's disk is stalled. It acknowledges no Raft entries, and may not learn which segments it leads.
    */
   usableMsLeft(node: number): number {
-    const { clock, nodeId, peers, raft } = this.#deps;
+    const { clock, nodeId, peers, raft, timeouts: { unusableMs } } = this.#deps;
     if (node === nodeId) return Infinity;
-    const unreachableAtMs = peers.disconnectedSinceMs(node) + UNREACHABLE_MS;
-    const isolatedAtMs = Math.max(this.#startedMs, peers.lastInboundMs(node)) + UNREACHABLE_MS;
+    const unreachableAtMs = peers.disconnectedSinceMs(node) + unusableMs;
+    const isolatedAtMs = Math.max(this.#startedMs, peers.lastInboundMs(node)) + unusableMs;
     const failoverAtMs = Math.min(unreachableAtMs, isolatedAtMs, this.#failoverAtMs(node));
-    return Math.min(failoverAtMs - clock.nowMs(), UNREACHABLE_MS - raft.stalledMs(node));
+    return Math.min(failoverAtMs - clock.nowMs(), unusableMs - raft.stalledMs(node));
   }
 
   /** Whether the node has announced unavailability for so long that its replicas are replaced, although it is live. */

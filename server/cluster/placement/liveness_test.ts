@@ -1,11 +1,14 @@
 import assert from "node:assert/strict";
+import { DEFAULT_TIMEOUTS } from "../../common/mod.ts";
 import { fake } from "../../../tests/helpers/fake.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { type Command, MetadataState, type NodeInfo, openSegmentOf } from "../../metadata/mod.ts";
 import { creation, registration } from "../../../tests/helpers/metadata/mod.ts";
-import { Liveness, Placer, RaftLeadership, UNREACHABLE_MS } from "./mod.ts";
+import { Liveness, Placer, RaftLeadership } from "./mod.ts";
 
-const CONFIG = { failoverMs: 1000, repairAfterMs: 60_000 };
+const { failoverMs, unusableMs } = DEFAULT_TIMEOUTS;
+
+const CONFIG = { repairAfterMs: 60_000 };
 
 /**
  * Node 1 of `size` nodes. `heardMs` has the time of the last contact with each peer, and `goneMs` the time since which
@@ -35,6 +38,7 @@ class Group {
     const hadContact = (id: number, withinMs = heardWithinMs) =>
       this.clock.nowMs() - this.heardMs.get(id)! < withinMs;
     this.liveness = new Liveness({
+      timeouts: DEFAULT_TIMEOUTS,
       nodeId: 1,
       metadata: () => this.state,
       peers: {
@@ -81,8 +85,8 @@ Deno.test("Liveness counts an unresponsive node as lost only after a delay", asy
 });
 
 Deno.test("Liveness.availableNodes() excludes a paused node that is still live", async () => {
-  const { clock, heardMs, liveness } = new Group(3, { heardWithinMs: 2 * CONFIG.failoverMs });
-  await clock.runFor(CONFIG.failoverMs - 1);
+  const { clock, heardMs, liveness } = new Group(3, { heardWithinMs: 2 * failoverMs });
+  await clock.runFor(failoverMs - 1);
   heardMs.set(2, clock.nowMs());
   assert.deepEqual(liveness.availableNodes(), [1, 2, 3]);
   await clock.runFor(1);
@@ -94,11 +98,11 @@ Deno.test("Liveness fails over a node that has only outbound connectivity", asyn
   const { clock, disconnectedMs, heardMs, liveness } = new Group(3);
   await clock.runFor(5000);
   heardMs.set(2, clock.nowMs());
-  assert.equal(liveness.usableMsLeft(2), UNREACHABLE_MS);
-  disconnectedMs.set(2, clock.nowMs() - UNREACHABLE_MS + 100);
+  assert.equal(liveness.usableMsLeft(2), unusableMs);
+  disconnectedMs.set(2, clock.nowMs() - unusableMs + 100);
   assert.equal(liveness.usableMsLeft(2), 100);
   assert.equal(liveness.isLost(2), false);
-  assert.deepEqual([liveness.silentMs(2), liveness.absentMs(2)], [0, UNREACHABLE_MS - 100]);
+  assert.deepEqual([liveness.silentMs(2), liveness.absentMs(2)], [0, unusableMs - 100]);
   await clock.runFor(CONFIG.repairAfterMs);
   heardMs.set(2, clock.nowMs());
   assert.equal(liveness.isLost(2), true, "it gets no records");
@@ -109,7 +113,7 @@ Deno.test("Liveness fails over a node that has only outbound connectivity", asyn
 Deno.test("Liveness fails over a node that has only inbound connectivity", async () => {
   const { calledMs, clock, heardMs, liveness } = new Group(3);
   calledMs.set(2, -Infinity);
-  await clock.runFor(UNREACHABLE_MS - 100);
+  await clock.runFor(unusableMs - 100);
   heardMs.set(2, clock.nowMs());
   assert.equal(liveness.usableMsLeft(2), 100);
   assert.deepEqual(liveness.availableNodes(), [1, 2]);
@@ -117,14 +121,14 @@ Deno.test("Liveness fails over a node that has only inbound connectivity", async
   assert.deepEqual(liveness.availableNodes(), [1], "it would lose each new segment at once");
   heardMs.set(2, clock.nowMs());
   calledMs.set(2, clock.nowMs());
-  assert.equal(liveness.usableMsLeft(2), UNREACHABLE_MS);
+  assert.equal(liveness.usableMsLeft(2), unusableMs);
 });
 
 Deno.test("Liveness fails over a responsive node that acknowledges no Raft entries", () => {
   const { liveness, stalledMs } = new Group(3);
-  stalledMs.set(2, UNREACHABLE_MS - 100);
+  stalledMs.set(2, unusableMs - 100);
   assert.equal(liveness.usableMsLeft(2), 100);
-  stalledMs.set(2, UNREACHABLE_MS);
+  stalledMs.set(2, unusableMs);
   assert.deepEqual(liveness.availableNodes(), [1, 3]);
 });
 

@@ -11,6 +11,7 @@ import type { ClusterClock } from "../../cluster/membership/cluster_clock.ts";
 import type { Liveness, Placer } from "../../cluster/placement/mod.ts";
 import type {
   BackgroundJobs,
+  FailureTimeouts,
   MemoryBudget,
   NodeConfig,
   NodeSettingValues,
@@ -47,6 +48,7 @@ export interface Feature<Calls extends object = object> {
 /** The components that `node.ts` creates. */
 export interface NodeComponents {
   readonly config: NodeConfig;
+  readonly timeouts: FailureTimeouts;
   readonly logger: Logger;
   readonly jobs: BackgroundJobs;
   readonly self: NodeInfo;

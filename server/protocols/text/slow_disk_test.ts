@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { FrameReader, RequestWriter } from "../../../client/wire/mod.ts";
 import { type Connection, parseAddress, silentLogger, sleep } from "../../../world/mod.ts";
 import { SeededRandom, SimClock, SimDrive, SimNetwork } from "../../../tests/sim/world/mod.ts";
-import { FAILOVER_MS_DEFAULT, NODE_SETTINGS } from "../../common/mod.ts";
+import { FAILURE_TIMEOUT_MS_DEFAULT, NODE_SETTINGS } from "../../common/mod.ts";
 import { startNode } from "../../mod.ts";
 
 const CLIENTS = 30;
@@ -65,7 +65,7 @@ Deno.test("A slow disk applies backpressure to clients instead of filling the no
     maxSegmentEntries: 1_000_000,
     maxSegmentBytes: 2 ** 30,
     monitorCheckMs: 10_000,
-    failoverMs: FAILOVER_MS_DEFAULT,
+    failureTimeoutMs: FAILURE_TIMEOUT_MS_DEFAULT,
     repairAfterMs: NODE_SETTINGS.repairAfterMs.default,
     maxFrameBytes: 1024 * 1024,
     version: "test",

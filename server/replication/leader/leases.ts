@@ -9,7 +9,7 @@
  */
 
 import type { Clock, Logger, Timer } from "../../../world/mod.ts";
-import { LEASE_CHECK_MS, LEASE_MS } from "../../common/mod.ts";
+import { type FailureTimeouts, LEASE_CHECK_MS } from "../../common/mod.ts";
 import type { SegmentEvents } from "../segment/mod.ts";
 
 /** Margin for a timer that fires early, in milliseconds. */
@@ -19,6 +19,7 @@ const LEASE_RESOLUTION_MS = 2;
 export interface LeasesDeps {
   clock: Clock;
   logger: Logger;
+  timeouts: FailureTimeouts;
   /** Time since the last contact with the Raft quorum, in milliseconds. */
   quorumContactMs: () => number;
   events?: SegmentEvents | undefined;
@@ -48,21 +49,21 @@ export class Leases {
     const wasValid = this.#isValid;
     this.check();
     this.#logChange(wasValid);
-    const { clock, quorumContactMs } = this.#deps;
-    const remainingMs = LEASE_MS - quorumContactMs();
+    const { clock, quorumContactMs, timeouts } = this.#deps;
+    const remainingMs = timeouts.leaseMs - quorumContactMs();
     const nextMs = this.#isValid ? Math.max(remainingMs, 0) + LEASE_RESOLUTION_MS : LEASE_CHECK_MS;
     this.#timer = clock.after(nextMs, () => this.start());
   }
 
   /** Re-evaluates the leases. Called when the Raft state changes. */
   check(): void {
-    const isValid = this.#deps.quorumContactMs() <= LEASE_MS;
+    const isValid = this.#deps.quorumContactMs() <= this.#deps.timeouts.leaseMs;
     if (isValid !== this.#isValid) this.#setValid(isValid);
   }
 
   /** Re-evaluates the leases after a metadata change, which may change the segments that they cover. */
   metadataChanged(): void {
-    const isValid = this.#deps.quorumContactMs() <= LEASE_MS;
+    const isValid = this.#deps.quorumContactMs() <= this.#deps.timeouts.leaseMs;
     if (isValid || this.#isValid) this.#setValid(isValid);
   }
 

@@ -1,20 +1,27 @@
 import assert from "node:assert/strict";
 import type { Logger } from "../../../world/mod.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
-import { LEASE_CHECK_MS, LEASE_MS } from "../../common/mod.ts";
+import { DEFAULT_TIMEOUTS, LEASE_CHECK_MS } from "../../common/mod.ts";
 import { Leases } from "./leases.ts";
+
+const { leaseMs } = DEFAULT_TIMEOUTS;
 
 Deno.test("Leases logs the loss and the return of quorum contact once each", async () => {
   const clock = new SimClock();
   const lines: string[] = [];
   const logger = { log: (_level, line) => void lines.push(line) } as Partial<Logger> as Logger;
   let lastSeenMs = -Infinity;
-  const leases = new Leases({ clock, logger, quorumContactMs: () => clock.nowMs() - lastSeenMs });
+  const leases = new Leases({
+    clock,
+    timeouts: DEFAULT_TIMEOUTS,
+    logger,
+    quorumContactMs: () => clock.nowMs() - lastSeenMs,
+  });
   leases.start();
-  await clock.runFor(LEASE_MS);
+  await clock.runFor(leaseMs);
   assert.deepEqual([leases.isValid, lines], [false, []], "a node that starts has lost nothing");
   lastSeenMs = clock.nowMs();
-  await clock.runFor(LEASE_MS / 2);
+  await clock.runFor(leaseMs / 2);
 
   // A new quorum that responds after a short delay.
   const beforeMs = lastSeenMs;
@@ -25,7 +32,7 @@ Deno.test("Leases logs the loss and the return of quorum contact once each", asy
   leases.check();
   assert.deepEqual([leases.isValid, lines], [true, []]);
 
-  await clock.runFor(3 * LEASE_MS);
+  await clock.runFor(3 * leaseMs);
   assert.equal(leases.isValid, false);
   assert.deepEqual(lines.splice(0), [
     "lost contact with the quorum; rejecting writes",

@@ -19,7 +19,6 @@ export * from "./replica_feed.ts";
 export * from "./stream_window.ts";
 export * from "./retention.ts";
 export * from "./segment_writer.ts";
-export { DISK_STALL_MS, STALLED_MS } from "./stall_detector.ts";
 export * from "./segments.ts";
 export * from "./segment_warnings.ts";
 export * from "./shared_cursor.ts";

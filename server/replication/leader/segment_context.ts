@@ -6,7 +6,7 @@
 
 import type { Crc32c, LogStore } from "../../../storage/mod.ts";
 import type { Clock, Logger, Random, TurnTasks } from "../../../world/mod.ts";
-import type { BackgroundJob } from "../../common/mod.ts";
+import type { BackgroundJob, FailureTimeouts } from "../../common/mod.ts";
 import type { ValueBatches } from "../../records/mod.ts";
 import type { Metadata, PartitionInfo } from "../../metadata/mod.ts";
 import type { ReplicatedAppend, ReplicateResponse } from "../follower/mod.ts";
@@ -75,6 +75,7 @@ export interface SegmentContext {
   leadershipChecks: Pick<LeadershipChecks, "request">;
   metadata: Metadata;
   clock: SegmentClock;
+  timeouts: FailureTimeouts;
   random: Random;
   crc32c: Crc32c;
   logger: Logger;

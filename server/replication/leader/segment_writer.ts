@@ -39,13 +39,13 @@ import {
 } from "../segment/mod.ts";
 import type { ReplicaStreams } from "./replica_feed.ts";
 import type { SegmentContext } from "./segment_context.ts";
-import { DISK_STALL_MS, StallDetector, STALLED_MS } from "./stall_detector.ts";
+import { StallDetector } from "./stall_detector.ts";
 
 /** How long a leader with a full disk retains leadership of a replicated segment, in milliseconds. */
 export const DISK_FULL_GRACE_MS = 2000;
 
-const STALLED_QUORUM = `no acknowledgement from a write quorum for ${STALLED_MS} ms`;
-const STALLED_DISK = `the local disk has stalled for ${DISK_STALL_MS} ms`;
+const STALLED_QUORUM = "a write quorum has stopped acknowledging";
+const STALLED_DISK = "the local disk has stalled";
 
 /** Dependencies that all segment writers of a node share. */
 export type WriterContext = Pick<
@@ -59,6 +59,7 @@ export type WriterContext = Pick<
   | "onReadable"
   | "diskSpace"
   | "store"
+  | "timeouts"
 >;
 
 /** Per-segment dependencies of a {@link SegmentWriter}. */
@@ -131,11 +132,12 @@ export class SegmentWriter {
    * even if the segment is abandoned.
    */
   #storeWaits: Set<() => void> | null = null;
-  readonly #stalls = new StallDetector();
+  readonly #stalls: StallDetector;
 
   constructor(context: WriterContext, deps: SegmentWriterDeps) {
     this.log = deps.log;
     this.#context = context;
+    this.#stalls = new StallDetector(context.timeouts);
     this.#deps = deps;
     this.baseOffset = deps.baseOffset;
     this.#streams = deps.replicas.length === 1 ? null : deps.streams;
@@ -198,10 +200,10 @@ export class SegmentWriter {
     return this.#abandoned !== null && (this.#inFlight > 0 || !!this.#storeWaits?.size);
   }
 
-  /** Whether {@link isDiskLagging} holds, and there has been no progress for {@link DISK_STALL_MS}. */
+  /** Whether {@link isDiskLagging} holds, and there has been no progress for `diskStallMs`. */
   get isDiskUnresponsive(): boolean {
     return this.isDiskLagging &&
-      this.#context.clock.nowMs() - this.#waitingSinceMs >= DISK_STALL_MS;
+      this.#context.clock.nowMs() - this.#waitingSinceMs >= this.#context.timeouts.diskStallMs;
   }
 
   /** Whether the next append must wait for the log store's backlog. */
@@ -311,11 +313,11 @@ export class SegmentWriter {
   }
 
   /**
-   * Waits until the log store accepts appends again, or the segment is abandoned. After {@link DISK_STALL_MS} it
+   * Waits until the log store accepts appends again, or the segment is abandoned. After `diskStallMs` it
    * abandons a replicated segment, so that another node becomes leader.
    */
   async #waitForStore(): Promise<void> {
-    const { clock, store } = this.#context;
+    const { clock, store, timeouts } = this.#context;
     const { promise: over, resolve: wake } = Promise.withResolvers<void>();
     const waits = this.#storeWaits ??= new Set();
     waits.add(wake);
@@ -323,7 +325,7 @@ export class SegmentWriter {
       waits.delete(wake);
       wake();
     });
-    if (await withLimit(clock, DISK_STALL_MS, over)) return;
+    if (await withLimit(clock, timeouts.diskStallMs, over)) return;
     if (this.#isSoleReplica) throw new NotLeaderError(STALLED_DISK);
     this.abandon(STALLED_DISK);
   }

@@ -8,13 +8,15 @@ import {
 } from "../../../storage/mod.ts";
 import {
   APPEND_BYTES_MAX,
+  DEFAULT_TIMEOUTS,
   NotLeaderError,
   OutcomeUnknownError,
   SegmentClosedError,
 } from "../../common/mod.ts";
 import { DISK_FULL_GRACE_MS } from "./segment_writer.ts";
-import { DISK_STALL_MS, STALLED_MS } from "./stall_detector.ts";
 import { appendTo, openWriter } from "../../../tests/helpers/replication/mod.ts";
+
+const { diskStallMs, quorumStallMs } = DEFAULT_TIMEOUTS;
 
 const entry = batchOf(new Uint8Array(10));
 
@@ -28,7 +30,7 @@ async function stalledWriter() {
   const waiting = appendTo(writer, entry);
   await clock.runFor(1);
   writer.expire(0);
-  writer.expire(STALLED_MS);
+  writer.expire(quorumStallMs);
   return { ...opened, waiting };
 }
 
@@ -58,13 +60,13 @@ Deno.test("SegmentWriter.expire() abandons a segment if neither appends nor its 
   writer.expire(0);
   writer.acknowledge(2, 1);
   await clock.settle(first);
-  writer.expire(STALLED_MS); // nothing is pending
+  writer.expire(quorumStallMs); // nothing is pending
   const second = assert.rejects(appendTo(writer, entry), OutcomeUnknownError);
   await clock.runFor(1);
-  writer.expire(2 * STALLED_MS);
-  writer.expire(4 * STALLED_MS - 1);
+  writer.expire(2 * quorumStallMs);
+  writer.expire(4 * quorumStallMs - 1);
   assert.equal(abandoned.length, 0);
-  writer.expire(4 * STALLED_MS);
+  writer.expire(4 * quorumStallMs);
   assert.equal(abandoned.length, 1);
   await second;
 });
@@ -172,9 +174,9 @@ Deno.test("SegmentWriter.expire() abandons a segment if the local disk stalls, e
   for (const replica of [2, 3]) writer.acknowledge(replica, writer.log.endPosition);
   writer.expire(0);
   assert.equal(writer.isQuiescent, false);
-  writer.expire(DISK_STALL_MS - 1);
+  writer.expire(diskStallMs - 1);
   assert.equal(abandoned.length, 0);
-  writer.expire(DISK_STALL_MS);
+  writer.expire(diskStallMs);
   assert.equal(abandoned.length, 1);
   await clock.settle(appended);
 });
@@ -192,10 +194,10 @@ Deno.test("SegmentWriter fails appends on a stalled disk, but keeps an unreplica
     .then(() => isConfirmed = true);
   await clock.runFor(10);
   writer.expire(0);
-  writer.expire(DISK_STALL_MS - 1);
+  writer.expire(diskStallMs - 1);
   await clock.runFor(10);
   assert.equal(isConfirmed, false);
-  writer.expire(DISK_STALL_MS);
+  writer.expire(diskStallMs);
   await clock.runFor(10);
   assert.equal(isConfirmed, true);
   await appended;
@@ -231,7 +233,7 @@ Deno.test("SegmentWriter.isDiskUnresponsive is also true if a failover preceded 
   writer.abandon("it was fenced by a recovery");
   await appended;
   assert.equal(writer.isDiskUnresponsive, false);
-  await clock.runFor(DISK_STALL_MS);
+  await clock.runFor(diskStallMs);
   assert.equal(writer.isDiskUnresponsive, true);
   answer();
   assert.equal(writer.isDiskUnresponsive, false);
@@ -245,7 +247,7 @@ Deno.test("SegmentWriter stops waiting for the log store after a failover", asyn
   const appended = assert.rejects(appendTo(writer, entry), SegmentClosedError);
   writer.abandon("it was fenced by a recovery");
   await appended; // without advancing the clock
-  await clock.runFor(DISK_STALL_MS);
+  await clock.runFor(diskStallMs);
   assert.equal(writer.isDiskUnresponsive, true);
   freeSpace();
   await clock.runFor(1);

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { DEFAULT_TIMEOUTS } from "../../common/mod.ts";
 import {
   crc32cByTables,
   openLogStore,
@@ -100,6 +101,7 @@ class Lone {
       },
     } as Partial<SegmentContext["metadata"]> as SegmentContext["metadata"];
     lone.segments = new Segments({
+      timeouts: DEFAULT_TIMEOUTS,
       random: NO_JITTER,
       nodeId: 1,
       nodeEpoch: "epoch",

@@ -4,23 +4,7 @@
  * @module
  */
 
-import { assert } from "../../../world/mod.ts";
-import { REQUEST_TIMEOUT_MS } from "../../common/mod.ts";
-
-/**
- * How long accepted records may wait without any commit before the writer ends the segment, in milliseconds. A follower
- * that may have lost records, for example in a power loss, rejects all further appends to the segment. If the remaining
- * replicas can't form a write quorum, only a new segment can accept appends.
- */
-export const STALLED_MS = 3000;
-
-/**
- * How long the local disk may stall before the writer fails its appends, in milliseconds. It is longer than
- * {@link STALLED_MS}, because a slow disk with a large backlog hasn't failed.
- */
-export const DISK_STALL_MS = 10_000;
-
-assert(STALLED_MS < REQUEST_TIMEOUT_MS, "a stall must be detected before a request times out");
+import type { FailureTimeouts } from "../../common/mod.ts";
 
 /** A snapshot of a writer's progress, in log positions. */
 export interface WriterProgress {
@@ -51,6 +35,11 @@ export class StallDetector {
   /** When the stall was first detected, or `null` if there is none. */
   sinceMs: number | null = null;
   #position = 0;
+  readonly #timeouts: FailureTimeouts;
+
+  constructor(timeouts: FailureTimeouts) {
+    this.#timeouts = timeouts;
+  }
 
   /** Returns the stall to handle, or `null`. Call it periodically while appends are pending. */
   check(progress: WriterProgress, nowMs: number): Stall | null {
@@ -67,12 +56,13 @@ export class StallDetector {
       this.sinceMs = nowMs;
       this.#position = readablePosition;
     }
+    const { diskStallMs, quorumStallMs } = this.#timeouts;
     const stalledMs = nowMs - this.sinceMs;
     const isLocalDisk = isSoleReplica || readablePosition < committedPosition;
-    if (stalledMs >= STALLED_MS && !isSoleReplica && !isSealedEarly && hasLease) {
+    if (stalledMs >= quorumStallMs && !isSoleReplica && !isSealedEarly && hasLease) {
       return { isLocalDisk, action: "sealEarly" };
     }
-    const limitMs = isLocalDisk ? DISK_STALL_MS : isSealedEarly ? 2 * STALLED_MS : STALLED_MS;
+    const limitMs = isLocalDisk ? diskStallMs : isSealedEarly ? 2 * quorumStallMs : quorumStallMs;
     if (stalledMs < limitMs) return null;
     if (isSoleReplica) this.sinceMs = null;
     return { isLocalDisk, action: isSoleReplica ? "failAppends" : "abandon" };

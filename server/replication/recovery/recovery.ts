@@ -10,7 +10,12 @@
  */
 
 import type { Logger, SharedTimers, Timer } from "../../../world/mod.ts";
-import { errorCodeOf, RejectedError, UnavailableError } from "../../common/mod.ts";
+import {
+  errorCodeOf,
+  type FailureTimeouts,
+  RejectedError,
+  UnavailableError,
+} from "../../common/mod.ts";
 import {
   type Metadata,
   openSegmentOf,
@@ -23,8 +28,6 @@ import type { Placement } from "../leader/mod.ts";
 import { emitterOf, type SegmentEvents, type SegmentTarget } from "../segment/mod.ts";
 import type { FenceResponse } from "../follower/mod.ts";
 
-/** Timeout of a fence request, in milliseconds. */
-export const FENCE_TIMEOUT_MS = 2000;
 /** How long to wait for the remaining replicas after a quorum of certain replicas has responded, in milliseconds. */
 const STRAGGLER_MS = 100;
 
@@ -48,6 +51,7 @@ export interface RecoveryDeps {
   stampMs: () => number;
   /** Timers for timeouts. */
   timers: SharedTimers;
+  timeouts: FailureTimeouts;
   logger: Logger;
   /** Called after a seal with possible data loss. `entries` is the segment's message count. */
   onMayHaveLost?: (target: SegmentTarget, sealed: { entries: number }) => void;
@@ -240,7 +244,7 @@ function fenceReplicas(
       straggler?.cancel();
       resolve([...responses]);
     };
-    const timeout = deps.timers.after(FENCE_TIMEOUT_MS, finish);
+    const timeout = deps.timers.after(deps.timeouts.fenceMs, finish);
     let straggler: Timer | undefined;
     for (const node of replicas) {
       deps.link.fence(node, target).then((response) => {

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { fake } from "../../../tests/helpers/fake.ts";
 import { SharedTimers, silentLogger } from "../../../world/mod.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
-import { RejectedError, RemoteCorruptionError } from "../../common/mod.ts";
+import { DEFAULT_TIMEOUTS, RejectedError, RemoteCorruptionError } from "../../common/mod.ts";
 import { type Command, type Metadata, openSegmentOf } from "../../metadata/mod.ts";
 import { majorityOf } from "../../../raft/mod.ts";
 import { needsRecovery } from "./failover.ts";
@@ -103,6 +103,7 @@ function metadataWith(replicas: number[]) {
 
 function recoveryOf(metadata: Metadata, link: RecoveryLink, clock: SimClock) {
   return recoverSegment({
+    timeouts: DEFAULT_TIMEOUTS,
     metadata,
     link,
     stampMs: () => clock.wallMs(),
@@ -356,7 +357,10 @@ Deno.test("recoverSegment() seals a segment whose only node had just been remove
   const timers = new SharedTimers(new SimClock());
   const parts = { metadata, link, stampMs: () => 0, timers, logger: silentLogger };
   const placeNext = () => ({ leader: 2, replicas: [2] });
-  await recoverSegment({ ...parts, placeNext }, { partition: "t", segment: 2 });
+  await recoverSegment({ ...parts, placeNext, timeouts: DEFAULT_TIMEOUTS }, {
+    partition: "t",
+    segment: 2,
+  });
   const segments = state.partitions.get("t")!.segments;
   // The segment was empty, so it isn't listed.
   assert.deepEqual(segments.map(({ count, leader }) => [count, leader]), [[5, 1], [null, 2]]);
@@ -382,7 +386,10 @@ Deno.test("recoverSegment() doesn't wait for nodes that were removed before the 
   const timers = new SharedTimers(new SimClock());
   const parts = { metadata, link, stampMs: () => 0, timers, logger: silentLogger };
   const placeNext = () => ({ leader: 1, replicas: [1] });
-  await recoverSegment({ ...parts, placeNext }, { partition: "t", segment: 2 });
+  await recoverSegment({ ...parts, placeNext, timeouts: DEFAULT_TIMEOUTS }, {
+    partition: "t",
+    segment: 2,
+  });
   assert.deepEqual(state.partitions.get("t")!.segments.map(({ count }) => count), [5, 4, null]);
 });
 

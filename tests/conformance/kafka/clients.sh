@@ -17,7 +17,6 @@ go_ready() {
 
 logs=$(mktemp -d)
 for client; do
-  may_run "$client" || continue
   case $client in
     kafkajs | platformatic) tools='node npm' ready=node_ready dir=$CACHE/node run=(node "$HERE/clients/smoke.mjs" "$client" "$bootstrap") ;;
     kafka-go) tools=go ready=go_ready dir=$CACHE/go run=(./smoke "$bootstrap") ;;

@@ -21,7 +21,6 @@ logs=$(mktemp -d)
 topic=compacted$(date +%s)
 judge=("$CACHE/venv/bin/python" "$HERE/clients/compacted.py")
 for client; do
-  may_run "$client" || continue
   codecs=all
   case $client in
     java) tools='java mvn' ready=kafka_jars dir=$CACHE run=(java -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp "$CACHE/kafka/libs/*" "$HERE/clients/Compacted.java") ;;

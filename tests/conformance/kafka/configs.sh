@@ -39,7 +39,6 @@ topics() {
 }
 
 for test; do
-  may_run "$test" || continue
   start=$SECONDS
   if "$test"; then
     report PASS "$test" $((SECONDS - start))

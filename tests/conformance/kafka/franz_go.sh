@@ -30,34 +30,19 @@ done
 binary=$CACHE/kgo-$VERSION.test
 if [ ! -x "$binary" ]; then
   source=$(go mod download -json github.com/twmb/franz-go@$VERSION | python3 -c 'import json, sys; print(json.load(sys.stdin)["Dir"])')
-  build franz-go go test -C "$source" -c -p 2 -o "$binary" ./pkg/kgo
+  build go test -C "$source" -c -p 2 -o "$binary" ./pkg/kgo
 fi
 
 logs=$(mktemp -d)
 export KGO_SEEDS=$bootstrap KGO_TEST_RF=1 KGO_TEST_RECORDS=${KGO_TEST_RECORDS:-10000} KGO_TEST_MAX_TOPIC_PARTS=3 KGO_LOG_LEVEL=${KGO_LOG_LEVEL:-none}
 
-# run LOG SECONDS TEST…: runs tests in one process, some of them concurrently.
-run() {
-  local log=$1 limit=$2
-  shift 2
-  (cd "$logs" && exec timeout -k 5 $((limit + 20)) "$binary" -test.v -test.timeout "${limit}s" \
-    -test.run "^($(echo "$@" | tr ' ' '|'))\$") >"$log" 2>&1
-}
+# One process runs all tests. A panic or a timeout aborts it, and fails each test that has no result yet.
+log=$logs/all.log
+# shellcheck disable=SC2086
+(cd "$logs" && exec timeout -k 5 920 "$binary" -test.v -test.timeout 900s -test.run "^($(echo $tests | tr ' ' '|'))\$") >"$log" 2>&1
 verdict_of() { sed -nE "s/^--- (PASS|FAIL|SKIP): $2 \(([0-9]+)\..*/\1 \2/p" "$1" | head -n 1; }
 
-wanted=
-for name in $tests; do [[ " $LEFT_OUT " = *" $name "* ]] || wanted+=" $name"; done
-limit=$((SECONDS_MAX > SECONDS ? SECONDS_MAX - SECONDS : 1))
-# shellcheck disable=SC2086
-run "$logs/all.log" $((limit < 600 ? limit : 600)) $wanted
 for name in $tests; do
-  log=$logs/all.log
-  # A panic or a timeout aborts all tests in the process. Rerun each test without a result in its own process.
-  if [ -z "$(verdict_of "$log" "$name")" ]; then
-    may_run "$name" || continue
-    log=$logs/$name.log
-    run "$log" 120 "$name"
-  fi
   verdict='' seconds=''
   read -r verdict seconds < <(verdict_of "$log" "$name")
   case ${verdict:=FAIL} in PASS) why='' ;; *) why=$log ;; esac

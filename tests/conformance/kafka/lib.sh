@@ -1,14 +1,10 @@
 # shellcheck shell=bash
-# Shared functions of the suites: result reporting, the time limit, and Kafka's command-line tools.
+# Shared functions of the suites: result reporting, installation, and Kafka's command-line tools.
 
 # Cache for downloads and builds, shared by all worktrees.
 CACHE=${CACHE:-$HOME/.cache/walrus-checks}
 KAFKA=4.4.0
 NO_LOG=org.slf4j:slf4j-nop:1.7.36
-# No test starts later than this many seconds after the script.
-SECONDS_MAX=${SECONDS_MAX:-86400}
-# Space-separated names of tests to skip.
-LEFT_OUT=${LEFT_OUT:-}
 # shellcheck disable=SC2034 # used by the suites
 HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 mkdir -p "$CACHE"
@@ -28,26 +24,8 @@ finish() {
   [ "$fail" = 0 ] && [ "$pass" -gt 0 ]
 }
 
-# may_run NAME: succeeds if the test is selected and time remains. Otherwise reports it as skipped.
-may_run() {
-  if [[ " $LEFT_OUT " = *" $1 "* ]]; then
-    report SKIP "$1" 0 'excluded'
-    return 1
-  fi
-  [ "$SECONDS" -lt "$SECONDS_MAX" ] && return
-  report SKIP "$1" 0 "not reached within $SECONDS_MAX s"
-  return 1
-}
-
-# build NAME COMMAND…: runs a setup command, until SECONDS_MAX at most. Exits the script if the command fails.
-build() {
-  local name=$1 limit=$((SECONDS_MAX > SECONDS ? SECONDS_MAX - SECONDS : 1))
-  shift
-  nice -n 10 timeout -k 5 "$limit" "$@" && return
-  may_run "$name" && exit "$NOT_INSTALLED"
-  finish
-  exit
-}
+# build COMMAND…: runs a setup command. Exits the script if the command fails.
+build() { nice -n 10 "$@" || exit "$NOT_INSTALLED"; }
 
 # missing_tool TOOL…: prints the first tool that is not installed. Fails if all are installed.
 missing_tool() {

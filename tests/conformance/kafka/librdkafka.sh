@@ -26,7 +26,7 @@ if [ ! -x "$runner" ]; then
   sed -i -E 's/(create_topic\w*\(.*), 3(, 5000)?\);/\1, -1\2);/' "$source"/tests/{0103-transactions.c,0107-topic_recreate.c,0111-delay_create_topics.cpp}
   echo "building librdkafka and its tests, once: $source/build.log"
   # shellcheck disable=SC2016
-  build librdkafka bash -c 'cd "$0" && { ./configure --disable-optimization --disable-gssapi && make -j2 libs &&
+  build bash -c 'cd "$0" && { ./configure --disable-optimization --disable-gssapi && make -j2 libs &&
     make -j2 -C tests test-runner; } >build.log 2>&1' "$source"
 fi
 
@@ -53,7 +53,6 @@ by_hand() {
 }
 
 for name in $numbers; do
-  may_run "$name" || continue
   number=${name%%:*} subtest=${name#"$number"}
   log=$logs/$name.log
   usual=$(awk -F'\t' -v n="$name" '$1 == n && $2 == "PASS" { print $3 }' "$table")

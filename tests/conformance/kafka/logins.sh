@@ -31,7 +31,6 @@ judge() {
 
 logs=$(mktemp -d)
 for client; do
-  may_run "$client" || continue
   case $client in
     kafkajs | platformatic) tools='node npm' ready=node_ready dir=$CACHE/node run=(node "$HERE/clients/login.mjs" "$client" "$bootstrap") ;;
     franz-go) tools=go ready=go_ready dir=$CACHE/go-login run=(./login "$bootstrap") ;;

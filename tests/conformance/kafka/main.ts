@@ -3,7 +3,6 @@
  *
  * | option | meaning |
  * | ------ | ------- |
- * | `--minutes N` | starts no test after N minutes, and lists the remaining ones |
  * | `--server HOST:PORT` | tests this running server instead |
  * | `--results FILE` | also writes the results as JSON |
  *
@@ -50,8 +49,6 @@ const SERVERS: Readonly<Partial<Record<SuiteName, typeof withOpenNode>>> = {
   "zones-3": (options, use) => withZones({ ...options, nodes: 3 }, use),
   "zones-6": (options, use) => withZones({ ...options, nodes: 6 }, use),
 };
-/** Suites that run only on request. On a busy host, six nodes stall long enough to lose their quorum. */
-const ONLY_BY_NAME: ReadonlySet<SuiteName> = new Set(["zones-6"]);
 const LABELS: Readonly<Record<Status, string>> = {
   passed: "PASS",
   failed: "FAIL",
@@ -71,7 +68,6 @@ interface Run {
   suite: SuiteName;
   /** The tests to run. If empty, the suite's default tests run. */
   tests: readonly string[];
-  secondsMax: number;
 }
 
 const results: TestResult[] = [];
@@ -102,13 +98,13 @@ function logTailOf(why: string): string[] {
 
 /** Runs a suite's script, and records its results. */
 async function runSuite(
-  { suite, tests, secondsMax }: Run,
+  { suite, tests }: Run,
   { address, environment }: Omit<Server, "isRunning">,
 ): Promise<void> {
   const [script, ...byDefault] = SCRIPTS[suite];
   const child = new Deno.Command("bash", {
     args: [`${import.meta.dirname}/${script}`, address, ...tests.length > 0 ? tests : byDefault],
-    env: { ...environment, SECONDS_MAX: `${Math.round(secondsMax)}` },
+    env: environment,
     stdin: "null",
     stdout: "piped",
   }).spawn();
@@ -148,28 +144,21 @@ async function runWithServer(run: Run): Promise<void> {
 const { positionals: [suite, ...tests], values } = parseArgs({
   allowPositionals: true,
   options: {
-    minutes: { type: "string", default: "1440" },
     server: { type: "string" },
     results: { type: "string" },
   },
 });
-const suites = SUITES.filter((name) =>
-  suite === undefined ? !ONLY_BY_NAME.has(name) : name === suite
-);
-if (suites.length === 0 || !(Number(values.minutes) > 0)) {
-  console.error(`usage: deno task test:kafka [${SUITES.join("|")} [TEST…]] [--minutes N]`);
+const suites = SUITES.filter((name) => suite === undefined || name === suite);
+if (suites.length === 0) {
+  console.error(`usage: deno task test:kafka [${SUITES.join("|")} [TEST…]]`);
   Deno.exit(2);
 }
-const endMs = performance.now() + Number(values.minutes) * 60_000;
 for (const suite of suites) {
   console.log(`== ${suite}`);
-  const run = { suite, tests, secondsMax: (endMs - performance.now()) / 1000 };
+  const run = { suite, tests };
   const missing = whyNotInstalled("bash", ...suite === "logins" ? ["openssl"] : []);
   if (missing !== null) record(suite, { name: suite, status: "skipped", why: missing });
-  else if (run.secondsMax <= 0) {
-    const why = `not started within ${values.minutes} minutes`;
-    record(suite, { name: `the suite ${suite}`, status: "not run", why });
-  } else if (values.server === undefined) await runWithServer(run);
+  else if (values.server === undefined) await runWithServer(run);
   else await runSuite(run, { address: values.server, environment: {} });
 }
 if (values.results !== undefined) await Deno.writeTextFile(values.results, JSON.stringify(results));

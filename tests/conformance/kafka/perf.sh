@@ -70,7 +70,6 @@ uptime | sed 's/.*load/load/'
 produce 'produce, one record per batch' 2000 batch.size=0 linger.ms=0 buffer.memory=8192
 produce 'produce, batch.size 64k, linger 5' 100000 batch.size=65536 linger.ms=5 buffer.memory=1048576
 
-may_run consume || { finish; exit; }
 cpu=$(server_cpu)
 start=$SECONDS # reads what the run above wrote
 line=$(tool ConsumerPerformance --bootstrap-server "$bootstrap" --topic "$topic" --num-records "$records" --hide-header 2>&1 | tail -n 1)

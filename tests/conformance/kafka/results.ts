@@ -95,10 +95,7 @@ export function judge(
       why: `PASSED UNEXPECTEDLY: listed in EXPECTED because it: ${expected.why}`,
     };
   }
-  if (verdict === "SKIP" && why.startsWith("not reached within ")) {
-    return { status: "not run", why };
-  }
-  if (verdict === expected?.verdict) return { status: "skipped", why: expected.why };
+  if (verdict === expected?.verdict) return { status: "skipped", why: `expected: ${expected.why}` };
   if (verdict === "SKIP" && ACCEPTED_SKIP.test(why)) return { status: "skipped", why };
   return { status: "failed", why: verdict === "SKIP" ? `skipped unexpectedly: ${why}` : why };
 }

@@ -31,7 +31,6 @@ Deno.test("judge() reports unexpected failures and skips as failed", () => {
 Deno.test("judge() never counts a skipped test as passed", () => {
   const reasons: [string, string][] = [
     ["go is not installed", "skipped"],
-    ["not reached within 60 s", "not run"],
     ["can't be installed here: x.setup", "skipped"],
     ["", "failed"],
   ];
@@ -42,7 +41,7 @@ Deno.test("judge() never counts a skipped test as passed", () => {
 
 Deno.test("judge() uses the reason from the table, and reports unexpected passes", () => {
   const failed = judgeLine("librdkafka", "FAIL  0019_list_groups      7s  assertion (0019.log)");
-  assert.deepEqual(failed, { status: "skipped", why: "needs groups" });
+  assert.deepEqual(failed, { status: "skipped", why: "expected: needs groups" });
   const subtest = judgeLine("librdkafka", "FAIL  0081_admin:Groups      7s  assertion");
   assert.equal(subtest.status, "skipped");
   const passed = judgeLine("librdkafka", "PASS  0019_list_groups      7s  ");

@@ -10,6 +10,7 @@ import { WalrusClient } from "../../../client/mod.ts";
 import type { AclBinding } from "../../../server/protocols/http/api.ts";
 import { inFolder } from "../../helpers/world/mod.ts";
 import { makeCertificates } from "../../cluster/certificates.ts";
+import { LONG_FAILURE_TIMEOUT } from "../../cluster/running_cluster.ts";
 import { usersBy } from "../../helpers/users.ts";
 
 /** Initial rebalance delay. Shorter than the default, but consumers that start together still share one rebalance. */
@@ -157,6 +158,7 @@ export async function withZones<T>(
 
 function settingsOf({ partitions }: ServerOptions): Record<string, string> {
   return {
+    ...LONG_FAILURE_TIMEOUT,
     WALRUS_AUTO_CREATE_TOPICS_ENABLE: `${partitions > 0}`,
     WALRUS_NUM_PARTITIONS: `${partitions || 1}`,
     WALRUS_GROUP_INITIAL_REBALANCE_DELAY_MS: `${GROUP_DELAY_MS}`,

@@ -8,7 +8,6 @@ need java javac mvn
 dir=$CACHE/streams-$KAFKA
 maven_jars "$dir" "org.apache.kafka:kafka-streams:$KAFKA" "$NO_LOG" >&2 || exit "$NOT_INSTALLED"
 nice -n 10 javac -cp "$dir/libs/*" -d "$dir/classes" "$HERE/clients/Words.java" || exit 2
-may_run streams || { finish; exit; }
 name=streams-$(date +%s%N)
 logs=$(mktemp -d)
 find "$HERE/../../../docs" -name '*.md' -exec cat {} + >"$logs/text"

@@ -16,7 +16,6 @@ go_ready() {
 
 logs=$(mktemp -d)
 for test; do
-  may_run "$test" || continue
   case $test in
     *-kafkajs | *-platformatic) tools='node npm' ready=(node_ready) dir=$CACHE/node ;;
     *-kafka-go) tools=go ready=(go_ready) dir=$CACHE/go-committed ;;

@@ -14,7 +14,6 @@ trap 'rm -r "$classes"' EXIT
 nice -n 10 javac -proc:none -cp "$libs" -d "$classes" "$HERE/clients/Workers.java" || exit 2
 
 for scenario; do
-  may_run "$scenario" || continue
   start=$SECONDS verdict=PASS
   result=$(timeout 900 java -Xmx256m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 "-DidleMs=${IDLE_MS:-120000}" \
     -cp "$classes:$libs" Workers "$bootstrap" "$scenario") || verdict=FAIL

@@ -17,7 +17,6 @@ go_ready() {
 logs=$(mktemp -d)
 judge=("$CACHE/venv/bin/python" "$HERE/clients/zones.py")
 for client; do
-  may_run "$client" || continue
   case $client in
     java) tools='java mvn' ready=kafka_jars zone=a run=(java -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp "$CACHE/kafka/libs/*" "$HERE/clients/Zones.java") ;;
     franz-go) tools=go ready=go_ready zone=b run=("$CACHE/go-zones/zones") ;;

@@ -5,6 +5,7 @@
  */
 
 import { fake } from "../fake.ts";
+import { DEFAULT_TIMEOUTS } from "../../../server/common/mod.ts";
 import type { LogStore, RecordBatch } from "../../../storage/mod.ts";
 import { simulatedStore } from "../storage/mod.ts";
 import type { SimClock, SimDrive } from "../../sim/world/mod.ts";
@@ -57,6 +58,7 @@ export async function openWriter(
     leases: { isValid: true } as Leases,
     leadershipChecks: { request: () => CONFIRMED },
     clock,
+    timeouts: DEFAULT_TIMEOUTS,
     meter: fake<AppendMeter>({ add: () => {} }),
     diskSpace: {
       isFull: false,

@@ -13,6 +13,7 @@ import {
   type Random,
   silentLogger,
 } from "../../../world/mod.ts";
+import { DEFAULT_TIMEOUTS } from "../../../server/common/mod.ts";
 import { RealClock, RealNetwork, RealRandom } from "../../../world/real/mod.ts";
 import { SeededRandom, SimClock, SimNetwork } from "../../sim/world/mod.ts";
 import type { Admit, NodeIdentity } from "../../../server/rpc/handshake.ts";
@@ -150,6 +151,7 @@ export async function startNode(
     keys: options.keys ?? keysOf("secret"),
     admit: options.admit ?? (() => ({ ok: true })),
     maxBodyBytes: options.maxBodyBytes,
+    connectionTimeoutMs: DEFAULT_TIMEOUTS.connectionMs,
   };
   const peers = new Peers(shared);
   const server = await RpcServer.listen({

@@ -44,4 +44,5 @@ export const TINY_LIMITS: StorageLimits = {
   coldDeadBytesMin: 128,
   recoveryProbeBytes: 256,
   zeroAheadBytes: 8 * KIB,
+  stallMs: 1000,
 };

@@ -7,6 +7,6 @@
 export * from "./connected_ends.ts";
 export * from "./faulty_volume.ts";
 export * from "./skippable.ts";
-export * from "./time_budget.ts";
+export * from "./test_effort.ts";
 export * from "./temporary_folder.ts";
 export * from "./s3_server.ts";

@@ -15,14 +15,13 @@
 import assert from "node:assert/strict";
 import { sleep } from "../../../world/mod.ts";
 import { keyedBatch } from "../../helpers/records/mod.ts";
-import { testEffort } from "../../helpers/world/time_budget.ts";
+import { testSeeds } from "../../helpers/world/test_effort.ts";
 import { SeededRandom, type SimObject } from "../world/mod.ts";
 import { BackedUpSite } from "./backed_up_site.ts";
 import { ORDERS } from "./clients.ts";
 import { drawBucketShape } from "./shape.ts";
 import { GuaranteeViolationError, Site } from "./site.ts";
 
-const SEEDS = Math.ceil(6 * testEffort());
 const HARMS_PER_SEED = 3;
 const EVERY_MS = 250;
 /** Time for the backup status to propagate from the planner to the other nodes, in milliseconds. */
@@ -187,7 +186,7 @@ class CorruptedSite extends BackedUpSite {
   }
 }
 
-for (let seed = 0; seed < SEEDS; seed++) {
+for (const seed of testSeeds(6)) {
   Deno.test(`Random bucket corruption, seed ${seed}: a restore is complete whenever check passes`, async () => {
     const site = new CorruptedSite(seed);
     try {

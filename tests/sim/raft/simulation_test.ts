@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { seedsFrom, withinTime } from "../../helpers/world/mod.ts";
+import { testSeeds } from "../../helpers/world/mod.ts";
 import { simulate } from "./mod.ts";
 
 function replay(seed: number): string {
@@ -9,8 +9,7 @@ function replay(seed: number): string {
 Deno.test("simulate() finds no violated invariant, and groups recover from all faults", () => {
   const total = { steps: 0, acknowledged: 0, reads: 0, crashes: 0, changes: 0, chunks: 0 };
   let seeds = 0;
-  const budget = { what: "simulated Raft groups", atLeast: 100, seconds: 10 };
-  for (const seed of withinTime(seedsFrom(0), budget)) {
+  for (const seed of testSeeds(200)) {
     try {
       const result = simulate({ seed });
       total.steps += result.steps;
@@ -31,8 +30,7 @@ Deno.test("simulate() finds no violated invariant, and groups recover from all f
 });
 
 Deno.test("simulate() produces an identical transcript for the same seed", () => {
-  const budget = { what: "simulated Raft groups twice", atLeast: 3, seconds: 1 };
-  for (const seed of withinTime(seedsFrom(0), budget)) {
+  for (const seed of testSeeds(5)) {
     const transcripts = [0, 1].map(() => {
       const lines: string[] = [];
       simulate({ seed, onLine: (line) => lines.push(line) });

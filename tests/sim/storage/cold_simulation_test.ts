@@ -1,22 +1,20 @@
 import assert from "node:assert/strict";
-import { seedsFrom, withinTime } from "../../helpers/world/mod.ts";
+import { testSeeds } from "../../helpers/world/mod.ts";
 import { runSeeds, type SimulationOptions, StoreSimulation } from "./mod.ts";
 
 const SEALS: SimulationOptions = { withErasure: true, withSeals: true };
 
-async function tryStores(seconds: number, faults: SimulationOptions): Promise<void> {
-  const what = `simulated stores with cold logs (${Object.keys(faults).join(", ")})`;
-  const budget = { what, atLeast: 5 * seconds, seconds };
-  await runSeeds(withinTime(seedsFrom(), budget), { ...SEALS, ...faults });
+async function tryStores(count: number, faults: SimulationOptions): Promise<void> {
+  await runSeeds(testSeeds(count), { ...SEALS, ...faults });
 }
 
 Deno.test("LogStore upholds its guarantees with cold logs, power losses and corrupt copies", async () => {
-  await tryStores(3, { withCorruptCheckpoint: true });
+  await tryStores(45, { withCorruptCheckpoint: true });
 });
 
 Deno.test("LogStore upholds its guarantees with cold logs on a failing or full disk", async () => {
-  await tryStores(2, { withFailingDisk: true });
-  await tryStores(2, { withFullDisk: true, withRefusedChanges: true, withRefusedWrites: true });
+  await tryStores(30, { withFailingDisk: true });
+  await tryStores(30, { withFullDisk: true, withRefusedChanges: true, withRefusedWrites: true });
 });
 
 Deno.test("StoreSimulation restarts stores that have cold logs", async () => {

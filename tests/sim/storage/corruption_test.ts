@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { withinTime } from "../../helpers/world/mod.ts";
+import { testEffort } from "../../helpers/world/mod.ts";
 import { type Corruption, runCorruptionTrials, type SmallStoreEnd } from "./mod.ts";
 
 // The full set of trials takes ten minutes: `deno run -A tests/sim/storage/corruption_main.ts --all-bits`. With `--all`
@@ -17,8 +17,8 @@ const RUNS: [SmallStoreEnd, Corruption["kind"]][] = [
 for (const [end, kind] of RUNS) {
   const what = kind === "flip" ? "flipped bits" : "truncated files";
   Deno.test(`LogStore has no silent data loss from ${what} in a small store (${end})`, async () => {
-    const budget = { what: `damages (${kind}, ${end})`, atLeast: 600, seconds: 3 };
-    const select = (damages: Iterable<Corruption>) => withinTime(damages, budget);
+    const select = (damages: Iterable<Corruption>) =>
+      Iterator.from(damages).take(600 * testEffort());
     const { whole, cut, unreadable, refused } = await runCorruptionTrials({ end, kind, select });
     if (kind === "cut") return assert(whole > 20 && refused > 20, `${whole}, ${refused}`);
     // Each outcome must occur, or the store lacks an example of some structure. The rarest covers 74 of 15,500 bytes.

@@ -1,46 +1,43 @@
-import { seedsFrom, withinTime } from "../../helpers/world/mod.ts";
+import { testSeeds } from "../../helpers/world/mod.ts";
 import { runSeeds, type SimulationOptions } from "./mod.ts";
 
-/** Simulates stores with these faults for some seconds. Runs at least five stores per second. */
-async function tryStores(seconds: number, options: SimulationOptions): Promise<void> {
-  const faults = Object.keys(options).join(", ");
-  const budget = { what: `simulated stores (${faults})`, atLeast: 5 * seconds, seconds };
-  await runSeeds(withinTime(seedsFrom(), budget), options);
+async function tryStores(count: number, options: SimulationOptions): Promise<void> {
+  await runSeeds(testSeeds(count), options);
 }
 
 Deno.test("LogStore upholds its guarantees when syncs fail and processes restart", async () => {
-  await tryStores(4, { withFailingDisk: true });
+  await tryStores(60, { withFailingDisk: true });
 });
 
 Deno.test("LogStore upholds its guarantees on a disk that is sometimes full", async () => {
-  await tryStores(4, { withFullDisk: true });
+  await tryStores(60, { withFullDisk: true });
 });
 
 Deno.test("LogStore upholds its guarantees when any write may run out of space", async () => {
   const options = { withFullDisk: true, withRefusedWrites: true };
-  await tryStores(1, options);
+  await tryStores(15, options);
 });
 
 Deno.test("LogStore upholds its guarantees when logs are truncated, trimmed and deleted on a full disk", async () => {
   const options = { withRefusedChanges: true, withRefusedWrites: true };
-  await tryStores(1, { ...options, withFullDisk: true });
-  await tryStores(1, { ...options, withFailingDisk: true });
+  await tryStores(15, { ...options, withFullDisk: true });
+  await tryStores(15, { ...options, withFailingDisk: true });
 });
 
 Deno.test("LogStore upholds its guarantees on a full and failing disk", async () => {
-  await tryStores(2, { withFullDisk: true, withFailingDisk: true });
+  await tryStores(30, { withFullDisk: true, withFailingDisk: true });
 });
 
 Deno.test("LogStore upholds its guarantees when one of its two checkpoints is corrupt", async () => {
   const options = { withCorruptCheckpoint: true };
-  await tryStores(1, options);
-  await tryStores(2, { ...options, withFullDisk: true });
+  await tryStores(15, options);
+  await tryStores(30, { ...options, withFullDisk: true });
 });
 
 Deno.test("LogStore upholds its guarantees during erasure, and no file contains erased records", async () => {
-  await tryStores(3, { withErasure: true, withCorruptCheckpoint: true });
-  await tryStores(1, { withErasure: true, withFailingDisk: true });
-  await tryStores(1, { withErasure: true, withFullDisk: true, withRefusedChanges: true });
+  await tryStores(45, { withErasure: true, withCorruptCheckpoint: true });
+  await tryStores(15, { withErasure: true, withFailingDisk: true });
+  await tryStores(15, { withErasure: true, withFullDisk: true, withRefusedChanges: true });
 });
 
 Deno.test("LogStore upholds its guarantees with the regression seeds", async () => {

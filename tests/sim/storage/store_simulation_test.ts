@@ -1,18 +1,17 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import type { Disk } from "../../../world/mod.ts";
-import { seedsFrom, withinTime } from "../../helpers/world/mod.ts";
+import { testSeeds } from "../../helpers/world/mod.ts";
 import { firstFailure, runSeeds, StoreSimulation } from "./mod.ts";
 import { withMethods } from "../../helpers/storage/mod.ts";
 
 // Other faults are in store_simulation_faults_test.ts, so that both files run in parallel.
 Deno.test("LogStore upholds its guarantees under random operations and crashes", async () => {
-  await runSeeds(withinTime(seedsFrom(), { what: "simulated stores", atLeast: 40, seconds: 8 }));
+  await runSeeds(testSeeds(150));
 });
 
 Deno.test("LogStore upholds its guarantees when every log writes to its own extents", async () => {
-  const budget = { what: "simulated stores without shared frames", atLeast: 10, seconds: 2 };
-  await runSeeds(withinTime(seedsFrom(), budget), { limits: { extentWriteBytesMin: 0 } });
+  await runSeeds(testSeeds(20), { limits: { extentWriteBytesMin: 0 } });
 });
 
 Deno.test("StoreSimulation is deterministic for a given seed", async () => {

@@ -3,8 +3,8 @@ import { basename } from "node:path";
 import { inFolder } from "../helpers/world/mod.ts";
 import type { TestResult } from "./results.ts";
 import { runStep } from "./step.ts";
-import { unitFiles } from "./suites.ts";
-import { groupStep, unitSteps } from "./unit_tests.ts";
+import { unitFiles } from "./test_files.ts";
+import { groupStep, unitPhase } from "./phases.ts";
 
 /** Runs test files with these sources as one group. Each file is named after its index. */
 function resultsOf(...sources: string[]): Promise<TestResult[]> {
@@ -20,12 +20,12 @@ function lineOf({ file, name, status }: TestResult): string {
   return `${basename(file)} | ${basename(name)} | ${status}`;
 }
 
-Deno.test("unitSteps() runs each unit test file once, and a file that measures memory alone", () => {
+Deno.test("unitPhase() runs each unit test file once, and a file that measures memory alone", () => {
   const files = unitFiles();
-  const steps = unitSteps(files);
+  const { steps } = unitPhase(files);
   const scheduled = steps.flatMap(({ args }) => args.filter((arg) => /_test\.tsx?$/.test(arg)));
   assert.deepEqual(scheduled.sort(), files);
-  assert.ok(files.includes("tests/runner/unit_tests_test.ts"));
+  assert.ok(files.includes("tests/runner/phases_test.ts"));
   assert.ok(steps.some(({ file }) => file === "cli/garbage_collector_test.ts"));
 });
 

@@ -1,0 +1,64 @@
+/**
+ * The timeouts that decide when a node, a connection or a disk has failed (docs/internals/failure-detection.md). All are
+ * multiples of the setting `failure.timeout.ms`, so they keep their order.
+ *
+ * ⛔ Safety never depends on them. They only decide when a failover starts.
+ *
+ * @module
+ */
+
+/** Default and minimum of `failure.timeout.ms`. It spans several heartbeats, which nodes send every 250 ms. */
+export const FAILURE_TIMEOUT_MS_DEFAULT = 1000;
+/** Maximum of `failure.timeout.ms`. It is below the default of `repair.after.ms`. */
+export const FAILURE_TIMEOUT_MS_MAX = 30_000;
+
+/** The failure timeouts of a node, in milliseconds, from the shortest to the longest. */
+export interface FailureTimeouts {
+  /** Minimum time without contact after which the Raft leader is replaced. */
+  readonly raftLeaderMs: number;
+  /** Time without contact after which a node's segments fail over, unless its process is only paused. */
+  readonly failoverMs: number;
+  /** Duration of the leader lease after the last contact with a Raft quorum. */
+  readonly leaseMs: number;
+  /** Length of a process pause that puts a node on probation. Its next pause is then limited to `failoverMs`. */
+  readonly longPauseMs: number;
+  /** Timeout for a peer to accept a connection, complete a handshake, or send anything on an open connection. */
+  readonly connectionMs: number;
+  /** Timeout of a fence request. */
+  readonly fenceMs: number;
+  /** Maximum tolerated process pause. */
+  readonly processPauseMs: number;
+  /**
+   * How long accepted records may wait without any commit before the writer ends the segment. A follower that may have
+   * lost records, for example in a power loss, rejects all further appends to the segment. If the remaining replicas
+   * can't form a write quorum, only a new segment can accept appends.
+   */
+  readonly quorumStallMs: number;
+  /** How long the local disk may stall before the writer fails its appends. A slow disk with a backlog hasn't failed. */
+  readonly diskStallMs: number;
+  /**
+   * Failover timeout for a node that is still in contact, but can't lead: it has one-way connectivity, acknowledges no
+   * Raft entries, or has announced that it is unavailable. It is longer than a controlled shutdown takes.
+   */
+  readonly unusableMs: number;
+}
+
+/** Returns the timeouts for a value of `failure.timeout.ms`. */
+export function failureTimeoutsOf(failureTimeoutMs: number): FailureTimeouts {
+  const times = (factor: number) => Math.round(factor * failureTimeoutMs);
+  return {
+    raftLeaderMs: times(0.5),
+    failoverMs: times(1),
+    leaseMs: times(1.5),
+    longPauseMs: times(1.5),
+    connectionMs: times(2),
+    fenceMs: times(2),
+    processPauseMs: times(2.5),
+    quorumStallMs: times(3),
+    diskStallMs: times(10),
+    unusableMs: times(10),
+  };
+}
+
+/** The timeouts of a node with default settings. */
+export const DEFAULT_TIMEOUTS: FailureTimeouts = failureTimeoutsOf(FAILURE_TIMEOUT_MS_DEFAULT);

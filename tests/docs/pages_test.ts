@@ -1,0 +1,102 @@
+import assert from "node:assert/strict";
+import { dirname } from "node:path";
+import { fileURLToPath } from "node:url";
+import { normalizePath, readSourceTree } from "../lint_rules/mod.ts";
+import { DOCUMENTED_STEPS } from "../runner/gate.ts";
+import { blocksOf } from "./doc_blocks.ts";
+import { GUIDE_SESSIONS, KAFKA_PAGES, SESSIONS } from "./sessions.ts";
+
+const ROOT = fileURLToPath(new URL("../..", import.meta.url));
+/** The text of each Markdown file, by path. */
+const TEXTS = new Map(
+  (await readSourceTree(ROOT)).filter(({ path }) => path.endsWith(".md"))
+    .map(({ path, text }) => [path, text]),
+);
+const PAGES = new Map(
+  TEXTS.entries().filter(([path]) => /^(docs\/|(spec\/)?README|CONTRIBUTING)/.test(path)),
+);
+/** A longer page has more than one topic. Generated pages may be longer. */
+const PAGE_LINES_MAX = 260;
+
+Deno.test("Each page with commands is run by a test", () => {
+  const run = [...KAFKA_PAGES, ...[...SESSIONS, ...GUIDE_SESSIONS].flatMap(({ pages }) => pages)];
+  const hasCommands = (text: string) =>
+    blocksOf(text).some(({ kind }) => !["other", "not-run", "run-by", "file"].includes(kind));
+  const left = PAGES.entries().filter(([path, text]) => hasCommands(text) && !run.includes(path));
+  assert.deepEqual(left.map(([path]) => path).toArray(), []);
+});
+
+Deno.test("Pages are short", () => {
+  const long = PAGES.entries().filter(([, text]) =>
+    text.split("\n").length > PAGE_LINES_MAX && !text.includes("<!-- Generated")
+  );
+  assert.deepEqual(long.map(([path]) => path).toArray(), []);
+});
+
+Deno.test("The gate runs the commands that documents mark with `run-by:`", () => {
+  const commands = DOCUMENTED_STEPS.map(({ args }) => args.join(" "));
+  for (const [path, page] of PAGES) {
+    for (const { kind, detail, text, line } of blocksOf(page)) {
+      if (kind !== "run-by") continue;
+      assert.equal(detail, ".ci/run", `${path}:${line}`);
+      for (const command of text.trim().split("\n")) {
+        const words = /\bdeno(?:@\S+)? (.+)$/.exec(command)?.[1] ?? "";
+        assert.ok(commands.includes(words), `${path}:${line}: ${command}`);
+      }
+    }
+  }
+});
+
+Deno.test("Documents name only files and folders that exist", async () => {
+  const gone: string[] = [];
+  for (const [path, text] of PAGES) {
+    for (const [, name] of text.matchAll(/`([a-z_.]+\/[\w./-]*?(?:\/|\.[a-z]{2,4}))`/g)) {
+      if (/^(data|dist)\//.test(name!)) continue; // created by the document's commands
+      const isThere = await Deno.stat(`${ROOT}${name}`).then(() => true, () => false);
+      if (!isThere) gone.push(`${path}: ${name}`);
+    }
+  }
+  assert.deepEqual(gone, []);
+});
+
+Deno.test("Documents name only functions and classes that the file before them has", async () => {
+  const wrong: string[] = [];
+  for (const [path, text] of PAGES) {
+    for (const [, file, name] of text.matchAll(/`([\w/]+\.ts)`\s`([\w.]+)`/g)) {
+      const code = await Deno.readTextFile(`${ROOT}${file}`).catch(() => "");
+      const isThere = name!.split(".").every((word) => new RegExp(`\\b${word}\\b`).test(code));
+      if (!isThere) wrong.push(`${path}: ${file} ${name}`);
+    }
+  }
+  assert.deepEqual(wrong, []);
+});
+
+Deno.test("Links between documents lead somewhere", async () => {
+  const broken: string[] = [];
+  for (const [path, text] of TEXTS) {
+    for (const [, file, title] of text.matchAll(/\]\((?!https?:)([^)\s#]*)#?([^)\s]*)\)/g)) {
+      const target = file === "" ? path : normalizePath(`${dirname(path)}/${file}`);
+      const isThere = await Deno.stat(`${ROOT}${target}`).then(() => true, () => false);
+      if (isThere && (title === "" || titlesIn(TEXTS.get(target) ?? "").includes(title!))) continue;
+      broken.push(`${path}: ${file}${title === "" ? "" : `#${title}`}`);
+    }
+  }
+  assert.deepEqual(broken, []);
+});
+
+/** The names by which links find the titles of a document. */
+function titlesIn(markdown: string): string[] {
+  return [...markdown.matchAll(/^#+ (.+)$/gm)].map(([, title]) =>
+    title!.toLowerCase().replaceAll(/[^\p{L}\d _-]/gu, "").replaceAll(" ", "-")
+  );
+}
+
+Deno.test("blocksOf() rejects unknown info strings", () => {
+  for (const info of ["sh not-run", "sh runby: x", "text file", "sh terminal", "ts output"]) {
+    assert.throws(() => blocksOf(`\`\`\`${info}\nx\n\`\`\`\n`), /info string/, info);
+  }
+  assert.deepEqual(blocksOf("```sh\na\n```\n\n```ts ignore\nb\n```\n").map(({ kind }) => kind), [
+    "run",
+    "other",
+  ]);
+});

@@ -1,0 +1,163 @@
+/**
+ * The parts of `deno task nightly`: all tests that the gate omits. Each part takes at most 15 minutes on two cores.
+ *
+ * @module
+ */
+
+import { existsSync } from "node:fs";
+import { PLANTED_BUGS } from "../sim/planted_bugs.ts";
+import { EXECUTABLE_STEPS } from "./gate.ts";
+import {
+  fileStep,
+  onAllCpus,
+  oneByOne,
+  type Phase,
+  simulationPhase,
+  taskStep,
+  unitPhase,
+} from "./phases.ts";
+import { ROOT, type Step } from "./step.ts";
+import { clusterFiles, PLANTED_BUGS_FILE, simulationFiles, unitFiles } from "./test_files.ts";
+
+/** One part of the nightly run. */
+export interface Part {
+  /** What the part tests, and so which changes need it. */
+  readonly summary: string;
+  readonly phases: () => Phase[];
+  /** The default of `WALRUS_TEST_EFFORT`. Default: 1. */
+  readonly effort?: number;
+  /** Whether tests may be skipped for any reason. */
+  readonly allowsSkips?: boolean;
+  readonly prepare?: () => void;
+}
+
+/** A directory that contains only `deno`. */
+const ONLY_DENO = `${ROOT}.cache/only-deno`;
+const DEMO_DATA = "../shared/data/loghub";
+/** The planted bugs are divided among this many parts. */
+const BUG_PARTS = 2;
+
+/** All parts, by name. */
+export const PARTS: Readonly<Record<string, Part>> = {
+  properties: {
+    summary: "the unit tests, with new seeds",
+    phases: () => [unitPhase(unitFiles())],
+    effort: 5,
+  },
+  seeds: {
+    summary: "the simulations, with new and more seeds",
+    phases: () => [simulationPhase(simulationFiles())],
+    effort: 3,
+  },
+  ...Object.fromEntries(Array.from({ length: BUG_PARTS }, (_, i) => [`bugs-${i + 1}`, bugPart(i)])),
+  failover: filePart("kills, pauses, restarts and network partitions of real nodes", [
+    ...clusterFiles("restart", "paused_node", "network_partition", "conformance", "membership"),
+    ...clusterFiles("accept_loss", "rolling_upgrade", "metrics", "client_kills", "groups"),
+  ]),
+  disks: filePart("power cuts, and full, corrupt, missing or rolled-back disks", [
+    ...clusterFiles("power_cut", "full_disk", "corrupt_disk", "missing_disk"),
+    ...clusterFiles("rolled_back_directory", "trim", "erasure", "segment_cost"),
+  ]),
+  features: filePart("transactions, queues, backups and tiered storage on real nodes", [
+    ...clusterFiles("transaction_kills", "http_transactions", "hanging_transactions"),
+    ...clusterFiles("queue_kills", "delays"),
+    ...clusterFiles("restore", "tiered_storage", "backup_misconfiguration", "check_bucket"),
+  ]),
+  protocols: filePart("ports, logins, proxies, bad clients and the web console", [
+    ...clusterFiles("one_port", "mixed_protocols", "batch", "partitions", "listeners", "serve"),
+    ...clusterFiles("access", "users", "secret_rotation", "inter_node_port", "proxy"),
+    ...clusterFiles("bad_clients", "http_fuzz"),
+    "tests/console/proxy_test.ts",
+    "tests/console/worker_test.ts",
+  ]),
+  docs: filePart("the commands in all documents", [
+    "tests/docs/docs_test.ts",
+    "tests/docs/guides_test.ts",
+    "tests/docs/quickstart_test.ts",
+  ]),
+  executable: {
+    summary: "the executable, the demo and the benchmark tool",
+    phases: () => [oneByOne(
+      ...EXECUTABLE_STEPS,
+      demoStep("demo", {}),
+      demoStep("demo of the executable", {
+        WALRUS_EXECUTABLE: "dist/walrus",
+        WALRUS_DISABLE_IO_URING: "1",
+      }),
+      ...["packaging/executable_test.ts", ...clusterFiles("compare")].map(fileStep),
+    )],
+  },
+  "kafka-clients": kafkaPart(["clients", "compacted", "logins", "transactions", "zones-3"]),
+  "kafka-suites": kafkaPart(["franz-go", "librdkafka"]),
+  "kafka-tools": kafkaPart(["configs", "workers", "streams", "perf", "zones-6"]),
+  "only-deno": {
+    summary: "the tests on a host without the native shim or any other program",
+    prepare: hideOtherPrograms,
+    // Tests look for the Kafka clients and S3 servers in `CACHE`.
+    phases: () => [oneByOne(
+      ...["test", "test:cluster"].map((task) => ({
+        ...taskStep(task),
+        environment: { PATH: ONLY_DENO, CACHE: `${ONLY_DENO}/cache` },
+      })),
+    )],
+    allowsSkips: true,
+  },
+  "tlc-replication": modelPart("spec/Walrus.tla", ["replication"]),
+  "tlc-features": modelPart("the other TLA+ modules", [
+    "bucket",
+    "claims",
+    "compaction",
+    "high_watermark",
+    "queue",
+    "queue_log",
+    "transactions",
+  ]),
+};
+
+function filePart(summary: string, files: readonly string[]): Part {
+  return { summary, phases: () => [oneByOne(...files.map(fileStep))] };
+}
+
+function kafkaPart(suites: readonly string[]): Part {
+  const steps = suites.map((suite) => taskStep(`test:kafka ${suite}`));
+  return { summary: `Kafka suites: ${suites.join(", ")}`, phases: () => [oneByOne(...steps)] };
+}
+
+function modelPart(what: string, folders: readonly string[]): Part {
+  const steps = folders.map((folder) => taskStep(`spec --jobs=2 ${folder}`, "exit code"));
+  return { summary: `TLC on the models of ${what}`, phases: () => [oneByOne(...steps)] };
+}
+
+/** Each part has two shards, which run concurrently. */
+function bugPart(part: number): Part {
+  const shards = 2 * BUG_PARTS, step = fileStep(PLANTED_BUGS_FILE);
+  const shardStep = (shard: number): Step => ({
+    ...step,
+    name: `planted bugs, shard ${shard + 1} of ${shards}`,
+    args: [...step.args, "--", ...Object.keys(PLANTED_BUGS).filter((_, i) => i % shards === shard)],
+    // A search must find its bug with the default seeds.
+    environment: { WALRUS_TEST_SEED: "1", WALRUS_TEST_EFFORT: "1" },
+  });
+  return {
+    summary: `the search for planted bugs, ${part + 1} of ${BUG_PARTS}`,
+    phases: () => [onAllCpus(shardStep(2 * part), shardStep(2 * part + 1))],
+  };
+}
+
+/** Uses the real log files, if they are available. Without arguments the demo uses the source files. */
+function demoStep(name: string, environment: Record<string, string>): Step {
+  const entries = existsSync(ROOT + DEMO_DATA) ? [...Deno.readDirSync(ROOT + DEMO_DATA)] : [];
+  const files = entries.map(({ name }) => `${DEMO_DATA}/${name}`).filter((path) =>
+    path.endsWith(".log")
+  );
+  return { name, args: ["task", "demo", ...files.sort()], report: "exit code", environment };
+}
+
+/** Creates {@link ONLY_DENO}, and deletes the shim. The next process with a C compiler builds it again. */
+function hideOtherPrograms(): void {
+  for (const folder of [ONLY_DENO, `${ROOT}ffi/build`]) {
+    if (existsSync(folder)) Deno.removeSync(folder, { recursive: true });
+  }
+  Deno.mkdirSync(ONLY_DENO, { recursive: true });
+  Deno.symlinkSync(Deno.execPath(), `${ONLY_DENO}/deno`);
+}
