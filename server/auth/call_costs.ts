@@ -105,7 +105,7 @@ export const BROKER_COSTS: Costs<Broker> = {
 
 /** Costs of each nested object of calls. */
 export const COMPONENT_COSTS: { [Name in keyof BrokerComponents]: Costs<Broker[Name]> } = {
-  partitions: free("allOf", "onlyOf", "isKnown", "forConnection", "forKey"),
+  partitions: free("allOf", "onlyOf", "isKnown", "forConnection", "forKey", "recentCounts"),
   // ⛔ Never reject a heartbeat. The coordinator throttles the writes that heartbeats cause.
   groups: {
     ...free("coordinator", "list", "fetchOffsets", "mustBeMember"),

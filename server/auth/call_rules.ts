@@ -333,6 +333,7 @@ const IMPORT_RULES: Rules<Broker["imports"]> = {
 const PARTITION_RULES: Rules<Broker["partitions"]> = {
   allOf: { needs: topic("describe") },
   onlyOf: { needs: topic("describe") },
+  recentCounts: { needs: topic("write") },
   isKnown: { by: ({ broker }) => (name) => broker.partitions.isKnown(name) },
   // This call only chooses a partition. The append itself is authorized.
   forConnection: {

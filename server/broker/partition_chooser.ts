@@ -5,13 +5,18 @@
  */
 
 import { partitionOfKey } from "../../client/wire/mod.ts";
+import type { Clock } from "../../world/mod.ts";
 import { PartitionNeededError } from "../common/mod.ts";
 import { canonicalName, type MetadataState, type TopicInfo } from "../metadata/mod.ts";
+
+/** Time for which an earlier partition count is recent, in milliseconds. It outlasts the state of an idle producer. */
+const RECENT_MS = 26 * 3_600_000;
 
 /** Dependencies of {@link TopicPartitions}. */
 export interface PartitionChooserDeps {
   nodeId: number;
   metadata: { readonly state: MetadataState };
+  clock: Pick<Clock, "wallMs">;
   /** Refreshes metadata. @throws {UnavailableError} without a majority. */
   refresh: (why: string) => Promise<void>;
   /** Creates the topic if auto-creation is enabled. */
@@ -84,6 +89,22 @@ export class TopicPartitions {
     }
     if (key === null) return this.forConnection(name, connection);
     return names[partitionOfKey(key, names.length)]!;
+  }
+
+  /**
+   * Returns the partition counts with which the first attempt of a request may have been routed, starting with the
+   * current one. Returns none if `name` is not a topic. ⛔ Refreshes metadata, because another node may have used a
+   * newer count.
+   *
+   * @throws {UnavailableError}
+   */
+  async recentCounts(name: string): Promise<number[]> {
+    if (!isTopic(name)) return [];
+    await this.#deps.refresh(`the partition count of ${name} may have changed`);
+    const topic = this.#topic(name), sinceMs = this.#deps.clock.wallMs() - RECENT_MS;
+    if (topic === undefined) return [];
+    const recent = topic.earlierCounts.filter(({ untilMs }) => untilMs > sinceMs);
+    return [topic.partitions.length, ...recent.map(({ partitions }) => partitions)];
   }
 
   #topic(topic: string): TopicInfo | undefined {

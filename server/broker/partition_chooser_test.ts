@@ -16,6 +16,7 @@ function setUp() {
   const chooser = new TopicPartitions({
     nodeId: NODE_ID,
     metadata: { state },
+    clock: { wallMs: () => 0 },
     refresh: () => Promise.resolve(void state.apply(four, [])),
     maybeCreate: (topic) => Promise.resolve(created.push(topic)),
   });

@@ -390,7 +390,15 @@ export class TopicAdmin {
       replicationFactor,
       topic,
     });
-    const command = { kind: "addPartitions" as const, topic: name, topicEpoch, from, partitions };
+    const addedMs = Math.round(this.#deps.clock.wallMs());
+    const command = {
+      kind: "addPartitions" as const,
+      topic: name,
+      topicEpoch,
+      from,
+      partitions,
+      addedMs,
+    };
     await this.#proposeWithinLimits(command, topic, count - from);
     if (!isCompacted(topic)) return;
     const fields = { topic: name, from, to: count };

@@ -116,7 +116,14 @@ Deno.test("TopicAdmin.addPartitions() adds the remainder after a concurrent addi
   await admin.register("t");
   const partitions = [{ leader: 1, replicas: [1] }];
   node.before = () => {
-    state.apply({ kind: "addPartitions", topic: "t", topicEpoch: 1, from: 1, partitions }, []);
+    state.apply({
+      kind: "addPartitions",
+      addedMs: 0,
+      topic: "t",
+      topicEpoch: 1,
+      from: 1,
+      partitions,
+    }, []);
   };
   await admin.addPartitions("t", 5);
   assert.equal(state.topics.get("t")!.partitions.length, 5);

@@ -5,6 +5,7 @@
  */
 
 import {
+  leaderEpochOf,
   type MetadataState,
   openSegmentOf,
   type PartitionInfo,
@@ -36,11 +37,11 @@ export function topicDescriptionOf(
     replicationFactor: topic.replicationFactor,
     settings: settingsOf(topic),
     partitions: topic.partitions.map((partition) => {
-      const { leader, number: leaderEpoch, replicas } = openSegmentOf(partition);
+      const { leader, replicas } = openSegmentOf(partition);
       return {
         index: partition.index,
         leader: fallbackLeader ?? (isUsable(leader) ? leader : null),
-        leaderEpoch,
+        leaderEpoch: leaderEpochOf(partition),
         replicas,
         liveReplicas: replicas.filter(isUsable),
         listedReplicas: listedReplicasOf(partition, state),

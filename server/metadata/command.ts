@@ -353,7 +353,13 @@ const COMMANDS = {
    * Adds partitions to a topic. No-op if the topic was re-created, or if its partition count is not `from`. The new
    * partitions count against the quota of the topic's owner, not that of the caller.
    */
-  addPartitions: struct({ topic: string, topicEpoch: u32, from: u32, partitions: segmentNodes }),
+  addPartitions: struct({
+    topic: string,
+    topicEpoch: u32,
+    from: u32,
+    partitions: segmentNodes,
+    addedMs: u64,
+  }),
   /** Creates a user, or updates the non-null fields of an existing one. */
   putUser: struct({
     name: string,

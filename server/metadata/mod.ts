@@ -18,6 +18,7 @@ export * from "./folded_fields.ts";
 export * from "./partition_info.ts";
 export * from "./folds.ts";
 export * from "./dead_letter_setting_changes.ts";
+export * from "./leader_epochs.ts";
 export * from "./machine.ts";
 export * from "./metadata.ts";
 export * from "./node_rejections.ts";

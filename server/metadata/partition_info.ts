@@ -10,7 +10,7 @@ import type { SegmentSize } from "./folded_fields.ts";
 
 /** One segment of a partition. */
 export interface SegmentInfo {
-  /** Increases by one with each new segment. It is also the leader epoch. */
+  /** Increases by one with each new segment. */
   readonly number: number;
   /**
    * Version of the log. The leader writes generation 0. Compaction writes higher generations, and may merge the
@@ -79,6 +79,8 @@ export interface TopicInfo {
   readonly owner: string;
   /** Indexed by partition number. */
   readonly partitions: PartitionInfo[];
+  /** The last partition counts before the current one, newest first. ⛔ Copy on write. */
+  earlierCounts: readonly EarlierCount[];
   /** Number of the topic's partitions that each node leads. */
   readonly leads: LeaderCounts;
 }
@@ -111,6 +113,8 @@ export interface PartitionInfo {
   /** Sealed segments with aborted transactions, in order. ⛔ Copy on write, because reads hold references to it. */
   aborted: readonly AbortedIn[];
   compaction: CompactionInfo;
+  /** The leader epochs after the first, oldest first (`leader_epochs.ts`). ⛔ Copy on write. Absent if there are none. */
+  epochStarts?: readonly EpochStart[];
   /** Number of `foldSegments` commands applied to the partition. Default: 0. */
   foldCount?: number;
   /**
@@ -118,6 +122,19 @@ export interface PartitionInfo {
    * ones. Default: automatic placement.
    */
   assigned?: readonly number[];
+}
+
+/** The start of a leader epoch. Earlier epochs may have had other messages from `offset` on. */
+export interface EpochStart {
+  readonly leaderEpoch: number;
+  readonly offset: number;
+}
+
+/** A partition count that a topic had before it grew. */
+export interface EarlierCount {
+  readonly partitions: number;
+  /** When partitions were added, in Unix milliseconds on the proposer's clock. */
+  readonly untilMs: number;
 }
 
 /** A segment that contains at least one abort marker. */

@@ -57,7 +57,7 @@ Deno.test("MetadataState.apply() never reuses a segment number after partition c
   // Partition 2 had segment 3, and no longer exists. When it is added again, it gets new segment numbers.
   const again = creation([1], { firstSegment: state.firstSegmentOf("t") });
   apply(state, again);
-  const add = { kind: "addPartitions" as const, topic: "t", topicEpoch: 4, from: 1 };
+  const add = { kind: "addPartitions" as const, addedMs: 0, topic: "t", topicEpoch: 4, from: 1 };
   apply(state, { ...add, partitions: [on(1), on(1)] });
   assert.deepEqual(segmentsOf(state), { t: [4], "t/1": [4], "t/2": [4] });
   assert.ok(state.isGone({ partition: "t/2", segment: 3 }));
@@ -67,7 +67,7 @@ Deno.test("MetadataState.apply() never reuses a segment number after partition c
 
 Deno.test("MetadataState.apply() adds partitions once, and only to the named topic", () => {
   const state = threePartitions();
-  const add = { kind: "addPartitions" as const, topic: "t", topicEpoch: 1, from: 3 };
+  const add = { kind: "addPartitions" as const, addedMs: 0, topic: "t", topicEpoch: 1, from: 3 };
   for (const command of [add, add, { ...add, from: 4, topicEpoch: 2 }]) {
     apply(state, { ...command, partitions: [on(2)] });
   }
@@ -167,6 +167,7 @@ Deno.test("MetadataState.apply() limits each owner to a fair share of the partit
   assert.deepEqual(created("a", "alice", Math.floor(2 * all / 9)), { ok: true });
   const add = {
     kind: "addPartitions" as const,
+    addedMs: 0,
     topic: "a",
     topicEpoch: 1,
     from: Math.floor(2 * all / 9),

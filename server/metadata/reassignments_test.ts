@@ -62,6 +62,9 @@ Deno.test("addPartitions ignores an assignment for an earlier replication factor
   const { reassign, state, topic } = setUp();
   reassign({});
   const partitions = [{ leader: 1, replicas: [1], assigned: [1] }];
-  state.apply({ kind: "addPartitions", topic: "t", topicEpoch: 1, from: 2, partitions }, []);
+  state.apply(
+    { kind: "addPartitions", addedMs: 0, topic: "t", topicEpoch: 1, from: 2, partitions },
+    [],
+  );
   assert.equal(topic.partitions[2]!.assigned, undefined);
 });

@@ -40,6 +40,8 @@ import { segmentSize } from "./folded_fields.ts";
 import type {
   AbortedIn,
   CompactionInfo,
+  EarlierCount,
+  EpochStart,
   ManifestInfo,
   PartitionInfo,
   SegmentInfo,
@@ -120,7 +122,10 @@ const TOPIC: Field<Omit<TopicInfo, "leads" | "partitions">> = struct({
   topicEpoch: u32,
   settings: topicSettings,
   owner: string,
+  earlierCounts: list(struct<EarlierCount>({ partitions: u32, untilMs: u64 })),
 });
+
+const EPOCH_STARTS = list(struct<EpochStart>({ leaderEpoch: u32, offset: u64 }));
 
 const ABORTED_IN: Field<AbortedIn> = mapped(
   struct({ segment: u32, abortedFrom: u64, endOffset: u64, isFolded: bool }),
@@ -259,6 +264,7 @@ function encodeHead(state: MetadataState): ByteWriter {
  * | 4, … | segment count, segments |
  * | … | {@link COMPACTION} |
  * | 4 + 4 n | assigned node ids |
+ * | … | {@link EPOCH_STARTS} |
  */
 function writePartition(writer: ByteWriter, partition: PartitionInfo, epochs: Dictionary): void {
   const { compaction, cursor, deleteRecordsOffset, producersSegment, segments } = partition;
@@ -271,6 +277,7 @@ function writePartition(writer: ByteWriter, partition: PartitionInfo, epochs: Di
   for (const segment of segments) writeSegment(writer, segment, epochs);
   COMPACTION.write(writer, compaction.generation === 0 ? null : compaction);
   nodeIds.write(writer, partition.assigned ?? []);
+  EPOCH_STARTS.write(writer, [...partition.epochStarts ?? []]);
 }
 
 /**
@@ -370,6 +377,7 @@ function* readTopic(reader: ByteReader, context: Context): Generator<void> {
       segments: readSegments(reader, context),
       compaction: COMPACTION.read(reader) ?? NEVER_COMPACTED,
       ...readAssigned(reader, state),
+      ...readEpochStarts(reader),
     });
     yield;
   }
@@ -378,6 +386,11 @@ function* readTopic(reader: ByteReader, context: Context): Generator<void> {
 function readFoldCount(reader: ByteReader): Pick<PartitionInfo, "foldCount"> {
   const foldCount = reader.u32();
   return foldCount > 0 ? { foldCount } : {};
+}
+
+function readEpochStarts(reader: ByteReader): Pick<PartitionInfo, "epochStarts"> {
+  const epochStarts = EPOCH_STARTS.read(reader);
+  return epochStarts.length > 0 ? { epochStarts } : {};
 }
 
 function readAssigned(reader: ByteReader, state: MetadataState): Pick<PartitionInfo, "assigned"> {

@@ -8,7 +8,7 @@ import { MAX_SNAPSHOT_BYTES } from "../../raft/mod.ts";
 import type { MetadataState } from "./state.ts";
 
 /** Encoded sizes, assuming three replicas and an object per segment, and one partition per topic. */
-const BYTES = { partition: 128, segment: 116, aborted: 21 } as const;
+const BYTES = { partition: 136, segment: 116, aborted: 21 } as const;
 
 /** Metadata size at which the `check` command warns. */
 export const METADATA_WARNING_BYTES: number = MAX_SNAPSHOT_BYTES / 2;

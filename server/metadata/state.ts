@@ -27,6 +27,7 @@ import {
   type NodeInfo,
   type Retention,
 } from "./command.ts";
+import { withEpochStart } from "./leader_epochs.ts";
 import { inheritBackupSetting } from "./dead_letter_topics.ts";
 import { applyFold } from "./folds.ts";
 import { applyImport } from "./imports.ts";
@@ -61,6 +62,8 @@ export const DELETED_NAMES_MAX = 10_000;
 
 /** Maximum number of interned replica sets. 48 nodes can form millions of different sets of five. */
 const INTERNED_SETS_MAX = 65_536;
+/** Maximum length of `TopicInfo.earlierCounts`. */
+const EARLIER_COUNTS_MAX = 8;
 const LEADER_NOT_REPLICA = "the leader of a segment must be one of its replicas";
 
 /** The cluster's nodes, topics, partitions and users as of the last applied command. Owned by `MetadataMachine`. */
@@ -239,6 +242,7 @@ export class MetadataState {
       settings,
       owner,
       partitions: [],
+      earlierCounts: [],
       leads: new Counts(),
     };
     this.topics.set(topic.name, topic);
@@ -254,6 +258,8 @@ export class MetadataState {
     const { length } = command.partitions;
     const problem = problemWith(command.partitions) ?? this.shareProblem(topic, length);
     if (problem !== null) return problem;
+    const earlier = { partitions: command.from, untilMs: command.addedMs };
+    topic.earlierCounts = [earlier, ...topic.earlierCounts].slice(0, EARLIER_COUNTS_MAX);
     this.#openPartitions(topic, command.partitions, changes);
     return null;
   }
@@ -367,6 +373,10 @@ export class MetadataState {
     const baseOffset = segment.baseOffset + command.count;
     partition.deleteRecordsOffset = Math.min(partition.deleteRecordsOffset, baseOffset);
     partition.cursor = Math.max(command.cursor, logStartOffsetOf(partition));
+    if (command.mayHaveLost) {
+      const start = { leaderEpoch: segment.number + 1, offset: baseOffset };
+      partition.epochStarts = withEpochStart(partition, start);
+    }
     partition.segments.push(this.#openSegment(segment.number + 1, {
       baseOffset,
       leader: command.nextLeader,

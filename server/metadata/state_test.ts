@@ -273,6 +273,7 @@ const command: fc.Arbitrary<Command> = fc.oneof(
   fc.record({ kind: fc.constant("expectNodes" as const), count: id }),
   fc.record({
     kind: fc.constant("addPartitions" as const),
+    addedMs: id,
     topic: fc.string(),
     topicEpoch: id,
     from: id,

@@ -13,6 +13,8 @@ import {
   BATCH_HEADER_BYTES,
   type Codec,
   codecOf,
+  firstTimestampOf,
+  maxTimestampOf,
   RecordBatchError,
   recordCountOf,
 } from "./record_batch.ts";
@@ -31,19 +33,31 @@ const RELATIVE_COST: Readonly<Record<Codec, number>> = {
   zstd: 1,
 };
 
-/** Validates the records of a batch with a valid header. @throws {RecordBatchError} with a non-retriable code. */
-export function validateBatchRecords(batch: Uint8Array, decompression: DecompressionBudget): void {
+/**
+ * Validates the records of a batch with a valid header. Returns their maximum timestamp, or `null` if the budget didn't
+ * allow the check.
+ *
+ * @param options.isRequired Whether to check the records regardless of the budget.
+ * @throws {RecordBatchError} with a non-retriable code.
+ */
+export function validateBatchRecords(
+  batch: Uint8Array,
+  decompression: DecompressionBudget,
+  { isRequired = false } = {},
+): number | null {
   const codec = codecOf(batch);
-  const bytesMax = codec === "none" ? batch.length : decompressedBytesMax(codec, batch);
+  const bytesMax = codec === "none" ? batch.length : decompressedBatchBytesMax(batch);
   const canExceedLimit = codec !== "none" && bytesMax > DECOMPRESSED_BYTES_MAX;
   if (canExceedLimit && decompression.isSpent) throw tooLargeError();
   const costBytes = RELATIVE_COST[codec] * bytesMax +
     (codec === "none" ? CHECK_BYTES : CODEC_BYTES);
-  if (!canExceedLimit && !decompression.tryChargeCheck(costBytes, recordCountOf(batch))) return;
+  const isChecked = isRequired || canExceedLimit ||
+    decompression.tryChargeCheck(costBytes, recordCountOf(batch));
+  if (!isChecked) return null;
   const startMs = decompression.nowMs();
   let workBytes = 0;
   try {
-    checkMessages(batch);
+    return checkMessages(batch);
   } catch (error) {
     if (!(error instanceof RecordBatchError) || error.code !== "CORRUPT_MESSAGE") throw error;
     if (canExceedLimit) {
@@ -58,7 +72,9 @@ export function validateBatchRecords(batch: Uint8Array, decompression: Decompres
   }
 }
 
-function decompressedBytesMax(codec: Codec, batch: Uint8Array): number {
+/** Returns an upper bound of the size of a compressed batch's records. @throws {RecordBatchError} */
+export function decompressedBatchBytesMax(batch: Uint8Array): number {
+  const codec = codecOf(batch);
   try {
     return decompressedBytesMaxOf(codec, batch.subarray(BATCH_HEADER_BYTES));
   } catch (error) {
@@ -67,14 +83,44 @@ function decompressedBytesMax(codec: Codec, batch: Uint8Array): number {
   }
 }
 
-function checkMessages(batch: Uint8Array): void {
+/** Returns the maximum timestamp. */
+function checkMessages(batch: Uint8Array): number {
   const reader = new BatchReader(batch);
+  let timestampMsMax = -1;
   for (let index = 0; reader.next(); index++) {
+    timestampMsMax = Math.max(timestampMsMax, reader.timestampMs);
     if (reader.offsetDelta === index) continue;
     const text =
       `Record ${index} of the batch has offset delta ${reader.offsetDelta}, expected ${index}.`;
     throw new RecordBatchError("INVALID_RECORD", text, [index]);
   }
+  return timestampMsMax;
+}
+
+/**
+ * Whether the maximum timestamp in the header of an uncompressed batch is that of its records. This runs for every
+ * batch, so it reads only the length and the timestamp of each record. Returns false for anything unusual.
+ */
+export function hasExactMaxTimestamp(batch: Uint8Array): boolean {
+  let deltaMax = -Infinity, at = BATCH_HEADER_BYTES;
+  while (at < batch.length) {
+    const length = shortVarintAt(batch, at);
+    if (!(length > 0)) return false;
+    while (batch[at++]! >= 0x80);
+    deltaMax = Math.max(deltaMax, shortVarintAt(batch, at + 1)); // after the attributes
+    at += length;
+  }
+  return at === batch.length && firstTimestampOf(batch) + deltaMax === maxTimestampOf(batch);
+}
+
+/** Returns the zigzag varint at `at`, or NaN if it has more than four bytes. */
+function shortVarintAt(bytes: Uint8Array, at: number): number {
+  for (let value = 0, shift = 0; shift < 28; shift += 7) {
+    const byte = bytes[at++]!;
+    value |= (byte & 0x7f) << shift;
+    if (byte < 0x80) return value >> 1 ^ -(value & 1);
+  }
+  return NaN;
 }
 
 function tooLargeError(): RecordBatchError {

@@ -4,7 +4,7 @@
  *
  * | at | field                  | bytes | notes                                                              |
  * | -- | ---------------------- | ----- | ------------------------------------------------------------------ |
- * | 0  | base offset            | 8     | assigned by the broker                                             |
+ * | 0  | base offset            | 8     | assigned by the leader; until then, see {@link setSequenceHint}    |
  * | 8  | length                 | 4     | size of the following fields                                       |
  * | 12 | partition leader epoch | 4     | assigned by the leader; until then, see {@link setWriterTag}       |
  * | 16 | magic                  | 1     | format version: 2. Older formats have it at the same position      |
@@ -51,6 +51,7 @@ const CONTROL_BIT = 32;
 const BASE_TIMESTAMP_AT = 27;
 const MAX_TIMESTAMP_AT = 35;
 const PRODUCER_ID_AT = 43;
+const BASE_SEQUENCE_AT = 53;
 const RECORD_COUNT_AT = 57;
 /** Minimum size of a record: seven one-byte fields. */
 const RECORD_BYTES_MIN = 7;
@@ -160,7 +161,7 @@ export function decodeBatchHeader(bytes: Uint8Array, at = 0): BatchHeader {
     maxTimestampMs: getInt64(bytes, at + MAX_TIMESTAMP_AT),
     producerId: producerIdOf(bytes, at),
     producerEpoch: getInt16(bytes, at + 51),
-    baseSequence: getInt32(bytes, at + 53),
+    baseSequence: getInt32(bytes, at + BASE_SEQUENCE_AT),
     recordCount: getInt32(bytes, at + RECORD_COUNT_AT),
   };
 }
@@ -193,6 +194,27 @@ export function codecOf(batch: Uint8Array): Codec {
  */
 export function setWriterTag(batch: Uint8Array, tag: number): void {
   putInt32(batch, LENGTH_END, tag);
+}
+
+/**
+ * What the leader may assume about a batch with a sequence number. The values are base offsets that no client sends. A
+ * client that sends one anyway weakens only its own guarantees.
+ */
+export const SEQUENCE_HINTS = {
+  /** The producer has no earlier batch that is still to be stored, so it may start at any sequence number. */
+  isOldest: -(2 ** 40),
+  /** The batch is a lookup. The leader returns the offset of its original, and never stores it. */
+  isLookup: -(2 ** 41),
+} as const;
+
+/** Writes a hint to the base offset field, which the checksum doesn't cover and the leader overwrites. */
+export function setSequenceHint(batch: Uint8Array, hint: keyof typeof SEQUENCE_HINTS): void {
+  putInt64(batch, 0, SEQUENCE_HINTS[hint]);
+}
+
+/** Returns the sequence number of the first record of a validated batch, or -1 if it has none. */
+export function baseSequenceOf(batch: Uint8Array): number {
+  return getInt32(batch, BASE_SEQUENCE_AT);
 }
 
 /** Sets the codec in a batch header. The caller must recompute the checksum. */
@@ -337,8 +359,13 @@ export function setLogAppendTime(
   crc32c: Crc32c,
 ): void {
   bytes[at + CODEC_AT]! |= APPEND_TIME_BIT;
-  putInt64(bytes, at + MAX_TIMESTAMP_AT, appendMs);
-  putInt32(bytes, at + CRC_AT, wrapInt32(crc32c(bytes, at + CRC_BEGIN, end, 0)));
+  setMaxTimestamp(bytes.subarray(at, end), appendMs, crc32c);
+}
+
+/** Sets the maximum timestamp of a batch, and updates its checksum. */
+export function setMaxTimestamp(batch: Uint8Array, timestampMs: number, crc32c: Crc32c): void {
+  putInt64(batch, MAX_TIMESTAMP_AT, timestampMs);
+  putInt32(batch, CRC_AT, wrapInt32(crc32c(batch, CRC_BEGIN, batch.length, 0)));
 }
 
 /** The producer fields of a batch: id, epoch and base sequence. */
@@ -386,7 +413,7 @@ export function encodeBatchHeader(
     asBigInt64(header.producerId),
   );
   putInt16(batch, 51, header.producerEpoch);
-  putInt32(batch, 53, header.baseSequence);
+  putInt32(batch, BASE_SEQUENCE_AT, header.baseSequence);
   finishBatch(batch, { ...header, at: 0, end: batch.length }, crc32c);
 }
 

@@ -93,6 +93,7 @@ export class ValueBatches {
   /** A template batch header with `#timestampMs`. */
   readonly #header = new Uint8Array(BATCH_HEADER_BYTES);
   #timestampMs = -1;
+  #batchBytesMax = BATCH_BYTES_MAX;
   #hasKeys = false;
   #isCompressing = false;
   /** The current batch: its start, its current end, its maximum end, and its message count. */
@@ -123,7 +124,7 @@ export class ValueBatches {
   pack(entries: readonly Uint8Array[] | KeyedMessages, timestampMs: number): RecordBatch {
     const records = this.#ownBuffer;
     records.clear();
-    this.encodeBatchesInto(records, entries, timestampMs);
+    this.encodeBatchesInto(records, entries, { timestampMs, batchBytesMax: Infinity });
     if (records.capacityBytes > RETAINED_BYTES_MAX) {
       this.#records = this.#ownBuffer = new RecordBatchBuilder();
     }
@@ -132,14 +133,15 @@ export class ValueBatches {
 
   /**
    * Appends the encoded batches to `records`, and returns their number. This runs for every `PUT`, and is ten times as
-   * fast as the general-purpose `BatchWriter`.
+   * fast as the general-purpose `BatchWriter`. Only a batch with a single message can exceed `batchBytesMax`.
    */
   encodeBatchesInto(
     records: RecordBatchBuilder,
     entries: readonly Uint8Array[] | KeyedMessages,
-    timestampMs: number,
+    { batchBytesMax, timestampMs }: { timestampMs: number; batchBytesMax: number },
   ): number {
     this.#records = records;
+    this.#batchBytesMax = Math.min(batchBytesMax, BATCH_BYTES_MAX);
     if (timestampMs !== this.#timestampMs) this.#setTimestamp(timestampMs);
     this.#hasKeys = entries instanceof KeyedMessages;
     this.#isCompressing = entries instanceof KeyedMessages && entries.hasLargeKeys;
@@ -185,7 +187,7 @@ export class ValueBatches {
   #beginBatch(valueBytes: number): void {
     this.#endBatch();
     const neededBytes = BATCH_HEADER_BYTES + MESSAGE_HEAD_BYTES_MAX + valueBytes;
-    const targetBytes = Math.min(BATCH_BYTES_MAX, BATCH_HEADER_BYTES + this.#remainingBytes);
+    const targetBytes = Math.min(this.#batchBytesMax, BATCH_HEADER_BYTES + this.#remainingBytes);
     const lengthMax = Math.max(targetBytes, neededBytes);
     this.#batches++;
     const start = this.#start = this.#records.beginBatch(lengthMax);
@@ -226,6 +228,13 @@ export class ValueBatches {
     const empty = { baseOffset: 0, leaderEpoch: 0, lastOffsetDelta: -1, recordCount: 0 };
     encodeBatchHeader(this.#header, { ...NO_PRODUCER, ...times, ...empty }, () => 0);
   }
+}
+
+/** Returns the size of a batch that has only one value of this size, and no key. */
+export function singleValueBatchBytes(valueBytes: number): number {
+  // The offset delta and the null key have one byte each.
+  const bodyBytes = FIXED_BYTES + 2 + varintBytes(valueBytes) + valueBytes;
+  return BATCH_HEADER_BYTES + varintBytes(bodyBytes) + bodyBytes;
 }
 
 /** Returns the size of a non-negative number as a zigzag varint. */

@@ -3,7 +3,8 @@
  * finally the stored log.
  *
  * Idempotent producers retry all batches in flight after an error, in order. Each batch must end up in the log exactly
- * once, in order, and at its acknowledged offset. Non-idempotent producers send bursts of five and never retry. The
+ * once, in order, and at its acknowledged offset. Like librdkafka, they take an acknowledgement as proof that all earlier
+ * batches are stored. They often see a response late, and often start again with a new producer id. Non-idempotent producers send bursts of five and never retry. The
  * batches of one connection must be stored in send order, and none may be stored after a failed one.
  *
  * @module
@@ -25,6 +26,11 @@ const MESSAGES_MAX = 4;
 const RECONNECT_MS = 40;
 /** Maximum number of new batches that a producer sends before it reconnects. */
 const BATCHES_PER_CONNECTION_MAX = 40;
+
+/** Maximum time until a distant or busy producer sees a response, in milliseconds. */
+const LATE_MS_MAX = 400;
+/** Probability that a producer without pending batches takes a new producer id. */
+const RESTART_CHANCE = 0.5;
 
 /** A connection to a node. */
 export type ProducerClient = Pick<KafkaConnection, "ask" | "close" | "together">;
@@ -50,6 +56,7 @@ interface SentBatch {
   /** Unique across all producers. It is sent as the batch's timestamp. */
   readonly number: number;
   readonly connection: number;
+  readonly producerId: bigint;
   readonly sequence: number;
   readonly messages: number;
   /** The acknowledged base offset. `null` until the batch is acknowledged. */
@@ -70,6 +77,8 @@ interface Producer {
 interface Connection {
   readonly client: ProducerClient;
   readonly number: number;
+  /** Time until the producer sees a response, in milliseconds. */
+  readonly lateMs: number;
   hasFailed: boolean;
 }
 
@@ -138,6 +147,12 @@ export class KafkaProducers {
       problems.push(`${textOf(batch)} is not at ${batch.offset}, but at ${offsets.get(batch)}`);
     }
     for (const producer of this.#producers) {
+      const delivered = producer.isIdempotent && firstOffset === 0 ? producer.settled : 0;
+      for (const batch of producer.batches.slice(0, delivered)) {
+        if (!offsets.has(batch)) {
+          problems.push(`${textOf(batch)} is missing, but a later one is stored`);
+        }
+      }
       const own = stored.filter(({ batch }) => producer.batches.includes(batch));
       own.forEach(({ batch }, i) => {
         const before = own[i - 1]?.batch;
@@ -181,7 +196,8 @@ export class KafkaProducers {
     while (this.#isProducing || producer.settled < producer.batches.length) {
       try {
         const client = await connect(producer.name, own);
-        const connection = { client, number: ++this.#connections, hasFailed: false };
+        const lateMs = producer.isIdempotent && own.chance(0.5) ? own.between(0, LATE_MS_MAX) : 0;
+        const connection = { client, number: ++this.#connections, lateMs, hasFailed: false };
         await this.#produce(producer, connection, own).finally(() => client.close());
       } catch {
         await sleep(clock, RECONNECT_MS);
@@ -195,14 +211,18 @@ export class KafkaProducers {
   async #produce(producer: Producer, connection: Connection, random: SeededRandom): Promise<void> {
     const { clock, thinkMsMax } = this.#deps;
     const { client } = connection;
-    if (producer.isIdempotent && producer.id < 0n) {
+    if (!producer.isIdempotent) return await this.#produceInBursts(producer, connection, random);
+    const mayRestart = producer.settled === producer.batches.length;
+    const isNew = producer.id < 0n || (mayRestart && random.chance(RESTART_CHANCE));
+    if (isNew) {
       const request = { transactionalId: null };
       const { errorCode, producerId } = await client.ask("InitProducerId", 1, request);
       if (errorCode !== ERROR_CODES.NONE) throw new Error("no producer id yet");
       producer.id = producerId;
+      // A later sequence number stands for a producer that the partition has forgotten.
+      producer.next = random.chance(0.7) ? 0 : 1 + random.below(1000);
     }
-    if (!producer.isIdempotent) return await this.#produceInBursts(producer, connection, random);
-    let left = 1 + random.below(BATCHES_PER_CONNECTION_MAX);
+    let left = 1 + random.below(isNew ? IN_FLIGHT_MAX : BATCHES_PER_CONNECTION_MAX);
     // Sometimes the client disconnects without reading its last responses.
     const abandonsResponses = random.chance(0.3);
     const inFlight: Promise<void>[] = [];
@@ -242,7 +262,13 @@ export class KafkaProducers {
   }
 
   #add(producer: Producer, part: Pick<SentBatch, "connection" | "messages">): void {
-    const batch = { ...part, number: this.#sent.length, sequence: producer.next, offset: null };
+    const batch = {
+      ...part,
+      number: this.#sent.length,
+      producerId: producer.id,
+      sequence: producer.next,
+      offset: null,
+    };
     this.#sent.push(batch);
     producer.batches.push(batch);
     producer.next += part.messages;
@@ -252,7 +278,7 @@ export class KafkaProducers {
     const batch = producer.batches[at]!;
     const records = producedBatch({
       values: Array.from({ length: batch.messages }, () => producer.name),
-      producerId: producer.id,
+      producerId: batch.producerId,
       sequence: batch.sequence,
       timestampMs: batch.number,
     });
@@ -271,6 +297,7 @@ export class KafkaProducers {
       return;
     }
     const { errorCode, baseOffset } = answer;
+    if (connection.lateMs > 0) await sleep(this.#deps.clock, connection.lateMs);
     onResponse(producer.name, `${textOf(batch)} → ${errorCode} ${baseOffset}`);
     if (errorCode === ERROR_CODES.NONE) {
       // A batch that the client sent before it received an error may reach the node much later.

@@ -20,8 +20,11 @@ const LONG_GROUPS = [
   "tests",
   "ffi",
 ];
-/** Matches the source of a file that needs its own isolate: it measures memory, has hooks, or catches uncaught errors. */
-const NEEDS_OWN_ISOLATE = /\bmemoryUsage\(|\bDeno\.test\.\w|"unhandledrejection"/;
+/**
+ * Matches the source of a file that needs its own isolate: it measures memory, has hooks, catches uncaught errors, or
+ * replaces `Deno.test`.
+ */
+const NEEDS_OWN_ISOLATE = /\bmemoryUsage\(|\bDeno\.test\.\w|"unhandledrejection"|assign\(Deno, /;
 const CPUS = navigator.hardwareConcurrency;
 const LONGEST_SIMULATION = "tests/sim/simulation_test.ts";
 /** Number of simulation files that share an isolate. */

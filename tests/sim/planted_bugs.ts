@@ -10,7 +10,6 @@
 
 import type { SituationName } from "./failovers.ts";
 import { PLANTED_DISK_BUGS } from "./planted_disk_bugs.ts";
-import { PLANTED_READ_CACHE_BUGS } from "./planted_read_cache_bugs.ts";
 import { PLANTED_ZONE_READ_BUGS } from "./planted_zone_read_bugs.ts";
 import { PLANTED_FAILOVER_BUGS } from "./planted_failover_bugs.ts";
 import { PLANTED_APPEND_BUGS } from "./planted_append_bugs.ts";
@@ -96,7 +95,6 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   ...PLANTED_DISK_BUGS,
   ...PLANTED_FAILOVER_BUGS,
   ...PLANTED_ZONE_READ_BUGS,
-  ...PLANTED_READ_CACHE_BUGS,
   ...PLANTED_COMPACTION_BUGS,
   ...PLANTED_INTEGER_BUGS,
   ...PLANTED_QUOTA_BUGS,

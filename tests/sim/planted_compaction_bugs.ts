@@ -132,13 +132,6 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "offset === -1 &&",
     },
   ),
-  highestNumberKept: bug("merged segments keep the lowest number as their leader epoch", {
-    file: "server/partitions/read/leader_epoch.ts",
-    from: "number <= leaderEpoch && (count ?? 0) > 0",
-    to:
-      "    (info.segments.find((next) => next.number > number)?.number ?? 0) - 1 <= leaderEpoch &&\n" +
-      "    (count ?? 0) > 0",
-  }),
   batchEndsWithGap: bug("a batch of a compacted log ends with a message", {
     file: "server/records/filtered_batch.ts",
     from: "end = kept.at(-FIELDS_PER_RECORD)! + 1;",

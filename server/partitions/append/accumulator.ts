@@ -11,8 +11,10 @@
 import { listOf, ShortLivedMap } from "../../../world/mod.ts";
 import { segmentBytesOf } from "../../metadata/mod.ts";
 import type { Routes } from "../routing/routes.ts";
+import { BatchChecks } from "./batch_checks.ts";
 import { BufferPool } from "./buffer_pool.ts";
 import { type AppendContext, PendingAppend, type TransactionalProducer } from "./pending_append.ts";
+import { RejectedBatches } from "./rejected_batches.ts";
 
 /** Maximum size of an append that is merged into another. Above it, the copy costs more than it saves. */
 const MERGED_BYTES_MAX = 16 * 1024;
@@ -23,6 +25,7 @@ const APPENDS_PER_SEGMENT_MIN = 16;
 
 /** Owns a node's appends until the end of the event loop turn. Called by `PartitionQueue` and `PutProducer`. */
 export class Accumulator {
+  readonly rejected: RejectedBatches = new RejectedBatches();
   readonly #context: AppendContext;
   /** The appends that the next drain sends. */
   #ready: PendingAppend[] = listOf();
@@ -37,7 +40,13 @@ export class Accumulator {
    */
   constructor(routes: Routes, earlyBytes: number = MERGED_BYTES_MAX) {
     const buffers = new BufferPool(routes.memory);
-    this.#context = { routes, buffers, earlyBytes };
+    this.#context = {
+      routes,
+      buffers,
+      earlyBytes,
+      checks: new BatchChecks(routes),
+      rejected: this.rejected,
+    };
   }
 
   /** Returns the partition's current append, with capacity for `lengthBytes`. Add the batch before any `await`. */
@@ -54,7 +63,7 @@ export class Accumulator {
     const topic = this.#context.routes.partitionNow(partition)?.topic;
     const segmentBytes = topic === undefined ? Infinity : segmentBytesOf(topic, Infinity);
     const bytesMax = Math.min(APPEND_TARGET_BYTES, segmentBytes / APPENDS_PER_SEGMENT_MIN);
-    return new PendingAppend(this.#context, { partition, producer, bytesMax });
+    return new PendingAppend(this.#context, { partition, producer, bytesMax, topic });
   }
 
   /** Schedules an append for this event loop turn. Returns it, or the append that it was merged into. */

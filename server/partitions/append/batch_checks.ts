@@ -5,21 +5,25 @@
  * @module
  */
 
-import { TooLargeError } from "../../../storage/mod.ts";
+import { type Crc32c, TooLargeError } from "../../../storage/mod.ts";
 import type { Clock } from "../../../world/mod.ts";
 import { explicitValueOf, type SettingValues, valueOf } from "../../common/mod.ts";
 import {
+  codecOf,
+  decompressedBatchBytesMax,
   type DecompressionBudget,
   firstTimestampOf,
+  hasExactMaxTimestamp,
   maxTimestampOf,
   RecordBatchError,
   recordCountOf,
   requireKeys,
+  setMaxTimestamp,
   validateBatchRecords,
 } from "../../records/mod.ts";
 import { hasAppendTime, isCompacted, TOPIC_SETTINGS, type TopicInfo } from "../../metadata/mod.ts";
 
-/** Maximum decompressed size for key validation while the decompression budget is exhausted, in bytes. */
+/** Maximum decompressed size for a required check while the decompression budget is exhausted, in bytes. */
 const BUSY_DECOMPRESSED_BYTES_MAX = 1024 * 1024;
 
 /** The node is too busy to decompress the batch. The error code is retriable. */
@@ -31,14 +35,20 @@ export class BatchChecks {
   readonly #decompression: DecompressionBudget;
   /** The last wall-clock reading. It is a lower bound of the current time, so most batches need no clock read. */
   #lastWallMs = 0;
+  readonly #crc32c: Crc32c;
+  /** Whether a batch had a wrong maximum timestamp. The client's library then writes wrong ones as a rule. */
+  #hadWrongHeader = false;
 
-  constructor(deps: { clock: Pick<Clock, "wallMs">; decompression: DecompressionBudget }) {
+  constructor(
+    deps: { clock: Pick<Clock, "wallMs">; decompression: DecompressionBudget; crc32c: Crc32c },
+  ) {
+    this.#crc32c = deps.crc32c;
     this.#clock = deps.clock;
     this.#decompression = deps.decompression;
   }
 
   /**
-   * Validates a batch against the topic's settings.
+   * Validates a batch against the topic's settings, and corrects the maximum timestamp in its header.
    *
    * @throws {RecordBatchError | TooLargeError}
    */
@@ -51,8 +61,30 @@ export class BatchChecks {
       throw new TooLargeError(text);
     }
     if (isCompacted(topic)) this.#validateKeys(batch);
-    if (!hasAppendTime(settings)) this.#validateTimestamps(batch, settings);
-    validateBatchRecords(batch, this.#decompression);
+    if (hasAppendTime(settings)) return void validateBatchRecords(batch, this.#decompression);
+    this.#validateRecords(batch);
+    this.#validateTimestamps(batch, settings);
+  }
+
+  /**
+   * ⛔ Lookups by time skip batches by their maximum timestamp, and some clients leave it at -1 (Sarama before 1.45.1).
+   * It is therefore taken from the records. Decompressing every batch would limit the throughput, so a compressed one is
+   * read if its header is implausible, if the validation samples it, or if its connection has sent a wrong header.
+   */
+  #validateRecords(batch: Uint8Array): void {
+    const isCompressed = codecOf(batch) !== "none";
+    const isRequired = isCompressed
+      ? this.#hadWrongHeader || maxTimestampOf(batch) < firstTimestampOf(batch)
+      : !hasExactMaxTimestamp(batch);
+    const isBusy = isRequired && isCompressed && this.#decompression.isSpent;
+    if (isBusy && decompressedBatchBytesMax(batch) > BUSY_DECOMPRESSED_BYTES_MAX) {
+      const text = "the node is too busy to read the timestamps of this batch: retry";
+      throw new CheckPostponedError("CORRUPT_MESSAGE", text);
+    }
+    const timestampMs = validateBatchRecords(batch, this.#decompression, { isRequired });
+    if (timestampMs === null || timestampMs === maxTimestampOf(batch)) return;
+    this.#hadWrongHeader = true;
+    setMaxTimestamp(batch, timestampMs, this.#crc32c);
   }
 
   /**

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { type Clock, ShortLivedMap } from "../../../world/mod.ts";
+import { ShortLivedMap } from "../../../world/mod.ts";
 import { InvalidTransactionStateError, type TransactionalWrite } from "../../common/mod.ts";
 import { decodeBatchHeader, isTransactionalBatch } from "../../records/mod.ts";
 import { logStartOffsetOf } from "../../metadata/mod.ts";
@@ -20,11 +20,10 @@ export class ConnectionAppends {
   readonly #checks: BatchChecks;
   readonly #context: QueueContext;
 
-  constructor(deps: { routes: Routes; accumulator: Accumulator; clock: Clock }) {
-    const { accumulator, clock, routes } = deps;
+  constructor({ accumulator, routes }: { routes: Routes; accumulator: Accumulator }) {
     this.#routes = routes;
-    this.#checks = new BatchChecks({ clock, decompression: routes.decompression });
-    this.#context = { accumulator, clock, queues: new ShortLivedMap() };
+    this.#checks = new BatchChecks(routes);
+    this.#context = { accumulator, clock: routes.clock, queues: new ShortLivedMap() };
   }
 
   /** Promise version of {@link begin}. Resolves with the base offset when the batch is committed. */
@@ -50,34 +49,36 @@ export class ConnectionAppends {
     waiter: BatchWaiter,
     write?: TransactionalWrite,
   ): void {
-    const info = this.#routes.partitionNow(partition); // an unknown partition is rejected later
+    // `PendingAppend` checks the batch of a partition that this node doesn't know yet.
+    const info = this.#routes.partitionNow(partition);
     // Use the string from metadata, which map lookups can compare by identity.
-    const name = info?.name ?? partition;
-    const queue = this.#context.queues.get(name);
+    const queue = this.#queueOf(info?.name ?? partition);
     let producer: TransactionalProducer | null = null;
     try {
+      queue.onBatch(batch);
       if (isTransactionalBatch(batch, 0)) producer = producerOf(batch, write);
-      queue?.validateOrder(batch);
       if (info !== undefined) this.#checks.check(batch, info.topic);
     } catch (error) {
-      if (error instanceof CheckPostponedError) this.postpone(name)();
+      queue.onRejected(error instanceof CheckPostponedError);
       return waiter.reject(error);
     }
-    (queue ?? this.#addQueue(name)).enqueue(batch, waiter, producer);
+    queue.enqueue(batch, waiter, producer);
   }
 
   /**
-   * ⛔ Call this after rejecting a batch with a retriable error. Later batches are also rejected until the client has
-   * received that error. Otherwise they would overtake the retry, and in a compacted topic an older value would replace
-   * a newer value. Call the returned function once the response is sent.
+   * ⛔ Call this after rejecting a batch unread, with a retriable error. The batches behind it must not overtake its
+   * retry. Call the returned function once the response is sent.
    */
   postpone(partition: string): () => void {
-    return (this.#context.queues.get(partition) ?? this.#addQueue(partition)).postpone();
+    return this.#queueOf(partition).onOmitted();
   }
 
-  #addQueue(partition: string): PartitionQueue {
-    const queue = new PartitionQueue(partition, this.#context);
-    this.#context.queues.set(partition, queue);
+  #queueOf(partition: string): PartitionQueue {
+    const { queues } = this.#context;
+    let queue = queues.get(partition);
+    if (queue === undefined) {
+      queues.set(partition, queue = new PartitionQueue(partition, this.#context));
+    }
     return queue;
   }
 }

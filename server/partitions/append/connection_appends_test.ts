@@ -30,6 +30,7 @@ function setUp(
   const clock = new SimClock();
   const flights: string[] = [];
   let segment = 1;
+  const topic = { settings };
   const call = async (_node: number, _method: number, body: Uint8Array) => {
     await new Promise<void>((resolve) => clock.after(1, resolve));
     const request = APPEND_RPC.append.request.decode(body);
@@ -53,12 +54,14 @@ function setUp(
   const routes = {
     memory: new MemoryBudget(clock),
     nodeId: 1,
+    clock,
+    crc32c: crc32cByTables,
     decompression: new DecompressionBudget(clock),
     callLeader,
     partitionNow: () => ({
       segments: [{ baseOffset: 0 }],
       deleteRecordsOffset: 0,
-      topic: { settings },
+      topic,
     }),
     segments: { leaderSegment: () => undefined },
     peers: { call },
@@ -123,20 +126,6 @@ Deno.test("ConnectionAppends.append() fails the batches queued behind a failed b
   assert.deepEqual(flights, ["t/1: 1"]);
   await clock.runFor(50);
   assert.deepEqual(await settled([appends.append("t", batchOf("d"))]), [2]);
-});
-
-Deno.test("ConnectionAppends.append() rejects a batch that follows a recently rejected one", async () => {
-  let end = 0;
-  const { appends, clock, settled } = setUp((_, messages) => messages.map(() => end++));
-  const send = (sequence: number) =>
-    settled([appends.append("t", producedBatch({ producerId: 7n, sequence }))]);
-  appends.postpone("t")();
-  await clock.runFor(49);
-  assert.deepEqual((await send(0)).map(errorCodeOf), ["unavailable"]);
-  await clock.runFor(2);
-  assert.deepEqual((await send(1)).map(errorCodeOf), ["unavailable"]);
-  // A producer that retries immediately isn't locked out.
-  assert.deepEqual([await send(0), await send(1), await send(2)], [[0], [1], [2]]);
 });
 
 Deno.test("ConnectionAppends.append() returns a separate result for each batch of a request", async () => {

@@ -72,6 +72,7 @@ async function run(seed: number): Promise<{ log: readonly number[]; sent: readon
     }
   };
   const routes = fake<Routes>({
+    clock,
     memory: new MemoryBudget(clock),
     callLeader,
     nodeId: 1,
@@ -81,7 +82,7 @@ async function run(seed: number): Promise<{ log: readonly number[]; sent: readon
   });
   const accumulator = new Accumulator(routes);
   const connection = async (c: number): Promise<Sent[]> => {
-    const appends = new ConnectionAppends({ clock, accumulator, routes });
+    const appends = new ConnectionAppends({ accumulator, routes });
     const answered: Promise<Sent>[] = [];
     for (let n = 1; n <= BATCHES; n++) {
       const name = n * CONNECTIONS + c;
@@ -174,6 +175,7 @@ function ownLeader() {
       if (!(error instanceof SegmentClosedError)) throw error;
     }).then((done) => done ?? sleep(clock, 1).then(() => callLeader(_partition, attempt)));
   const routes = fake<Routes>({
+    clock,
     memory: new MemoryBudget(clock),
     callLeader,
     nodeId: 1,
@@ -188,7 +190,7 @@ function ownLeader() {
     },
   });
   const accumulator = new Accumulator(routes, 0);
-  const appends = new ConnectionAppends({ clock, accumulator, routes });
+  const appends = new ConnectionAppends({ accumulator, routes });
   const puts = new PutProducer(accumulator, { clock, crc32c: crc32cByTables });
   /** The responses to `put`. */
   const told: unknown[] = [];

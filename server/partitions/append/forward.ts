@@ -11,10 +11,8 @@ import {
   errorCodeOf,
   type TransactionalWrite,
   TransactionEndingError,
-  UnavailableError,
   wireMessage,
 } from "../../common/mod.ts";
-import { isCompacted } from "../../metadata/mod.ts";
 import type { BatchResult, VerifyTransaction } from "../../replication/mod.ts";
 import { binary, defineService, type Endpoints, rpc, serve } from "../../rpc/mod.ts";
 import { type AppendRequest, appendRequest, batchResult } from "../routing/messages.ts";
@@ -51,19 +49,19 @@ export function serveAppends(routes: Routes): Endpoints {
  * Resolves with a result for each batch once the append is committed. If a local segment accepts the append
  * immediately, it is passed to the log store before this function returns.
  *
+ * @param beforeAttempt Called when local metadata has the segment of an attempt. It may throw to reject the append.
  * @throws the errors of `Routes.callLeader`.
  */
 export function sendToLeader(
   routes: Routes,
   { batch, hasPuts, partition, write }: Omit<AppendRequest, "segment">,
+  beforeAttempt: () => void,
 ): Promise<readonly BatchResult[]> {
   return routes.callLeader(partition, ({ leader, number: segment }, timeoutMs) => {
-    // `PUT` values have no keys, and the topic may have become compacted since `PutProducer` checked it. The error is
-    // retriable, because the append may also contain keyed batches from Kafka producers.
-    const topic = hasPuts ? routes.partitionNow(partition)?.topic : undefined;
-    if (topic !== undefined && isCompacted(topic)) {
-      const text = `nothing was appended because ${partition} is now compacted and requires keys`;
-      return Promise.reject(new UnavailableError(text));
+    try {
+      beforeAttempt();
+    } catch (error) {
+      return Promise.reject(error);
     }
     const request = { partition, segment, hasPuts, write, batch };
     if (leader === routes.nodeId) return appendAsLeader(routes, request);

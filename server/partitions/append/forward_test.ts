@@ -43,7 +43,7 @@ Deno.test("sendToLeader() waits only once for a stalled local disk", async () =>
     await sleep(clock, 10_000);
     throw new NotLeaderError("the local disk has stalled");
   });
-  await clock.settle(assert.rejects(sendToLeader(routes, REQUEST), UnavailableError));
+  await clock.settle(assert.rejects(sendToLeader(routes, REQUEST, () => {}), UnavailableError));
   assert.ok(clock.nowMs() < 11_000, `${clock.nowMs()} ms`);
 });
 
@@ -51,20 +51,6 @@ Deno.test("sendToLeader() retries only if the request is known to have had no ef
   const clock = new SimClock();
   const errors = [new OverloadedError("busy"), new ConnectionLostError("lost"), new Error("again")];
   const routes = routesTo(2, clock, () => Promise.reject(errors.shift()));
-  await clock.settle(assert.rejects(sendToLeader(routes, REQUEST), OutcomeUnknownError));
+  await clock.settle(assert.rejects(sendToLeader(routes, REQUEST, () => {}), OutcomeUnknownError));
   assert.equal(errors.length, 1);
-});
-
-Deno.test("sendToLeader() doesn't retry PUT values after the topic has become compacted", async () => {
-  for (const hasPuts of [true, false]) {
-    const clock = new SimClock();
-    let attempts = 0;
-    const routes = routesTo(2, clock, () => {
-      Object.assign(routes.partitionNow("t")!.topic.settings, { "cleanup.policy": "compact" });
-      return Promise.reject(attempts++ === 0 ? new OverloadedError("busy") : new Error("retried"));
-    });
-    const sent = sendToLeader(routes, { ...REQUEST, hasPuts });
-    await clock.settle(assert.rejects(sent, hasPuts ? /^UnavailableError.*compacted/ : /retried/));
-    assert.equal(attempts, hasPuts ? 1 : 2);
-  }
 });

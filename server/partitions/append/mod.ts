@@ -21,4 +21,4 @@ export * from "./batch_checks.ts";
 export { ConnectionAppends } from "./connection_appends.ts";
 export { serveAppends } from "./forward.ts";
 export type { BatchWaiter } from "./pending_append.ts";
-export { PutProducer } from "./put_producer.ts";
+export { PutProducer, ValueTooLargeError } from "./put_producer.ts";

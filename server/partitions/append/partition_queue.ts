@@ -12,9 +12,15 @@
  * @module
  */
 
-import { type Clock, listOf, type ShortLivedMap, type Timer } from "../../../world/mod.ts";
-import { UnavailableError, wireMessage } from "../../common/mod.ts";
-import { decodeBatchHeader, isSequencedBatch, SEQUENCE_MODULUS } from "../../records/mod.ts";
+import { type Clock, listOf, type ShortLivedMap } from "../../../world/mod.ts";
+import { errorCodeOf, UnavailableError, wireMessage } from "../../common/mod.ts";
+import {
+  baseSequenceOf,
+  isSequencedBatch,
+  recordCountOf,
+  SEQUENCE_MODULUS,
+  setSequenceHint,
+} from "../../records/mod.ts";
 import type { Accumulator } from "./accumulator.ts";
 import type {
   AppendListener,
@@ -24,8 +30,11 @@ import type {
 } from "./pending_append.ts";
 
 /**
- * Time for which batches are rejected after a failure, in milliseconds. It covers batches that the client sent before
- * it received the error. The client's retry backoff is longer, at least 80 ms with Kafka's defaults.
+ * Time for which batches are rejected after a failure, in milliseconds. It covers the batches that a nearby client sent
+ * before it received the error. The client's retry backoff is longer, at least 80 ms with Kafka's defaults.
+ *
+ * ⛔ No guarantee depends on it. Sequence numbers order the batches of idempotent producers. For other producers, it
+ * only makes a reordering less likely.
  */
 const REJECT_AFTER_FAILURE_MS = 50;
 /**
@@ -54,8 +63,10 @@ export class PartitionQueue implements AppendListener {
   readonly #behind: PendingAppend[] = listOf();
   /** Number of rejections that the client may not have received yet. */
   #rejections = 0;
-  /** Identifies the batch that follows a rejected idempotent batch in sequence. It must be rejected too. */
-  #nextRejected: { key: string; timer: Timer } | null = null;
+  /** Whether a batch of the last append to an existing partition was rejected. */
+  #hasError = false;
+  /** The sequence number that directly follows the connection's last batch. `null`: that batch was not read. */
+  #nextSequence: number | null = -1;
 
   constructor(partition: string, context: QueueContext) {
     this.#partition = partition;
@@ -87,7 +98,8 @@ export class PartitionQueue implements AppendListener {
   }
 
   /** Called when the in-flight append completes. Promotes the next append to the head. */
-  onAppendDone(error?: unknown): void {
+  onAppendDone(error: unknown, hasRejections: boolean): void {
+    this.#hasError = hasRejections && errorCodeOf(error) !== "unknownTopic";
     if (error !== undefined) this.#failQueued(error);
     this.#inFlight = null;
     const next = this.#behind.shift();
@@ -98,7 +110,7 @@ export class PartitionQueue implements AppendListener {
   }
 
   #failQueued(error: unknown): void {
-    this.postpone()();
+    this.#postpone()();
     const queuedError = new UnavailableError(
       `an earlier batch for ${this.#partition} failed: ${wireMessage(error)}`,
     );
@@ -108,8 +120,8 @@ export class PartitionQueue implements AppendListener {
     }
   }
 
-  /** See `ConnectionAppends.postpone`. */
-  postpone(): () => void {
+  /** Rejects all batches until shortly after the returned function is called. */
+  #postpone(): () => void {
     this.#rejections++;
     return () =>
       void this.#context.clock.after(REJECT_AFTER_FAILURE_MS, () => {
@@ -119,40 +131,43 @@ export class PartitionQueue implements AppendListener {
   }
 
   /**
-   * ⛔ Rejects a batch that would overtake a rejected batch. The rejection period may end between a producer's first and
-   * second batch. A partition with no state for the producer would then accept the second batch, and would reject every
-   * retry of the first as out of order.
+   * Called for each batch before it is checked. Marks it if it is the oldest unacknowledged batch of its producer. That
+   * is so if the client resends it after a rejection, and has not just sent its predecessor.
    *
-   * @throws {UnavailableError}
+   * @throws {UnavailableError} if the client may not have received the error of an earlier batch.
    */
-  validateOrder(batch: Uint8Array): void {
-    const next = this.#nextRejected;
-    if (this.#rejections === 0 && next === null) return;
-    const { baseSequence, producerEpoch, producerId, recordCount } = decodeBatchHeader(batch);
-    const keyOf = (sequence: number) =>
-      `${producerId} ${producerEpoch} ${sequence % SEQUENCE_MODULUS}`;
-    if (this.#rejections === 0 && next?.key !== keyOf(baseSequence)) return this.#clearNext();
-    if (producerId >= 0n) {
-      next?.timer.cancel();
-      const timer = this.#context.clock.after(REJECT_AFTER_FAILURE_MS, () => {
-        this.#clearNext();
-        this.#maybeRemove();
-      });
-      this.#nextRejected = { key: keyOf(baseSequence + recordCount), timer };
+  onBatch(batch: Uint8Array): void {
+    const sequence = baseSequenceOf(batch);
+    const hasPredecessor = (this.#nextSequence ?? sequence) === sequence;
+    this.#nextSequence = (sequence + recordCountOf(batch)) % SEQUENCE_MODULUS;
+    if (this.#rejections > 0) {
+      throw new UnavailableError(
+        `an earlier batch for ${this.#partition} failed with a retriable error: retry`,
+      );
     }
-    throw new UnavailableError(
-      `an earlier batch for ${this.#partition} failed with a retriable error: retry`,
-    );
+    const isResent = sequence > 0 &&
+      this.#context.accumulator.rejected.take(this.#partition, batch);
+    if (isResent && !hasPredecessor) setSequenceHint(batch, "isOldest");
   }
 
-  #clearNext(): void {
-    this.#nextRejected?.timer.cancel();
-    this.#nextRejected = null;
+  /** Called instead of {@link enqueue} if the batch of {@link onBatch} was rejected. */
+  onRejected(isRetriable: boolean): void {
+    this.#hasError ||= isRetriable;
+    if (isRetriable) this.#postpone()();
+    else this.#maybeRemove();
   }
 
+  /** See `ConnectionAppends.postpone`. */
+  onOmitted(): () => void {
+    this.#nextSequence = null;
+    this.#hasError = true;
+    return this.#postpone();
+  }
+
+  /** ⛔ A queue whose last append had an error is retained. The connection's next batch may be its successor. */
   #maybeRemove(): void {
     const { queues } = this.#context;
-    const isIdle = this.#inFlight === null && this.#rejections === 0 && this.#nextRejected === null;
+    const isIdle = this.#inFlight === null && this.#rejections === 0 && !this.#hasError;
     if (isIdle && queues.size > IDLE_QUEUES_MAX) queues.delete(this.#partition);
   }
 }

@@ -14,20 +14,29 @@
  * @module
  */
 
-import type { AppendWaiter, RecordBatchBuilder } from "../../../storage/mod.ts";
+import { type AppendWaiter, type RecordBatchBuilder, RecordReader } from "../../../storage/mod.ts";
 import { NO_ITEMS, withItem } from "../../../world/mod.ts";
-import { OutcomeUnknownError, type TransactionalWrite } from "../../common/mod.ts";
+import {
+  errorCodeOf,
+  OutcomeUnknownError,
+  type SettingValues,
+  type TransactionalWrite,
+  UnavailableError,
+  wireMessage,
+} from "../../common/mod.ts";
 import {
   isSequencedBatch,
   maxTimestampOf,
   recordCountOf,
   type ValueBatches,
 } from "../../records/mod.ts";
-import { openSegmentOf } from "../../metadata/mod.ts";
+import { openSegmentOf, type TopicInfo } from "../../metadata/mod.ts";
 import type { BatchesWaiter, BatchResult, OpenSegment } from "../../replication/mod.ts";
 import { isNotLeading, type Routes } from "../routing/routes.ts";
+import type { BatchChecks } from "./batch_checks.ts";
 import type { BufferPool } from "./buffer_pool.ts";
 import { sendToLeader } from "./forward.ts";
+import type { RejectedBatches } from "./rejected_batches.ts";
 
 type AppendState = "accumulating" | "local" | "early" | "held" | "decided" | "routed" | "done";
 
@@ -45,8 +54,8 @@ const NO_WAITER: BatchWaiter = { resolve() {}, reject() {} };
 
 /** A queue that has batches in an append. */
 export interface AppendListener {
-  /** Called once, after all waiters. `error` is set if the entire append failed. */
-  onAppendDone(error?: unknown): void;
+  /** Called once, after all waiters. `error` is set if the entire append failed, and `hasRejections` if any batch did. */
+  onAppendDone(error: unknown, hasRejections: boolean): void;
 }
 
 /** The producer of a transactional append. */
@@ -60,6 +69,8 @@ export interface TransactionalProducer {
 export interface AppendContext {
   readonly routes: Routes;
   readonly buffers: BufferPool;
+  readonly checks: BatchChecks;
+  readonly rejected: RejectedBatches;
   /** Only appends above this size are sent early. */
   readonly earlyBytes: number;
 }
@@ -87,16 +98,26 @@ export class PendingAppend implements BatchesWaiter {
   #rollbacks = 0;
   /** The error from the local segment, or `null`. */
   #error: unknown = null;
+  /** The topic and its settings against which all batches were checked. `undefined` if they must be checked again. */
+  #checkedTopic: TopicInfo | undefined;
+  #checkedSettings: SettingValues | undefined;
 
   constructor(
     context: AppendContext,
-    options: { partition: string; producer: TransactionalProducer | null; bytesMax: number },
+    options: {
+      partition: string;
+      producer: TransactionalProducer | null;
+      bytesMax: number;
+      topic: TopicInfo | undefined;
+    },
   ) {
     this.partition = options.partition;
     this.producer = options.producer;
     this.#context = context;
     this.#bytesMax = options.bytesMax;
     this.#records = context.buffers.acquire();
+    this.#checkedTopic = options.topic;
+    this.#checkedSettings = options.topic?.settings;
   }
 
   get lengthBytes(): number {
@@ -125,9 +146,17 @@ export class PendingAppend implements BatchesWaiter {
   /** Adds `PUT` values as batches. They are encoded in place, which saves a copy. */
   addValues(
     values: readonly Uint8Array[],
-    { encoder, nowMs, waiter }: { encoder: ValueBatches; nowMs: number; waiter: BatchWaiter },
+    { batchBytesMax, encoder, nowMs, waiter }: {
+      batchBytesMax: number;
+      encoder: ValueBatches;
+      nowMs: number;
+      waiter: BatchWaiter;
+    },
   ): void {
-    const batches = encoder.encodeBatchesInto(this.#records, values, encoder.dateMs(nowMs));
+    const batches = encoder.encodeBatchesInto(this.#records, values, {
+      timestampMs: encoder.dateMs(nowMs),
+      batchBytesMax,
+    });
     for (let index = 0; index < batches; index++) {
       this.#waiters = withItem(this.#waiters, index === 0 ? waiter : NO_WAITER);
     }
@@ -139,6 +168,7 @@ export class PendingAppend implements BatchesWaiter {
     const { bytes, count } = other.#records;
     this.#records.addPacked(bytes, 0, bytes.length, count);
     for (const waiter of other.#waiters) this.#waiters = withItem(this.#waiters, waiter);
+    if (!other.#isCheckedFor(this.#checkedTopic)) this.#checkedTopic = undefined;
     other.#markDone();
   }
 
@@ -158,6 +188,7 @@ export class PendingAppend implements BatchesWaiter {
     const led = previous.#loggedIn;
     if (led === null || this.producer !== null) return;
     if (this.lengthBytes <= this.#context.earlyBytes) return;
+    if (!this.#isCheckedFor(this.#context.routes.partitionNow(this.partition)?.topic)) return;
     this.#maybeAppendTo(led, "early", previous.#rollbacks);
   }
 
@@ -176,7 +207,34 @@ export class PendingAppend implements BatchesWaiter {
     if (this.producer !== null || routes.hasUnavailable) return false;
     const info = routes.partitionNow(this.partition);
     // ⛔ Metadata may already have the next segment while this one is not yet closed.
-    return info !== undefined && openSegmentOf(info).number === led.number;
+    return info !== undefined && openSegmentOf(info).number === led.number &&
+      this.#isCheckedFor(info.topic);
+  }
+
+  #isCheckedFor(topic: TopicInfo | undefined): boolean {
+    return topic === this.#checkedTopic && topic?.settings === this.#checkedSettings;
+  }
+
+  /**
+   * ⛔ Checks the batches against the topic that is about to store them. While the append waited, the topic may have
+   * been created, altered or re-created. Several batches get a retriable error, and then each gets its own on retry.
+   */
+  #maybeCheckAgain(): void {
+    const { checks, routes } = this.#context;
+    const topic = routes.partitionNow(this.partition)?.topic;
+    if (topic === undefined || this.#isCheckedFor(topic)) return;
+    try {
+      for (const reader = new RecordReader(this.#records.bytes); reader.next();) {
+        checks.check(reader.payload(), topic);
+        reader.largestTimestampMs = maxTimestampOf(reader.payload());
+      }
+    } catch (error) {
+      if (this.#waiters.length === 1) throw error;
+      const text = `nothing was appended, because ${topic.name} has changed: ${wireMessage(error)}`;
+      throw new UnavailableError(text);
+    }
+    this.#checkedTopic = topic;
+    this.#checkedSettings = topic.settings;
   }
 
   /** Returns false, without side effects, if the segment can't accept the append immediately. */
@@ -198,7 +256,8 @@ export class PendingAppend implements BatchesWaiter {
     const endBefore = led?.writer.log.endOffset ?? Infinity;
     this.#state = "routed";
     const write = producer?.write ?? null;
-    sendToLeader(routes, { partition, batch: this.#records, write, hasPuts: this.#hasPuts })
+    const request = { partition, batch: this.#records, write, hasPuts: this.#hasPuts };
+    sendToLeader(routes, request, () => this.#maybeCheckAgain())
       .then((results) => this.#succeed(results), (error) => this.fail(error));
     this.#recordAppended(led, endBefore);
   }
@@ -235,6 +294,8 @@ export class PendingAppend implements BatchesWaiter {
   }
 
   #succeed(results: readonly BatchResult[]): void {
+    const hasRejections = results.some(isError);
+    if (hasRejections) this.#recordRejected(results);
     this.#markDone();
     for (let index = 0; index < this.#waiters.length; index++) {
       const waiter = this.#waiters[index]!;
@@ -244,18 +305,32 @@ export class PendingAppend implements BatchesWaiter {
       else if ("appendMs" in result) waiter.resolve(result.offset, result.appendMs);
       else waiter.reject(result);
     }
-    for (const listener of this.#listeners) listener.onAppendDone();
+    for (const listener of this.#listeners) listener.onAppendDone(undefined, hasRejections);
+  }
+
+  /** Records the batches that the leader wants to have resent (`ProducerTable.accept`). */
+  #recordRejected(results: readonly BatchResult[]): void {
+    const reader = new RecordReader(this.#records.bytes);
+    for (const result of results) {
+      if (!reader.next()) return;
+      if (!isError(result) || errorCodeOf(result) !== "unavailable") continue;
+      this.#context.rejected.add(this.partition, reader.payload());
+    }
   }
 
   /** Rejects all batches. */
   fail(error: unknown): void {
     this.#markDone();
     for (const waiter of this.#waiters) waiter.reject(error);
-    for (const listener of this.#listeners) listener.onAppendDone(error);
+    for (const listener of this.#listeners) listener.onAppendDone(error, true);
   }
 
   #markDone(): void {
     this.#state = "done";
     this.#context.buffers.release(this.#records);
   }
+}
+
+function isError(result: BatchResult): result is Error {
+  return result instanceof Error;
 }

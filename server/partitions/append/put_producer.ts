@@ -9,16 +9,29 @@
  * @module
  */
 
-import type { Crc32c } from "../../../storage/mod.ts";
+import { type Crc32c, TooLargeError } from "../../../storage/mod.ts";
 import { type Clock, listOf, ShortLivedMap } from "../../../world/mod.ts";
-import { RejectedError } from "../../common/mod.ts";
-import { ValueBatches } from "../../records/mod.ts";
-import { isCompacted, type PartitionInfo } from "../../metadata/mod.ts";
+import { explicitValueOf, RejectedError } from "../../common/mod.ts";
+import { singleValueBatchBytes, ValueBatches } from "../../records/mod.ts";
+import { isCompacted, type PartitionInfo, TOPIC_SETTINGS } from "../../metadata/mod.ts";
 import { type Accumulator, APPEND_TARGET_BYTES } from "./accumulator.ts";
 import type { BatchWaiter } from "./pending_append.ts";
 
 /** Approximate encoding overhead per record. */
 const RECORD_OVERHEAD_BYTES = 8;
+
+/** A `PUT` value doesn't fit into a batch of the topic's `max.message.bytes`. No value of its call was appended. */
+export class ValueTooLargeError extends TooLargeError {
+  /** @param batchBytesMax The topic's `max.message.bytes`. */
+  constructor(readonly batchBytesMax: number) {
+    super(`the message's record batch exceeds the topic's max.message.bytes of ${batchBytesMax}`);
+  }
+
+  /** Whether this value is one of those that are too large. */
+  appliesTo(value: Uint8Array): boolean {
+    return singleValueBatchBytes(value.length) > this.batchBytesMax;
+  }
+}
 
 /** Values for one partition, from one or more connections. */
 class Puts implements BatchWaiter {
@@ -54,10 +67,24 @@ export class PutProducer {
     this.#encoder = new ValueBatches(deps);
   }
 
-  /** Appends one or more values atomically and in order. ⛔ Their bytes must not change until the waiter is called. */
-  put(partition: PartitionInfo, values: readonly Uint8Array[], waiter: BatchWaiter): void {
-    let lengthBytes = 0;
-    for (const { length } of values) lengthBytes += length + RECORD_OVERHEAD_BYTES;
+  /**
+   * Appends one or more values atomically and in order. ⛔ Their bytes must not change until the waiter is called.
+   * If a value is too large, returns the error, and never calls the waiter.
+   */
+  put(
+    partition: PartitionInfo,
+    values: readonly Uint8Array[],
+    waiter: BatchWaiter,
+  ): ValueTooLargeError | null {
+    let lengthBytes = 0, largestBytes = 0;
+    for (const { length } of values) {
+      lengthBytes += length + RECORD_OVERHEAD_BYTES;
+      largestBytes = Math.max(largestBytes, length);
+    }
+    const batchBytesMax = batchBytesMaxOf(partition);
+    if (singleValueBatchBytes(largestBytes) > batchBytesMax) {
+      return new ValueTooLargeError(batchBytesMax);
+    }
     let puts = this.#open.get(partition);
     if (puts === undefined || puts.lengthBytes + lengthBytes > APPEND_TARGET_BYTES) {
       this.#open.set(partition, puts = new Puts(partition));
@@ -66,6 +93,7 @@ export class PutProducer {
     puts.waiters.push({ waiter, index: puts.values.length });
     puts.lengthBytes += lengthBytes;
     for (const value of values) puts.values.push(value);
+    return null;
   }
 
   readonly #flush = (): void => {
@@ -89,7 +117,16 @@ export class PutProducer {
     }
     // ⛔ Use one append for all batches. Separate appends could be reordered at a segment roll.
     const append = this.#accumulator.join(name, puts.lengthBytes, false);
-    append.addValues(puts.values, { encoder: this.#encoder, nowMs, waiter: puts });
+    append.addValues(puts.values, {
+      batchBytesMax: batchBytesMaxOf(puts.partition),
+      encoder: this.#encoder,
+      nowMs,
+      waiter: puts,
+    });
     puts.values.length = 0; // release the views before the commit
   }
+}
+
+function batchBytesMaxOf({ topic }: PartitionInfo): number {
+  return explicitValueOf(TOPIC_SETTINGS.maxMessageBytes, topic.settings) ?? Infinity;
 }

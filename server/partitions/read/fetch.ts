@@ -12,6 +12,7 @@ import { OffsetOutOfRangeError } from "../../common/mod.ts";
 import {
   type FoldedRange,
   isFolded,
+  leaderEpochOf,
   logStartOffsetOf,
   openSegmentOf,
   type PartitionInfo,
@@ -83,10 +84,12 @@ function tryFastPath(
   if (!isUncommitted && led.transactions.abortsAt !== null) return null;
   if (routes.mayMissTombstones(info)) return null;
   const request = { partition, segment, offset, count, maxBytes, isUncommitted, waitMs: 0 };
+  const leaderEpoch = leaderEpochOf(info);
   return readLeaderSegment(routes, led, request).then((entries) => ({
     ...entries,
     lastStableOffset: lastStableOffsetOf(entries),
-    leaderEpoch: segment,
+    segment,
+    leaderEpoch,
     startOffset,
     topicId: routes.topicIds.of(info.topic),
   }), () => retryWhileStale(routes, partition, spec));
@@ -107,6 +110,7 @@ async function retryWhileStale(
     const place = {
       topicId: routes.topicIds.of(info.topic),
       startOffset: logStartOffsetOf(info),
+      leaderEpoch: leaderEpochOf(info),
     };
     try {
       validateOffset(info, spec.offset);
@@ -152,7 +156,7 @@ async function readVisible(
     if (now?.aborted !== view.aborted || openSegmentOf(now) !== view.open) return "stale";
     throw error;
   }
-  return { ...found, leaderEpoch: segment.number, lastStableOffset: lastStableOffsetOf(found) };
+  return { ...found, segment: segment.number, lastStableOffset: lastStableOffsetOf(found) };
 }
 
 /** Finds the segment in a folded range. Returns `null` if the manifest read failed and the range has since changed. */
@@ -321,7 +325,8 @@ export function emptyFetchAt(
     bytes: NO_BYTES,
     count: 0,
     firstOffset: offset,
-    leaderEpoch: open.number,
+    segment: open.number,
+    leaderEpoch: leaderEpochOf(partition),
     startOffset,
     highWatermark,
     lastStableOffset: lastStableOffsetOf(view),

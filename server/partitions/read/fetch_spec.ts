@@ -28,6 +28,8 @@ export interface FetchedMessages extends Entries {
   /** Offset of the first message in `bytes`. It precedes the requested offset if that lies inside a batch. */
   firstOffset?: number;
   /** Number of the segment that contains the messages. */
+  segment?: number;
+  /** The partition's leader epoch when the read started. */
   leaderEpoch?: number;
   /** The high watermark as known to this node. */
   highWatermark?: number;

@@ -119,12 +119,12 @@ Deno.test("emptyFetchFrom() responds only at the end of an open segment that thi
   const { routes } = leader(lease);
   const known = { segments: [{ number: 1, baseOffset: 0, count: null }], deleteRecordsOffset: 0 };
   Object.assign(routes, { partitionNow: () => known, topicIds: { of: () => "id" } });
-  const { count, highWatermark, firstOffset, leaderEpoch, startOffset } = emptyFetchFrom(
+  const { count, highWatermark, firstOffset, segment, startOffset } = emptyFetchFrom(
     routes,
     "t",
     1,
   )!;
-  assert.deepEqual([count, highWatermark, firstOffset, leaderEpoch, startOffset], [0, 1, 1, 1, 0]);
+  assert.deepEqual([count, highWatermark, firstOffset, segment, startOffset], [0, 1, 1, 1, 0]);
   for (const offset of [0, 2]) assert.equal(emptyFetchFrom(routes, "t", offset), null);
   lease.isClosed = true; // the next segment may already have messages
   assert.equal(emptyFetchFrom(routes, "t", 1), null);
@@ -142,7 +142,7 @@ Deno.test("emptyFetchFrom() responds only at the end of an open segment that thi
 Deno.test("fetchPartition() reads locally as the leader, and falls back if that fails", async () => {
   const { routes } = leader({ isValid: false });
   const segment = { number: 1, baseOffset: 0, count: null, replicas: [] };
-  const known = { name: "t", segments: [segment], deleteRecordsOffset: 0 };
+  const known = { name: "t", topicEpoch: 1, segments: [segment], deleteRecordsOffset: 0 };
   let asked = 0;
   Object.assign(routes, {
     partitionNow: () => known,
@@ -166,7 +166,7 @@ Deno.test("fetchPartition() reads locally as the leader, and falls back if that 
 
 Deno.test("fetchPartition() queries no other node for an offset that no partition can reach", async () => {
   const segment = { number: 1, baseOffset: 0, count: null, leader: 2 };
-  const known = { name: "t", segments: [segment], deleteRecordsOffset: 0 };
+  const known = { name: "t", topicEpoch: 1, segments: [segment], deleteRecordsOffset: 0 };
   const routes = fake<Routes>({
     partitionNow: () => known,
     topicIds: { of: () => "id" },

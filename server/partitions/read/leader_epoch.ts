@@ -1,27 +1,23 @@
 /**
- * Validates the leader epochs that clients send, and looks up the end offset of an epoch. Each segment is one leader
- * epoch, identified by the segment number.
+ * Validates the leader epochs that clients send, and looks up the end offset of an epoch. `metadata/leader_epochs.ts`
+ * defines the epochs.
  *
  * @module
  */
 
 import { FencedLeaderEpochError, UnknownLeaderEpochError } from "../../common/mod.ts";
 import {
-  lastNumberOf,
+  endOfEarlierEpoch,
+  type EpochEnd,
+  leaderEpochOf,
   logStartOffsetOf,
-  openSegmentOf,
-  type SegmentInfo,
+  type PartitionInfo,
 } from "../../metadata/mod.ts";
 import { findHighWatermark } from "./leader_reads.ts";
-import { segmentsIn } from "./folded_segments.ts";
 import type { Routes } from "../routing/routes.ts";
 
 /**
- * Validates a client's leader epoch. Returns `undefined` synchronously in the common case that it is valid. If it
- * appears invalid, this function refreshes metadata before rejecting it.
- *
- * An old epoch is not an error, because any node can serve any request. The exception is an epoch from before the topic
- * was re-created, which means that the client's offsets refer to the deleted topic.
+ * Validates a client's leader epoch. Returns `undefined` synchronously in the common case that it is the current one.
  *
  * @throws {FencedLeaderEpochError | UnknownLeaderEpochError | UnknownTopicError}
  */
@@ -31,41 +27,33 @@ export function checkLeaderEpoch(
   leaderEpoch: number,
 ): Promise<void> | undefined {
   const info = routes.partitionNow(partition);
-  const isValid = info !== undefined && leaderEpoch >= info.topicEpoch &&
-    leaderEpoch <= openSegmentOf(info).number;
-  return isValid ? undefined : recheck(routes, partition, leaderEpoch);
-}
-
-async function recheck(routes: Routes, partition: string, leaderEpoch: number): Promise<void> {
-  await routes.refresh(`leader epoch ${leaderEpoch} of ${partition} is unknown on this node`);
-  const info = await routes.mustFindPartition(partition);
-  if (leaderEpoch < info.topicEpoch) {
-    throw new FencedLeaderEpochError(
-      `leader epoch ${leaderEpoch} of ${partition} belongs to a deleted topic of the same name`,
-    );
-  }
-  const { number } = openSegmentOf(info);
-  if (leaderEpoch > number) {
-    throw new UnknownLeaderEpochError(
-      `leader epoch ${leaderEpoch} of ${partition} is newer than the current epoch ${number}`,
-    );
-  }
-}
-
-/** The end offset of a leader epoch. */
-export interface EpochEnd {
-  /**
-   * The requested epoch, or the latest earlier one that has messages or ends a folded range. -1 if the requested epoch
-   * doesn't exist yet.
-   */
-  readonly leaderEpoch: number;
-  /** The epoch's exclusive end offset, or -1 if the epoch doesn't exist yet. */
-  readonly endOffset: number;
+  if (info !== undefined && leaderEpochOf(info) === leaderEpoch) return undefined;
+  return partitionAtLeast(routes, partition, leaderEpoch)
+    .then((found) => requireLeaderEpoch(partition, { leaderEpoch, current: leaderEpochOf(found) }));
 }
 
 /**
- * Returns the end offset of an epoch: the start of the next epoch, or the log start offset if the epoch was deleted.
- * ⛔ The end of the current epoch must come from the leader.
+ * ⛔ A client with an older epoch must validate its position before it reads on. Otherwise it would skip the messages
+ * that have replaced those it has read.
+ *
+ * @throws {FencedLeaderEpochError | UnknownLeaderEpochError} unless `leaderEpoch` is `current`.
+ */
+export function requireLeaderEpoch(
+  partition: string,
+  { current, leaderEpoch }: { leaderEpoch: number; current: number },
+): void {
+  if (leaderEpoch === current) return;
+  const what = `leader epoch ${leaderEpoch} of ${partition}`;
+  throw leaderEpoch > current
+    ? new UnknownLeaderEpochError(`${what} is newer than the current epoch ${current}`)
+    : new FencedLeaderEpochError(
+      `${what} has ended: the partition was restored, re-created or may have lost data`,
+    );
+}
+
+/**
+ * Returns the end offset of an epoch, but at least the log start offset. ⛔ The end of the current epoch must come from
+ * the leader, because a lower value looks like a truncation.
  *
  * @throws the errors of `findHighWatermark()`.
  */
@@ -74,35 +62,26 @@ export async function routeEpochEnd(
   partition: string,
   leaderEpoch: number,
 ): Promise<EpochEnd> {
-  let info = await routes.mustFindPartition(partition);
-  if (leaderEpoch > openSegmentOf(info).number) {
-    await routes.refresh(`leader epoch ${leaderEpoch} of ${partition} is unknown on this node`);
-    info = await routes.mustFindPartition(partition);
-  }
-  const open = openSegmentOf(info);
-  if (leaderEpoch > open.number) return { leaderEpoch: -1, endOffset: -1 };
-  if (leaderEpoch === open.number) {
+  let info = await partitionAtLeast(routes, partition, leaderEpoch);
+  if (leaderEpoch > leaderEpochOf(info)) return { leaderEpoch: -1, endOffset: -1 };
+  if (leaderEpoch === leaderEpochOf(info)) {
     const endOffset = await findHighWatermark(routes, partition);
-    // If the segment was sealed in the meantime, `endOffset` belongs to a later epoch.
+    // If the epoch has ended in the meantime, `endOffset` belongs to a later one.
     info = await routes.mustFindPartition(partition);
-    if (openSegmentOf(info) !== open) return await routeEpochEnd(routes, partition, leaderEpoch);
-    if (endOffset > open.baseOffset) return { leaderEpoch, endOffset };
+    if (leaderEpoch === leaderEpochOf(info)) return { leaderEpoch, endOffset };
   }
-  // Most epochs without messages have no segment in metadata.
-  const hasMessages = ({ count, number }: SegmentInfo) => number <= leaderEpoch && (count ?? 0) > 0;
-  let last: SegmentInfo | undefined;
-  for (const entry of info.segments.filter(hasMessages).reverse()) {
-    // An idle consumer repeats this request after each new epoch. If the epoch ends a folded range (see
-    // `metadata/folds.ts`), respond without reading the range's manifest from the bucket.
-    last = lastNumberOf(entry) <= leaderEpoch
-      ? entry
-      : [...await segmentsIn(routes, { partition: info, entry })].findLast(hasMessages);
-    if (last !== undefined) break;
-  }
-  const firstOffset = logStartOffsetOf(info);
-  if (last === undefined) return { leaderEpoch, endOffset: firstOffset }; // all were deleted
-  return {
-    leaderEpoch: lastNumberOf(last),
-    endOffset: Math.max(last.baseOffset + last.count!, firstOffset),
-  };
+  const end = endOfEarlierEpoch(info, leaderEpoch);
+  return { ...end, endOffset: Math.max(end.endOffset, logStartOffsetOf(info)) };
+}
+
+/** Returns the partition. Refreshes metadata first if the client knows a newer epoch than this node. */
+async function partitionAtLeast(
+  routes: Routes,
+  partition: string,
+  leaderEpoch: number,
+): Promise<PartitionInfo> {
+  const info = await routes.mustFindPartition(partition);
+  if (leaderEpoch <= leaderEpochOf(info)) return info;
+  await routes.refresh(`leader epoch ${leaderEpoch} of ${partition} is unknown on this node`);
+  return await routes.mustFindPartition(partition);
 }

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { fake } from "../../../tests/helpers/fake.ts";
 import { FencedLeaderEpochError, UnknownLeaderEpochError } from "../../common/mod.ts";
-import type { Command } from "../../metadata/mod.ts";
+import { type Command, EPOCH_STARTS_MAX } from "../../metadata/mod.ts";
 import { creation, sealing, stateAfter } from "../../../tests/helpers/metadata/mod.ts";
 import { checkLeaderEpoch, routeEpochEnd } from "./leader_epoch.ts";
 import type { Routes } from "../routing/routes.ts";
@@ -26,16 +26,6 @@ const RECREATED: Command[] = [
   creation([1], { firstSegment: 2 }),
 ];
 
-Deno.test("checkLeaderEpoch() immediately accepts the current leader epoch and older ones", () => {
-  const routes = routesWith([
-    creation([1]),
-    { kind: "beginSeal", partition: "t", segment: 1 },
-    sealing(1, 5, { expectedNodeEpoch: null }),
-  ]);
-  assert.equal(checkLeaderEpoch(routes, "t", 2), undefined);
-  assert.equal(checkLeaderEpoch(routes, "t", 1), undefined);
-});
-
 Deno.test("checkLeaderEpoch() rejects an epoch from before the topic was recreated", async () => {
   await assert.rejects(checkLeaderEpoch(routesWith(RECREATED), "t", 1)!, FencedLeaderEpochError);
 });
@@ -45,29 +35,49 @@ Deno.test("checkLeaderEpoch() refreshes metadata before it rejects an epoch", as
   await assert.rejects(checkLeaderEpoch(routesWith(RECREATED), "t", 3)!, UnknownLeaderEpochError);
 });
 
-Deno.test("routeEpochEnd() finds the end of empty epochs, although metadata has no segments for them", async () => {
-  const routes = routesWith([
-    creation([1]),
-    sealing(1, 0),
-    sealing(2, 5),
-    sealing(3, 0),
-    sealing(4, 0),
-    sealing(5, 2),
-  ]);
-  let openEnd = 7;
-  routes.callLeader = () => Promise.resolve({ highWatermark: openEnd }) as Promise<never>;
-  const endOf = async (epoch: number) => {
-    const { endOffset, leaderEpoch } = await routeEpochEnd(routes, "t", epoch);
-    return [leaderEpoch, endOffset];
-  };
-  // As in Kafka: the last epoch with messages that is not above the requested one.
-  assert.deepEqual(await endOf(2), [2, 5]);
-  assert.deepEqual(await endOf(3), [2, 5]);
-  assert.deepEqual(await endOf(4), [2, 5]);
-  assert.deepEqual(await endOf(5), [5, 7]);
-  assert.deepEqual(await endOf(6), [5, 7]);
-  openEnd = 8;
-  assert.deepEqual(await endOf(6), [6, 8]);
-  assert.deepEqual(await endOf(1), [1, 0], "there were none before");
-  assert.deepEqual(await endOf(7), [-1, -1]);
+/** Seals a segment of a failed leader with `count` messages. */
+function failover(segment: number, count: number, mayHaveLost: boolean): Command[] {
+  return [
+    { kind: "beginSeal", partition: "t", segment },
+    sealing(segment, count, { expectedNodeEpoch: null, mayHaveLost }),
+  ];
+}
+
+/** Returns the epoch and end offset that OffsetForLeaderEpoch reports. The high watermark is 1000. */
+async function endOf(commands: Command[], epoch: number): Promise<number[]> {
+  const routes = routesWith(commands);
+  routes.callLeader = () => Promise.resolve({ highWatermark: 1000 }) as Promise<never>;
+  const { endOffset, leaderEpoch } = await routeEpochEnd(routes, "t", epoch);
+  return [leaderEpoch, endOffset];
+}
+
+Deno.test("A rollover or a failover without data loss doesn't end the leader epoch", async () => {
+  const commands = [creation([1]), sealing(1, 5), ...failover(2, 3, false)];
+  assert.equal(checkLeaderEpoch(routesWith(commands), "t", 1), undefined);
+  assert.deepEqual(await endOf(commands, 1), [1, 1000]);
+  assert.deepEqual(await endOf(commands, 2), [-1, -1]);
+});
+
+Deno.test("A seal with possible data loss ends the leader epoch at the sealed offset", async () => {
+  const commands = [creation([1]), sealing(1, 5), ...failover(2, 3, true), ...failover(3, 2, true)];
+  await assert.rejects(checkLeaderEpoch(routesWith(commands), "t", 3)!, FencedLeaderEpochError);
+  assert.equal(checkLeaderEpoch(routesWith(commands), "t", 4), undefined);
+  assert.deepEqual(await endOf(commands, 1), [1, 8]);
+  assert.deepEqual(await endOf(commands, 2), [1, 8], "an epoch that a restore has dropped");
+  assert.deepEqual(await endOf(commands, 3), [3, 10]);
+  assert.deepEqual(await endOf(commands, 4), [4, 1000]);
+});
+
+Deno.test("The epoch of a deleted topic ends at offset 0", async () => {
+  assert.deepEqual(await endOf([...RECREATED, sealing(2, 5)], 1), [1, 0]);
+});
+
+Deno.test("No truncation is missed when the list of leader epochs is full", async () => {
+  const losses = Array.from({ length: EPOCH_STARTS_MAX + 5 }, (_, i) => failover(i + 1, 10, true));
+  const commands = [creation([1]), ...losses.flat()];
+  assert.equal(stateAfter(commands).partitions.get("t")!.epochStarts!.length, EPOCH_STARTS_MAX);
+  for (let epoch = 1; epoch <= losses.length; epoch++) {
+    const [, endOffset] = await endOf(commands, epoch);
+    assert.equal(endOffset, epoch <= 6 ? 10 : 10 * epoch);
+  }
 });

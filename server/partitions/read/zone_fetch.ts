@@ -7,7 +7,7 @@
  */
 
 import { withLimit } from "../../common/mod.ts";
-import { openSegmentOf, type PartitionInfo } from "../../metadata/mod.ts";
+import { leaderEpochOf, openSegmentOf, type PartitionInfo } from "../../metadata/mod.ts";
 import { viewOf, visibleEndOffsetOf } from "../routing/watermarks.ts";
 import { emptyFetchAt } from "./fetch.ts";
 import type { FetchedMessages } from "./fetch_spec.ts";
@@ -96,10 +96,9 @@ export class ZoneFetch {
     const { routes } = this.#deps;
     const info = this.isLocal ? this.#find(partition) : undefined;
     if (info === undefined) return null;
-    const { leader, number } = openSegmentOf(info);
-    const isEpochKnown = leaderEpoch < 0 ||
-      (leaderEpoch >= info.topicEpoch && leaderEpoch <= number);
-    if (leader === routes.nodeId || !isEpochKnown) return null;
+    const { leader } = openSegmentOf(info);
+    const isEpochCurrent = leaderEpoch < 0 || leaderEpoch === leaderEpochOf(info);
+    if (leader === routes.nodeId || !isEpochCurrent) return null;
     const followed = routes.followed.of(info);
     const view = followed.extend(viewOf(routes, info));
     if (visibleEndOffsetOf(view, isolation) !== offset) return null;
@@ -137,10 +136,10 @@ export class ZoneFetch {
     await withLimit(routes.clock, leftMs, Promise.all(this.#calls));
   }
 
-  /** Whether the leader of that epoch has confirmed its high watermark since the request arrived. */
-  isConfirmed(partition: string, leaderEpoch: number): boolean {
+  /** Whether the leader of that segment has confirmed its high watermark since the request arrived. */
+  isConfirmed(partition: string, segment: number): boolean {
     const requested = this.#requested.get(partition);
-    return requested?.followed.number === leaderEpoch && requested.isConfirmed;
+    return requested?.followed.number === segment && requested.isConfirmed;
   }
 
   /** Adds the response's record bytes to the zone traffic metrics. */

@@ -5,6 +5,7 @@
  * @module
  */
 
+import type { Crc32c } from "../../../storage/mod.ts";
 import { Backoff, type Clock, type Random } from "../../../world/mod.ts";
 import {
   Counts,
@@ -68,6 +69,7 @@ export interface RoutesDeps {
   peers: Peers;
   clock: Clock;
   random: Random;
+  crc32c: Crc32c;
   decompression: DecompressionBudget;
   memory: MemoryBudget;
   cache: RangeCache;
@@ -115,6 +117,7 @@ export class ForwardedRequests {
 export class Routes {
   readonly nodeId: number;
   readonly clock: Clock;
+  readonly crc32c: Crc32c;
   readonly segments: Segments;
   readonly peers: Peers;
   readonly topicIds: TopicIds;
@@ -151,6 +154,7 @@ export class Routes {
     this.joinTransaction = deps.joinTransaction;
     this.#metadata = deps.metadata;
     this.clock = deps.clock;
+    this.crc32c = deps.crc32c;
     this.#random = deps.random;
     this.zones = new ZoneTraffic(this.nodeId, (id) => this.#metadata.state.nodes.get(id)?.zone);
     this.buffers = new ReadBuffers(deps.clock);

@@ -6,11 +6,17 @@
  */
 
 import { createHash } from "node:crypto";
+import { partitionOfKey } from "../../../client/wire/mod.ts";
 import { type Crc32c, TooLargeError } from "../../../storage/mod.ts";
 import { type Clock, readLines } from "../../../world/mod.ts";
 import type { Broker, OrderedAppends } from "../../broker/mod.ts";
 import { errorCodeOf, explicitValueOf, UnknownTopicError } from "../../common/mod.ts";
-import { type BatchProducer, BatchWriter, type Message } from "../../records/mod.ts";
+import {
+  type BatchProducer,
+  BatchWriter,
+  type Message,
+  setSequenceHint,
+} from "../../records/mod.ts";
 import { parsePartitionName, partitionName, TOPIC_SETTINGS } from "../../metadata/mod.ts";
 import { problemWithHeaders } from "../../features/queues/mod.ts";
 import { HttpError, invalidRequest, problemOf, withDetail } from "./problems.ts";
@@ -69,42 +75,112 @@ export async function appendMessages(
 ): Promise<MessagePosition[]> {
   const { broker, clock } = deps;
   const timestampMs = Math.round(clock.wallMs());
-  const batches = new Map<string, { message: Message; index: number }[]>();
   const routed: RoutedMessage[] = [];
+  const keyBytes = idempotencyKey === undefined ? null : new TextEncoder().encode(idempotencyKey);
   for (const [index, { headers, key, partition, value }] of messages.entries()) {
     validateHeaders(headers, { dateMs: timestampMs, index });
     // A retry may arrive on another connection and must choose the same partition.
-    const partitionKey = key ??
-      (idempotencyKey ? new TextEncoder().encode(idempotencyKey) : null);
-    const name = await partitionFor(deps, topic, { key: partitionKey, partition });
-    const batch = batches.get(name) ?? [];
-    batch.push({ message: { offset: batch.length, timestampMs, key, value, headers }, index });
-    batches.set(name, batch);
+    const name = await partitionFor(deps, topic, { key: key ?? keyBytes, partition });
     routed.push({ key, value, partition: name, isPinned: partition !== undefined });
   }
-  const copies = await tombstoneCopies(deps, routed);
+  const request = { topic, idempotencyKey, messages, timestampMs };
+  const routing = await routingOf(deps, request, routed);
+  const copies = await tombstoneCopies(deps, routing.routed);
   const appends = broker.openAppends();
   const positions: MessagePosition[] = new Array(messages.length);
   let stored = 0;
-  const results = await Promise.allSettled([...batches].map(async ([partition, batch]) => {
-    const writer = new BatchWriter();
-    for (const { message } of batch) writer.add(message);
-    const producer = idempotencyKey === undefined
-      ? undefined
-      : producerOf(idempotencyKey, batch.map(({ message }) => message));
-    const firstOffset = await appendBatch(deps, { appends, partition, producer, writer });
-    stored += batch.length;
-    for (const { index, message } of batch) {
-      positions[index] = {
-        partition: parsePartitionName(partition).index,
-        offset: firstOffset + message.offset,
-      };
-    }
-  }));
+  const results = await Promise.allSettled(
+    batchesOf(request, routing).map(async ({ indexes, ...batch }) => {
+      const firstOffset = await appendBatch(deps, { appends, ...batch });
+      stored += indexes.length;
+      const { index: partition } = parsePartitionName(batch.partition);
+      indexes.forEach((index, at) => positions[index] = { partition, offset: firstOffset + at });
+    }),
+  );
   const errors = results.flatMap((result) => result.status === "rejected" ? [result.reason] : []);
   if (errors.length > 0) throw errorOf(errors, { stored, all: messages.length });
   if (copies.length > 0) await appendCopies(deps, { appends, copies, timestampMs });
   return positions;
+}
+
+/** The input of {@link appendMessages}. */
+interface MessagesRequest {
+  readonly topic: string;
+  readonly idempotencyKey: string | undefined;
+  readonly messages: readonly MessageToAppend[];
+  readonly timestampMs: number;
+}
+
+/** The partitions of a request's messages. */
+interface Routing {
+  readonly routed: readonly RoutedMessage[];
+  /** The partition count that determined the partitions of a request with an idempotency key, or else 0. */
+  readonly count: number;
+}
+
+/**
+ * ⛔ Routes a retry like its first attempt, even if partitions were added in between. Only the partitions that stored
+ * that attempt know its key, so they are asked first.
+ */
+async function routingOf(
+  deps: AppendDeps,
+  request: MessagesRequest,
+  routed: readonly RoutedMessage[],
+): Promise<Routing> {
+  const { idempotencyKey, topic } = request;
+  if (idempotencyKey === undefined || routed.every(({ isPinned }) => isPinned)) {
+    return { routed, count: 0 };
+  }
+  const keyBytes = new TextEncoder().encode(idempotencyKey);
+  const routingFor = (count: number): Routing => ({
+    count,
+    routed: routed.map((message) =>
+      message.isPinned ? message : {
+        ...message,
+        partition: partitionName(topic, partitionOfKey(message.key ?? keyBytes, count)),
+      }
+    ),
+  });
+  const [current, ...earlier] = await deps.broker.partitions.recentCounts(topic);
+  for (const count of earlier) {
+    const routing = routingFor(count), appends = deps.broker.openAppends();
+    const found = await Promise.all(
+      batchesOf(request, routing).map(({ partition, producer, writer }) => {
+        const batch = encodeHttpBatch(deps, writer, producer);
+        setSequenceHint(batch, "isLookup");
+        return appends.append(partition, batch).then(() => true, (error) => {
+          if (errorCodeOf(error) !== "outOfOrderSequence") throw error;
+          return false;
+        });
+      }),
+    );
+    if (found.includes(true)) return routing;
+  }
+  return current === undefined ? { routed, count: 0 } : routingFor(current);
+}
+
+/** Returns one batch for each partition. `indexes` are the positions of its messages in the request. */
+function batchesOf(
+  { idempotencyKey, messages, timestampMs }: MessagesRequest,
+  { count, routed }: Routing,
+): {
+  partition: string;
+  indexes: number[];
+  writer: BatchWriter;
+  producer: BatchProducer | undefined;
+}[] {
+  return Array.from(
+    Map.groupBy(routed.keys(), (index) => routed[index]!.partition),
+    ([partition, indexes]) => {
+      const batch = indexes.map((index, offset) => ({ ...messages[index]!, offset, timestampMs }));
+      const writer = new BatchWriter();
+      for (const message of batch) writer.add(message);
+      const producer = idempotencyKey === undefined
+        ? undefined
+        : producerOf(idempotencyKey, { batch, count });
+      return { partition, indexes, writer, producer };
+    },
+  );
 }
 
 /** @throws {HttpError} if a queue control header is invalid. `index` is the message's index in the request. */
@@ -303,6 +379,8 @@ async function appendBatch(
   },
 ): Promise<number> {
   const batch = encodeHttpBatch(deps, writer, producer);
+  // An idempotency key has only this batch in the partition.
+  if (producer !== undefined) setSequenceHint(batch, "isOldest");
   try {
     return await appends.append(partition, batch);
   } catch (error) {
@@ -355,11 +433,15 @@ export async function partitionFor(
 
 /**
  * Derives a producer id from the idempotency key, and a sequence number from the messages. The leader then deduplicates
- * a retry, and rejects different messages with the same key as out of order.
+ * a retry, and rejects different messages with the same key as out of order. ⛔ The partition count is part of the
+ * sequence number. Otherwise a lookup could mistake a batch of one routing for that of another.
  */
-function producerOf(idempotencyKey: string, messages: readonly Message[]): BatchProducer {
-  const content = createHash("sha256");
-  for (const { headers, key, value } of messages) {
+function producerOf(
+  idempotencyKey: string,
+  { batch, count }: { batch: readonly Message[]; count: number },
+): BatchProducer {
+  const content = createHash("sha256").update(`${count};`);
+  for (const { headers, key, value } of batch) {
     const fields = [key, value, ...headers.flatMap(({ name, value }) => [name, value])];
     for (const field of fields) {
       content.update(`${field?.length ?? -1} `);

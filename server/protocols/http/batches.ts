@@ -66,8 +66,6 @@ export const BATCH_ROUTES: readonly Route[] = [
     const choice = { key: null, connection: 0 };
     // ⛔ This call checks the ACL first, so that an unauthorized client cannot make the node parse megabytes of headers.
     const name = await broker.partitions.forKey(partitionIn(topic, partition), choice);
-    // Wait for the metadata of a topic that another node just created. The append validates against local settings.
-    if (!broker.partitions.isKnown(name)) await broker.firstOffset(name);
     const batch = checkBatchSize(new Uint8Array(await context.req.arrayBuffer()), deps);
     const { codec } = checkProducedBatch(batch, deps.crc32c);
     if (codec === "none" && Buffer.from(batch.buffer).includes(DELIVER_AFTER)) {

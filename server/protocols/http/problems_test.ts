@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { crc32cByTables } from "../../../storage/mod.ts";
 import { fake } from "../../../tests/helpers/fake.ts";
 import { keyedBatch } from "../../../tests/helpers/records/mod.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
@@ -11,7 +12,8 @@ Deno.test("problemOf() returns a retriable status if the node is too busy to val
   const clock = new SimClock(), decompression = new DecompressionBudget(clock);
   const topic = fake<TopicInfo>({ settings: { "cleanup.policy": "compact" } });
   const batch = keyedBatch([{ key: "k", value: "v".repeat(2_000_000) }], { codec: "gzip" });
-  const check = () => new BatchChecks({ clock, decompression }).check(batch, topic);
+  const check = () =>
+    new BatchChecks({ crc32c: crc32cByTables, clock, decompression }).check(batch, topic);
   check();
   decompression.spend(100_000_000, 0);
   assert.throws(check, (error) => {

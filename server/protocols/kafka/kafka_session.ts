@@ -105,7 +105,6 @@ export class KafkaSession implements Session {
   #nextCompletion: PromiseWithResolvers<void> | null = null;
   /** Resolves when the last Produce request has started all its appends. The read buffer must not be reused earlier. */
   #appendsStarted: Promise<void> | null = null;
-  #isSarama = false;
   #reads = 0;
   /** True from a read until its last request is handled. */
   #isServing = false;
@@ -161,7 +160,6 @@ export class KafkaSession implements Session {
       blockNextRequest: (until) => this.#appendsStarted = until,
       isFinishing: () => this.#isFinishing || this.#isInputClosed,
       // ⛔ Don't retain the name. Any client could send a very long one on each of its connections.
-      setLibrary: (name) => this.#isSarama = name === "sarama",
       held: () => ({
         bytes: this.#reader.bytes.length,
         onCharged: () => {
@@ -579,7 +577,7 @@ export class KafkaSession implements Session {
       broker: api === "Fetch" ? access.broker() : this.#admission.broker(access.broker()),
       mustLogIn: access.mustLogIn,
       version,
-      client: { id: clientId ?? "", host: this.#host, isSarama: this.#isSarama },
+      client: { id: clientId ?? "", host: this.#host },
       onSent: (release) => releases.push(release),
     };
   }

@@ -6,6 +6,7 @@
 
 import type { ResponseWriter } from "../../../client/wire/mod.ts";
 import type { Broker } from "../../broker/mod.ts";
+import { ValueTooLargeError } from "../../partitions/mod.ts";
 import { errorText } from "./error_text.ts";
 
 /** Maximum total size of a batch, in bytes. It must fit into one RPC. */
@@ -14,7 +15,12 @@ const BYTES_MAX = 4 * 1024 * 1024;
 /** The values for one partition. ⛔ They must be a single append, because separate appends could be reordered. */
 interface PartitionValues {
   readonly values: Uint8Array[];
+  /** The error of the values that exceed the topic's limit. */
+  tooLarge: ValueTooLargeError | null;
+  /** The error of the other values. */
   failure: { error: unknown } | null;
+  /** Number of values whose response is written. */
+  answered: number;
 }
 
 /** Owns the `PUT`s of one read until their responses are written. Calls to {@link finish} must not overlap. */
@@ -37,7 +43,10 @@ export class ValueAppends {
   add(partition: string, value: Uint8Array): void {
     let target = this.#partitions.get(partition);
     if (target === undefined) {
-      this.#partitions.set(partition, target = { values: [], failure: null });
+      this.#partitions.set(
+        partition,
+        target = { values: [], tooLarge: null, failure: null, answered: 0 },
+      );
     }
     this.#requests.push(target);
     target.values.push(value);
@@ -53,10 +62,18 @@ export class ValueAppends {
     await Promise.all(Array.from(
       partitions,
       ([partition, target]) =>
-        broker.put(partition, target.values).catch((error) => target.failure = { error }),
+        broker.put(partition, target.values).catch((error) => {
+          if (!(error instanceof ValueTooLargeError)) throw error;
+          // An oversized value must not fail the requests beside it.
+          target.tooLarge = error;
+          const others = target.values.filter((value) => !error.appliesTo(value));
+          return others.length === 0 ? null : broker.put(partition, others);
+        }).catch((error) => target.failure = { error }),
     ));
-    for (const { failure } of requests) {
-      if (failure === null) writer.ok();
+    for (const target of requests) {
+      const { failure, tooLarge, values } = target, value = values[target.answered++]!;
+      if (tooLarge?.appliesTo(value)) writer.error(errorText(tooLarge));
+      else if (failure === null) writer.ok();
       else writer.error(errorText(failure.error));
     }
   }

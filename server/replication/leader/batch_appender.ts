@@ -177,7 +177,7 @@ export class BatchAppender {
 
   /**
    * Appends transactional batches of one producer and epoch. If they begin a transaction, it is verified with the
-   * coordinator first. ⛔ If that fails, all batches are rejected: an unknown producer may start at any sequence number.
+   * coordinator first. If that fails, all batches are rejected.
    *
    * @throws the errors of {@link append}, `join` and `ProducerTable.validateBegin`.
    */

@@ -45,7 +45,7 @@ import {
   type TransactionNumber,
   UnavailableError,
 } from "../../common/mod.ts";
-import { SEQUENCE_MODULUS } from "../../records/mod.ts";
+import { SEQUENCE_HINTS, SEQUENCE_MODULUS } from "../../records/mod.ts";
 import { fairCap } from "../../quotas/mod.ts";
 
 /** Number of batches retained per producer. Kafka's idempotent clients have at most this many in flight. */
@@ -94,6 +94,8 @@ export interface SequencedBatch {
   /** Number of messages. */
   readonly recordCount: number;
   readonly isTransactional?: boolean;
+  /** Until the batch is accepted, this field may carry one of the `SEQUENCE_HINTS`. */
+  readonly baseOffset?: number;
   /** Until the batch is accepted, this field carries the tag of its user (`setWriterTag()`). */
   readonly leaderEpoch?: number;
   /** Whether `maxTimestampMs` is the log append time. */
@@ -179,6 +181,7 @@ export class ProducerTable {
    * a new batch. Append a new batch, and then call {@link commit}, or {@link undo} if the log rejected it.
    *
    * @throws {OutOfOrderSequenceError | ProducerFencedError | InvalidTransactionStateError}
+   * @throws {UnavailableError} if the batch may have overtaken an earlier one. The producer must retry.
    */
   accept(batch: SequencedBatch, { offset, nowMs }: { offset: number; nowMs: number }): number {
     const producer = this.#producers.get(batch.producerId);
@@ -187,8 +190,8 @@ export class ProducerTable {
       const original = findDuplicate(producer, batch);
       producer.lastSeenMs = nowMs;
       if (original !== null) return original.offset;
-      validateSequence(producer, batch);
     }
+    validateSequence(producer, batch);
     const added = this.#add(producer, batch, { offset, nowMs });
     if (added.tag !== (batch.leaderEpoch ?? 0)) this.unsavedTags++;
     added.tag = batch.leaderEpoch ?? 0;
@@ -319,8 +322,8 @@ export class ProducerTable {
   }
 
   /**
-   * Expires idle producers. An unknown producer may start at any sequence number, so this is safe unless a batch is
-   * retried after its producer has expired.
+   * Expires idle producers. An unknown producer may continue at any sequence number, so this is safe unless a batch
+   * is retried after its producer has expired.
    */
   expire(nowMs: number): void {
     this.#expireIdle(nowMs, PRODUCER_EXPIRY_MS);
@@ -511,20 +514,34 @@ function validateEpoch(producer: Producer, { producerEpoch }: SequencedBatch): v
   );
 }
 
-function validateSequence({ id, last, transaction }: Producer, batch: SequencedBatch): void {
-  const { producerEpoch: epoch, baseSequence: sequence } = batch;
-  if (transaction !== null && transaction.openFrom !== null && !batch.isTransactional) {
+function validateSequence(producer: Producer | undefined, batch: SequencedBatch): void {
+  const { baseSequence: sequence, producerEpoch: epoch, producerId: id } = batch;
+  if (batch.baseOffset === SEQUENCE_HINTS.isLookup) {
+    throw new OutOfOrderSequenceError(
+      `producer ${id} has no batch with sequence number ${sequence}`,
+    );
+  }
+  const last = producer?.last ?? null;
+  if ((producer?.transaction?.openFrom ?? null) !== null && !batch.isTransactional) {
     throw new InvalidTransactionStateError(
       `producer ${id} sent a non-transactional batch during an open transaction`,
     );
   }
-  if (last === null) return;
-  const expected = epoch > last.epoch ? 0 : (last.sequence + last.messages) % SEQUENCE_MODULUS;
+  const isFirst = last === null || epoch > last.epoch;
+  const expected = isFirst ? 0 : (last.sequence + last.messages) % SEQUENCE_MODULUS;
   if (sequence === expected) return;
-  const ahead = (sequence - expected + SEQUENCE_MODULUS) % SEQUENCE_MODULUS;
-  if (last.mayLeaveGap && (ahead < SEQUENCE_MODULUS / 2 || epoch > last.epoch)) return;
-  throw new OutOfOrderSequenceError(
-    `out-of-order sequence number ${sequence} for producer ${id}: expected ${expected}`,
+  const isAhead = isFirst ||
+    (sequence - expected + SEQUENCE_MODULUS) % SEQUENCE_MODULUS < SEQUENCE_MODULUS / 2;
+  if (last !== null && !(last.mayLeaveGap && isAhead)) {
+    throw new OutOfOrderSequenceError(
+      `out-of-order sequence number ${sequence} for producer ${id}: expected ${expected}`,
+    );
+  }
+  // ⛔ Either the earlier batches are forgotten, or one of them is missing. Only the producer's retry tells which.
+  if (batch.baseOffset === SEQUENCE_HINTS.isOldest) return;
+  throw new UnavailableError(
+    `the batch before sequence number ${sequence} of producer ${id} is unknown: ` +
+      "retry, starting with the oldest unacknowledged batch",
   );
 }
 

@@ -6,6 +6,7 @@ import {
   UnavailableError,
 } from "../../common/mod.ts";
 import { ByteReader, ByteWriter, MalformedError } from "../../../world/mod.ts";
+import { SEQUENCE_HINTS } from "../../records/mod.ts";
 import {
   BATCHES_MAX,
   OPEN_TRANSACTIONS_MAX,
@@ -15,12 +16,13 @@ import {
 
 const HOUR_MS = 3600 * 1000;
 
-/** A batch of `messages` messages, starting at `sequence`. */
+/** A batch of `messages` messages, starting at `sequence`. Its producer has no older batch pending. */
 const batchOf = (sequence: number, messages = 1, { epoch = 0, id = 7n } = {}) => ({
   producerId: id,
   producerEpoch: epoch,
   baseSequence: sequence,
   recordCount: messages,
+  baseOffset: SEQUENCE_HINTS.isOldest as number,
 });
 
 /** A table with a helper that appends batches sequentially. */
@@ -71,8 +73,10 @@ Deno.test("ProducerTable rejects a gap, and a duplicate with a different length"
   assert.equal(log.append(batchOf(3)), 103);
 });
 
-Deno.test("ProducerTable lets an unknown producer start at any sequence number and epoch", () => {
+Deno.test("ProducerTable lets an unknown producer skip sequence numbers only with its oldest batch", () => {
   const log = new Appended();
+  assert.throws(() => log.append({ ...batchOf(42), baseOffset: 0 }), UnavailableError);
+  assert.equal(log.table.size, 0);
   assert.equal(log.append(batchOf(42, 1, { epoch: 3 })), 100);
   assert.equal(log.append(batchOf(43, 1, { epoch: 3 })), 101);
 });
@@ -228,6 +232,7 @@ Deno.test("ProducerTable.allowGaps() lets each known producer skip sequence numb
   log.table = reread(log.table);
   assert.equal(log.append(batchOf(440, 10)), 100);
   assert.throws(() => log.append(batchOf(430, 10)), OutOfOrderSequenceError);
+  assert.throws(() => log.append({ ...batchOf(501), baseOffset: 0 }), UnavailableError);
   log.table.accept(batchOf(501), { offset: 110, nowMs: 0 });
   log.table.undo();
   assert.equal(log.append(batchOf(501)), 110);

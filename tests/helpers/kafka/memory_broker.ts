@@ -29,11 +29,10 @@ import {
 } from "../../../server/common/mod.ts";
 import { assignBatch, decodeBatchHeader } from "../../../server/records/mod.ts";
 import { CONFIRMED, type LeadershipCheck } from "../../../server/replication/mod.ts";
-import { parsePartitionName, TOPIC_SETTINGS } from "../../../server/metadata/mod.ts";
+import { type EpochEnd, parsePartitionName, TOPIC_SETTINGS } from "../../../server/metadata/mod.ts";
 import type {
   DataWait,
   DataWaitTarget,
-  EpochEnd,
   FetchedMessages,
   FetchSpec,
   TimedOffset,

@@ -59,6 +59,8 @@ export class BackedUpSite extends Site {
   readonly #onLine: SiteOptions["onLine"];
   /** Past content by object name. */
   readonly #contents: Map<string, Uint8Array> = new Map();
+  /** The contents that {@link harm} has written. */
+  readonly #corrupted: Uint8Array[] = [];
   #prefix = "";
 
   constructor(options: SiteOptions) {
@@ -98,7 +100,10 @@ export class BackedUpSite extends Site {
   harm(name: string, object: SimObject | undefined): void {
     this.transcript.add("bucket", `${name} is ${object ? "replaced" : "deleted"}`);
     if (object === undefined) this.bucket.objects.delete(name);
-    else this.bucket.objects.set(name, object);
+    else {
+      this.bucket.objects.set(name, object);
+      this.#corrupted.push(object.bytes);
+    }
     this.changes.push({ name, object, isVanished: false });
   }
 
@@ -252,6 +257,10 @@ export class BackedUpSite extends Site {
       readRestorePoint(source, name).then(({ startMs }) => this.newestStartMs = startMs);
     }
     if (name.endsWith("/cluster.json") && !this.bucket.hasCreateOnly) return;
+    // A move may copy a corrupted object. It then detects that, and uploads the segment again.
+    if (
+      kind === "copy" && this.#corrupted.some((bytes) => Buffer.compare(bytes, object.bytes) === 0)
+    ) return;
     const before = this.#contents.get(name) ?? object.bytes;
     this.#contents.set(name, before);
     if (Buffer.compare(before, object.bytes) !== 0) this.fail(`${name} gets a second content`);

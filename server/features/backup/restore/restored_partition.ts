@@ -23,6 +23,7 @@ import {
   NEVER_COMPACTED,
   type PartitionInfo,
   type SegmentInfo,
+  withEpochStart,
 } from "../../../metadata/mod.ts";
 import { LOST_QUEUES } from "../../../replication/mod.ts";
 import {
@@ -255,6 +256,7 @@ export class RestoredPartition {
       aborted,
       compaction,
       firstUnstableOffset: null,
+      epochStarts: withEpochStart(info, { leaderEpoch: nextSegment, offset: endOffset }),
     };
   }
 

@@ -62,8 +62,8 @@ export interface Call {
   readonly version: number;
   /** The listener that accepted the connection. It selects the advertised addresses. */
   readonly listener: number;
-  /** The client id, the client's host, and whether the client identified itself as Sarama. */
-  readonly client: { readonly id: string; readonly host: string; readonly isSarama: boolean };
+  /** The client id and the client's host. */
+  readonly client: { readonly id: string; readonly host: string };
   readonly clock: Clock;
   readonly budgets: SessionBudgets;
   /** Reserves memory for this connection's reads of large batches. */
@@ -72,8 +72,6 @@ export interface Call {
   delayMs(responseBytes: number): number;
   /** Whether the connection supports vectored writes, so that a response in many slices costs no extra copy. */
   supportsVectoredWrites(): boolean;
-  /** Records the client's software name. */
-  setLibrary(name: string): void;
   /** Waits for new data or the timeout. The session cancels the wait on disconnect or shutdown. */
   wait(dataWait: DataWait): Promise<void>;
   /** Blocks the connection's next request until `until` resolves. Must be called before the handler's first `await`. */

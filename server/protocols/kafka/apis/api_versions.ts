@@ -38,8 +38,7 @@ export const ApiVersions = api({
       minVersionLevel: "int16",
     }], { since: 3, tag: 2 }),
   },
-}, ({ clientSoftwareName }, { supportedApis, setLibrary }) => {
-  setLibrary(clientSoftwareName);
+}, (_request, { supportedApis }) => {
   return {
     errorCode: ERROR_CODES.NONE,
     apiKeys: supportedApis,

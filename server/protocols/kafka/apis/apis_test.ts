@@ -380,9 +380,7 @@ Deno.test("Fetch returns a leader epoch's records only to clients with that epoc
   };
   assert.deepEqual(await fetch(leaderEpoch), ["NONE", true]);
   assert.deepEqual(await fetch(-1), ["NONE", true]);
-  assert.deepEqual(await fetch(leaderEpoch - 1), ["NOT_LEADER_OR_FOLLOWER", false]);
-  await client.ask("ApiVersions", 3, { clientSoftwareName: "sarama" });
-  assert.deepEqual(await fetch(leaderEpoch - 1), ["NONE", true], "it would wait, and never asks");
+  assert.deepEqual(await fetch(leaderEpoch - 1), ["FENCED_LEADER_EPOCH", false]);
 });
 
 Deno.test("Fetch rejects incremental fetch sessions, and otherwise ignores the session id", async () => {

@@ -5,7 +5,7 @@
  */
 
 import { concatBytes } from "../../../../world/mod.ts";
-import { NotLeaderError, READ_BYTES_MAX } from "../../../common/mod.ts";
+import { OffsetOutOfRangeError, READ_BYTES_MAX } from "../../../common/mod.ts";
 import { INTERNAL_OFFSETS_TOPIC } from "../../../features/groups/offsets/mod.ts";
 import { kafkaRecordsOf } from "../../../records/mod.ts";
 import { partitionName } from "../../../metadata/mod.ts";
@@ -34,6 +34,7 @@ import {
   longPoll,
   mayKeepBuffer,
   type PollResult,
+  requireLeaderEpoch,
   type ZoneFetch,
 } from "../../../partitions/mod.ts";
 import { OFFSETS_READ_MAX, offsetsRecordsOf } from "./consumer_offsets.ts";
@@ -272,11 +273,11 @@ class FetchRound implements PollResult {
 
   #isStillEnd({ isFollowed, empty, partition }: UnconfirmedEnd): boolean {
     const offset = empty.firstOffset!, leaderEpoch = empty.leaderEpoch!;
-    if (isFollowed && !this.#zone!.isConfirmed(partition, leaderEpoch)) return false;
+    if (isFollowed && !this.#zone!.isConfirmed(partition, empty.segment!)) return false;
     const current = isFollowed
       ? this.#zone!.emptyFetchFrom(partition, { offset, leaderEpoch, ...this.#isolation })
       : this.#call.broker.emptyFetchFrom(partition, offset, this.#isolation);
-    return current !== null && current !== "cutOff" && current.leaderEpoch === leaderEpoch;
+    return current !== null && current !== "cutOff" && current.segment === empty.segment;
   }
 
   /** Reserves memory for the response and returns its size limit, which is small if the reservation fails. */
@@ -318,18 +319,14 @@ class FetchRound implements PollResult {
     this.#zone?.queryLeaders();
   }
 
-  /** Fast path for a partition without new data or with a preferred read replica. Returns `null` if a read is needed. */
+  /** Fast path for a partition without new data. Returns `null` if a read is needed. */
   #emptyResultOf(
     topic: string,
     { currentLeaderEpoch, fetchOffset, partition: partitionIndex }: PartitionRequest,
   ): PartitionResult | null {
     if (!isKafkaTopicName(topic) || partitionIndex < 0) return null;
     const partition = partitionName(topic, partitionIndex);
-    const preferredReadReplica = this.#zone?.preferredReplica(partition) ?? null;
-    if (preferredReadReplica !== null) {
-      this.hasMore = true;
-      return { ...emptyResult(partitionIndex, ERROR_CODES.NONE), preferredReadReplica };
-    }
+    if (this.#zone !== null && this.#zone.preferredReplica(partition) !== null) return null;
     const followed = this.#zone?.emptyFetchFrom(partition, {
       offset: fetchOffset,
       leaderEpoch: currentLeaderEpoch,
@@ -366,14 +363,32 @@ class FetchRound implements PollResult {
   async #readPartition(topic: string, partition: PartitionRequest): Promise<PartitionResult> {
     const { partition: partitionIndex } = partition;
     try {
-      return {
-        partitionIndex,
-        ...await this.#find(readablePartitionOf(topic, partitionIndex), partition),
-      };
+      const name = readablePartitionOf(topic, partitionIndex);
+      const check = checkEpoch(this.#call, name, partition.currentLeaderEpoch);
+      if (check !== undefined) await check;
+      const preferredReadReplica = this.#zone?.preferredReplica(name) ?? null;
+      if (preferredReadReplica === null) {
+        return { partitionIndex, ...await this.#find(name, partition) };
+      }
+      await this.#requireInRange(name, partition.fetchOffset);
+      this.hasMore = true;
+      return { ...emptyResult(partitionIndex, ERROR_CODES.NONE), preferredReadReplica };
     } catch (error) {
       this.hasError = true;
       return emptyResult(partitionIndex, codeOf(error, "read"));
     }
+  }
+
+  /**
+   * ⛔ Call this before a redirect. Clients accept OFFSET_OUT_OF_RANGE only from the leader. They would return from the
+   * follower, and be redirected again forever.
+   */
+  async #requireInRange(partition: string, offset: number): Promise<void> {
+    const { broker } = this.#call;
+    // This rejects an offset below the log start offset. Only the leader knows whether one is beyond the end.
+    const { highWatermark = 0 } = await broker.fetch(partition, { offset, count: 0, maxBytes: 0 });
+    if (offset <= highWatermark || offset <= (await broker.offsets(partition)).next) return;
+    throw new OffsetOutOfRangeError(`offset ${offset} is beyond the end of ${partition}`);
   }
 
   /** Returns `null` if there is no memory for a large batch, or "notYet" if the data is still in flight. */
@@ -391,21 +406,14 @@ class FetchRound implements PollResult {
     }
   }
 
-  /**
-   * Reads one partition. ⛔ As in Kafka, a client gets records of a leader epoch only if it knows that epoch. librdkafka
-   * drops prefetched records if newer ones arrive while it is validating the end of the previous epoch.
-   *
-   * Sarama is exempt. It never validates epochs, and would back off for two seconds at each new segment.
-   */
+  /** Reads one partition. */
   async #find(
     partition: string,
     request: PartitionRequest,
     { requestedOffset, abortedReads } = { requestedOffset: request.fetchOffset, abortedReads: 0 },
   ): Promise<Omit<PartitionResult, "partitionIndex">> {
     const { currentLeaderEpoch, fetchOffset: offset, partitionMaxBytes } = request;
-    const { broker, client: { isSarama } } = this.#call;
-    const check = checkEpoch(this.#call, partition, currentLeaderEpoch);
-    if (check !== undefined) await check;
+    const { broker } = this.#call;
     const leftBytes = this.#limitBytes - this.bytes;
     // The first batch of the response may exceed the limit, but later partitions get no such exception.
     const isFull = leftBytes <= 0 && this.bytes > 0;
@@ -421,10 +429,10 @@ class FetchRound implements PollResult {
     const isSkipped = batches === null || batches === "notYet";
     const found = !isSkipped ? batches : await broker.fetch(partition, { ...all, count: 0 });
     const { firstOffset = offset, leaderEpoch = 0, release, startOffset = -1 } = found;
-    const isNewerEpoch = currentLeaderEpoch >= 0 && leaderEpoch > currentLeaderEpoch;
-    if (found.count > 0 && isNewerEpoch && !isSarama) {
+    // ⛔ The epoch may have ended since it was checked.
+    if (currentLeaderEpoch >= 0 && currentLeaderEpoch !== leaderEpoch) {
       release?.();
-      throw new NotLeaderError(`${partition} has advanced to leader epoch ${leaderEpoch}`);
+      requireLeaderEpoch(partition, { leaderEpoch: currentLeaderEpoch, current: leaderEpoch });
     }
     // A skipped partition may have records, so report a high watermark beyond the fetch offset.
     const end = Math.max(found.highWatermark ?? 0, isSkipped ? offset + 1 : offset);

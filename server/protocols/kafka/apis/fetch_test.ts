@@ -40,7 +40,6 @@ async function response(
   const call = fake<Call>({
     budgets,
     clock,
-    client: { isSarama: false },
     deps: { crc32c: crc32cByTables },
     broker: Object.assign(new MemoryBroker(), { fetch, emptyFetchFrom: () => null }),
     delayMs: () => 0,
@@ -120,5 +119,5 @@ Deno.test("Fetch yields between many partitions that it redirects to another rep
   ];
   const request = { maxBytes: 1, maxWaitMs: 0, minBytes: 1, sessionEpoch: -1, rackId: "a", topics };
   await Fetch.handle(fake<RequestOf<"Fetch">>(request), call);
-  assert.deepEqual(steps, [16, 32, 48]);
+  assert.equal(steps.length, 50);
 });

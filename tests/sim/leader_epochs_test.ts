@@ -1,0 +1,79 @@
+import assert from "node:assert/strict";
+import { batchesIn, decodeBatchHeader } from "../../server/records/mod.ts";
+import { directedCluster, ENTRIES_PER_SEGMENT, startedCluster } from "./directed_cluster.ts";
+
+Deno.test("A consumer reads across rollovers and a failover with one leader epoch, and gets no error", async () => {
+  const cluster = await startedCluster("one epoch", { shape: { replicationFactor: 3 } });
+  const ask = await cluster.connect("n1"), kafka = await cluster.connectKafka("n1");
+  assert.equal(await ask("REGISTER t"), "OK");
+  const { leaderEpoch } = (await kafka.epochOf("t"))!;
+  for (let offset = 0; offset < 6 * ENTRIES_PER_SEGMENT; offset++) {
+    if (offset === 3 * ENTRIES_PER_SEGMENT + 1) {
+      for (const machine of cluster.machines.slice(1)) {
+        machine.kill();
+        await cluster.clock.runFor(1000);
+        machine.start();
+        await cluster.clock.runFor(3000);
+      }
+    }
+    assert.equal(await ask(`PUT t ${offset}`), "OK");
+    for (const from of [offset, Math.floor(offset / 3)]) {
+      const { records, status, values } = await kafka.fetch("t", from, { leaderEpoch });
+      assert.deepEqual([status, values[0]], ["records", `${from}`]);
+      for (const batch of batchesIn(records!)) {
+        assert.equal(decodeBatchHeader(batch).leaderEpoch, leaderEpoch);
+      }
+    }
+    assert.equal((await kafka.epochOf("t"))!.leaderEpoch, leaderEpoch);
+    const end = await cluster.administer((broker) => broker.epochEnd("t", leaderEpoch));
+    assert.deepEqual(end, { leaderEpoch, endOffset: offset + 1 });
+  }
+  cluster.finish();
+});
+
+Deno.test("A consumer is told if a power failure has lost messages that it has read", async () => {
+  const cluster = directedCluster("lost messages", { nodes: 1 }), { clock } = cluster;
+  Object.assign(cluster.shape, { durability: "none", maxSegmentEntries: 1000 });
+  await cluster.start();
+  const put = async (count: number) => {
+    const ask = await cluster.connect("n1");
+    assert.equal(await ask("REGISTER t"), "OK");
+    for (let i = 0; i < count; i++) assert.equal(await ask("PUT t value"), "OK");
+  };
+  await put(3);
+  const { leaderEpoch } = (await (await cluster.connectKafka()).epochOf("t"))!;
+  cluster.machines[0]!.crash("lost");
+  cluster.machines[0]!.start();
+  await clock.runFor(3000);
+  await put(5);
+  const kafka = await cluster.connectKafka();
+  assert.equal((await kafka.fetch("t", 3, { leaderEpoch })).status, "FENCED_LEADER_EPOCH");
+  assert.ok((await kafka.epochOf("t"))!.leaderEpoch > leaderEpoch);
+  const end = await cluster.administer((broker) => broker.epochEnd("t", leaderEpoch));
+  assert.deepEqual(end, { leaderEpoch, endOffset: 0 });
+  cluster.finish();
+});
+
+Deno.test("The leader rejects an invalid offset or epoch before it redirects a consumer to its zone", async () => {
+  const cluster = directedCluster("redirect");
+  Object.assign(cluster.shape, { maxSegmentEntries: 1000, replicationFactor: 3 });
+  for (const machine of cluster.machines) machine.location = { zone: `zone ${machine.nodeId}` };
+  await cluster.start();
+  const ask = await cluster.connect("n1");
+  assert.equal(await ask("REGISTER t"), "OK");
+  for (let i = 0; i < 5; i++) assert.equal(await ask("PUT t value"), "OK");
+  await cluster.administer((broker) => broker.deleteRecords("t", 2));
+  await cluster.clock.runFor(1000);
+  // Any node may be the leader in a client's metadata.
+  for (const { host, nodeId } of cluster.machines) {
+    const kafka = await cluster.connectKafka(host), nearby = nodeId % 3 + 1;
+    const fetch = async (offset: number, leaderEpoch = -1) => {
+      const fetched = await kafka.fetch("t", offset, { rack: `zone ${nearby}`, leaderEpoch });
+      return fetched.errorCode === 0 ? fetched.preferredReadReplica : fetched.status;
+    };
+    assert.deepEqual([await fetch(2), await fetch(5)], [nearby, nearby]);
+    for (const offset of [1, 6]) assert.equal(await fetch(offset), "OFFSET_OUT_OF_RANGE");
+    assert.equal(await fetch(2, 99), "UNKNOWN_LEADER_EPOCH");
+  }
+  cluster.finish();
+});
