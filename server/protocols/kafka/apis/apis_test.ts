@@ -344,6 +344,26 @@ Deno.test("OffsetFetch returns a retriable error while offsets are unavailable",
   // After an error that only redirects to another coordinator, librdkafka never starts consuming the partition.
   assert.equal(nameOf(one.errorCode), "COORDINATOR_LOAD_IN_PROGRESS");
   assert.equal(many!.errorCode, one.errorCode);
+  assert.equal(many!.topics[0]?.partitions[0]?.errorCode, one.errorCode);
+  // aiokafka reads only the codes of the partitions.
+  for (let version = 1; version <= 7; version++) {
+    const found = await client.ask("OffsetFetch", version, { groupId: "g", topics });
+    assert.equal(found.topics[0]?.partitions[0]?.errorCode, one.errorCode, `version ${version}`);
+  }
+});
+
+Deno.test("DescribeShareGroupOffsets reports a failed topic lookup as an error", async () => {
+  const broker = Object.assign(new MemoryBroker(), {
+    queues: {
+      explicitSettings: () => Promise.resolve({}),
+      list: () => Promise.resolve([{ topic: "t" }]),
+      reports: () => Promise.resolve([]),
+    },
+    describeTopic: () => Promise.reject(new UnavailableError("no leader")),
+  });
+  const request = { groups: [{ groupId: "g", topics: null }] };
+  const { groups } = await new TestClient(broker).ask("DescribeShareGroupOffsets", 1, request);
+  assert.equal(nameOf(groups[0]!.errorCode), "NOT_COORDINATOR");
 });
 
 Deno.test("OffsetFetch handles a topic with very many partitions without blocking the event loop", async () => {

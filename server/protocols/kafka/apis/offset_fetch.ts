@@ -83,7 +83,7 @@ async function fetchGroup(
     topics: RequestedTopics | null;
     requireStable: boolean;
   },
-  { broker, version }: Call,
+  { broker }: Call,
   member: MemberOfGeneration | null = null,
 ) {
   const topics = listedTopics && eachPartitionOnce(listedTopics);
@@ -112,8 +112,9 @@ async function fetchGroup(
   } catch (error) {
     return {
       errorCode: codeOf(error, "positions"),
-      // Version 1 has no top-level error code.
-      topics: version > 1 ? [] : fields(topics ?? [], () => error as Error),
+      // ⛔ Repeat the error for each partition. Version 1 has no top-level code, and aiokafka ignores it: it would
+      // conclude that the group has no offsets, and skip to the end of the log.
+      topics: fields(topics ?? [], () => error as Error),
     };
   }
 }

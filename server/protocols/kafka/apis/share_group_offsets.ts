@@ -6,7 +6,7 @@
  */
 
 import type { Broker } from "../../../broker/mod.ts";
-import { UnavailableError, UnknownTopicError } from "../../../common/mod.ts";
+import { fallbackOn, UnavailableError, UnknownTopicError } from "../../../common/mod.ts";
 import {
   api,
   type Call,
@@ -87,7 +87,7 @@ async function offsetsOf(
     "read",
   );
   return await mapDistinct(topics, budgets.scheduler, nameOf, async ({ partitions, topicName }) => {
-    const topic = await requireTopic(broker, topicName).catch(() => null);
+    const topic = await requireTopic(broker, topicName).catch(fallbackOn("unknownTopic", null));
     const found = new Map(reports.get(topicName)?.partitions.map((each) => [each.partition, each]));
     const indexes = partitions ?? topic?.partitions.map(({ index }) => index) ?? [];
     return {
