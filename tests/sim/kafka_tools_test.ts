@@ -65,6 +65,28 @@ async function setUp(nodes = 3) {
   return { ...cluster, alter, ask, create, describe, produce, state, text: cluster.ask };
 }
 
+Deno.test("ListGroups and ListTransactions fail while there is no coordinator", async () => {
+  const cluster = await startedCluster("no coordinator");
+  const { administer, ask, clock, connectKafka, finish, machines } = cluster;
+  assert.equal(await ask("REGISTER t"), "OK");
+  assert.equal(await (await connectKafka()).commit("g", { partition: "t", offset: 0 }), "NONE");
+  const coordinator = await administer((broker) => broker.groups.coordinator());
+  const [asked, third] = machines.filter(({ nodeId }) => nodeId !== coordinator);
+  const client = await clock.settle(SimKafkaClient.connect(cluster, "tool", asked!.host));
+  const codes = async () => [
+    (await clock.settle(client.ask("ListGroups", 4, {}))).errorCode,
+    (await clock.settle(
+      client.ask("ListTransactions", 0, { stateFilters: [], producerIdFilters: [] }),
+    )).errorCode,
+  ];
+  assert.deepEqual(await codes(), [ERROR_CODES.NONE, ERROR_CODES.NONE]);
+  machines[coordinator - 1]!.kill();
+  third!.kill();
+  await clock.runFor(100);
+  assert.deepEqual(await codes(), Array(2).fill(ERROR_CODES.COORDINATOR_NOT_AVAILABLE));
+  finish();
+});
+
 Deno.test("With LogAppendTime, the leader's timestamp applies to storage, duplicates, lookups and compaction", async () => {
   const { administer, ask, clock, create, finish, produce } = await setUp();
   await create("t", {

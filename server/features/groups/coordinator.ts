@@ -6,7 +6,6 @@
  */
 
 import type { Clock, Timer } from "../../../world/mod.ts";
-import { fallbackOn } from "../../common/mod.ts";
 import { SegmentOwner } from "./coordination/mod.ts";
 import {
   APPEND_BATCH_MESSAGES,
@@ -146,7 +145,12 @@ export class GroupCoordinator {
     const { clock, metadata: source, routes } = deps;
     this.#topics = new TopicCatalog({ source, clock, idOf: (topic) => routes.topicIds.of(topic) });
     this.skipped = new SkippedRecords(deps);
-    this.log = new SegmentOwner({ topic: INTERNAL_OFFSETS_TOPIC, clock, routes });
+    this.log = new SegmentOwner({
+      topic: INTERNAL_OFFSETS_TOPIC,
+      clock,
+      routes,
+      isUsable: deps.isUsable,
+    });
     this.log.addState({ load: () => this.#load(), release: () => this.#release() });
     this.writer = new OffsetWriter(this.log, { ...deps, table: deps.committedOffsets.table });
     this.#quotas = new GroupQuotas({
@@ -422,7 +426,7 @@ export class GroupCoordinator {
 
   /** Lists all groups. Returns an empty list if this node is not the coordinator. */
   list(): Promise<ListedGroup[]> {
-    return this.log.serve(async () => {
+    return this.log.serveList(async () => {
       const { committedOffsets, metadata, routes } = this.#deps;
       await committedOffsets.refresh();
       // Ignore leftover offsets of deleted topics: they can't be described or deleted.
@@ -439,7 +443,7 @@ export class GroupCoordinator {
             (queues.has(groupId) ? UNUSED_QUEUE : {} as Partial<Group>);
         return { groupId, kind, protocolType, state };
       });
-    }).catch(fallbackOn("notLeader", []));
+    });
   }
 
   /** Describes a group. Returns `null` if it doesn't exist. */

@@ -15,7 +15,6 @@ import { type Clock, type Logger, LogLimiter, type Timer } from "../../../world/
 import {
   type BackgroundJob,
   type BackgroundJobs,
-  fallbackOn,
   InvalidTimeoutError,
   OffsetPendingError,
   type PartitionWithEpoch,
@@ -456,8 +455,7 @@ export class TransactionCoordinator {
 
   /** Lists all ids, without partitions and groups. Returns an empty list if this node is not the coordinator. */
   async list(): Promise<TransactionReport[]> {
-    const ids = await this.#log.serve(() => [...this.#term.ids.all()])
-      .catch(fallbackOn("notLeader", []));
+    const ids = await this.#log.serveList(() => [...this.#term.ids.all()]);
     const reports: TransactionReport[] = [];
     await this.#deps.clock.scheduler.forEach(ids, (id) => void reports.push(reportOf(id, 0)));
     return reports;

@@ -28,6 +28,8 @@ export interface SegmentOwnerDeps {
   readonly topic: string;
   readonly clock: Clock;
   readonly routes: Routes;
+  /** Whether a node can serve requests. */
+  readonly isUsable: (node: number) => boolean;
 }
 
 /** In-memory state that is loaded from the log. */
@@ -76,6 +78,24 @@ export class SegmentOwner {
     }
     if (segment !== null && segment !== this.#segment) throw this.notOwnerError();
     return await task(clock.nowMs());
+  }
+
+  /**
+   * Like {@link serve}, for a listing that clients request from all nodes and merge. The other nodes return an empty
+   * list. ⛔ They do so only while there is an owner. Otherwise all lists would be empty during a failover.
+   *
+   * @throws {NotLeaderError} if no node is known to serve the listing.
+   */
+  async serveList<T>(task: () => T[] | Promise<T[]>): Promise<T[]> {
+    try {
+      return await this.serve(task);
+    } catch (error) {
+      if (errorCodeOf(error) !== "notLeader" || this.isLocal) throw error;
+      const { isUsable, routes, topic } = this.#deps;
+      const partition = routes.partitionNow(topic), open = partition && openSegmentOf(partition);
+      if (open !== undefined && (open.isSealing || !isUsable(open.leader))) throw error;
+      return [];
+    }
   }
 
   /**
