@@ -38,7 +38,7 @@ export const PLANTED_ZONE_READ_BUGS: Readonly<Record<string, PlantedBug>> = {
     filter: "reports neither the end",
   }, {
     file: FETCH,
-    from: "if (isFollowed && !this.#zone!.isConfirmed(partition, leaderEpoch)) return false;",
+    from: "if (isFollowed && !this.#zone!.isConfirmed(partition, leaderEpoch)) return null;",
     to: "",
   }),
   followerRefusesOffset: foundBy({

@@ -290,6 +290,18 @@ Deno.test("A follower filters unstable and aborted messages for read_committed c
   finish();
 });
 
+Deno.test("A follower reports the confirmed high watermark behind an open transaction", async () => {
+  const cluster = await setUp("high watermark");
+  const { fetch, finish, follower, put } = cluster;
+  await openTransaction(cluster, "open", { t: [{ key: "key", value: "unstable" }] });
+  for (let end = 2; end <= 6; end++) {
+    await put("plain");
+    const found = await fetch(follower, 0, { isolationLevel: 1 });
+    assert.deepEqual([found.lastStableOffset, found.highWatermark], [0, end]);
+  }
+  finish();
+});
+
 Deno.test("A fetch of many idle partitions costs one RPC per leader", async () => {
   const { administer, clock, fetch, finish, follower, tap } = await setUp("idle");
   const partitions = 30;

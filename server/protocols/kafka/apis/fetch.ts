@@ -263,20 +263,26 @@ class FetchRound implements PollResult {
     const isConfirmed = await this.#leadershipCheck().wait((ageMs) => ageMs < ageMsMax);
     if (this.#zone !== null) await this.#zone.awaitLeaders(ageMsMax);
     for (const unconfirmed of this.#unconfirmed) {
-      if (isConfirmed && this.#isStillEnd(unconfirmed)) continue;
       const { empty, result } = unconfirmed;
+      const current = isConfirmed ? this.#confirmedEnd(unconfirmed) : null;
+      if (current !== null) {
+        // An open transaction holds the last stable offset, but the high watermark may have advanced.
+        Object.assign(result, { highWatermark: current.highWatermark ?? result.highWatermark });
+        continue;
+      }
       const end = result.highWatermark + 1;
       Object.assign(result, { highWatermark: end, lastStableOffset: empty.firstOffset! + 1 });
     }
   }
 
-  #isStillEnd({ isFollowed, empty, partition }: UnconfirmedEnd): boolean {
+  /** Returns the current watermarks if the fetch offset is still the visible end of the partition, or else `null`. */
+  #confirmedEnd({ isFollowed, empty, partition }: UnconfirmedEnd): FetchedMessages | null {
     const offset = empty.firstOffset!, leaderEpoch = empty.leaderEpoch!;
-    if (isFollowed && !this.#zone!.isConfirmed(partition, leaderEpoch)) return false;
+    if (isFollowed && !this.#zone!.isConfirmed(partition, leaderEpoch)) return null;
     const current = isFollowed
       ? this.#zone!.emptyFetchFrom(partition, { offset, leaderEpoch, ...this.#isolation })
       : this.#call.broker.emptyFetchFrom(partition, offset, this.#isolation);
-    return current !== null && current !== "cutOff" && current.leaderEpoch === leaderEpoch;
+    return current !== "cutOff" && current?.leaderEpoch === leaderEpoch ? current : null;
   }
 
   /** Reserves memory for the response and returns its size limit, which is small if the reservation fails. */
