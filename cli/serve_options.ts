@@ -165,7 +165,16 @@ export function makeServeCommand(): Command {
     .option("--log-file <path>", "log to this file instead of stderr")
     .addOption(makeOption("--log-format <format>", "format").choices(LOG_FORMATS).default("text"))
     .option("--audit-log <path>", "log changes to users, topics and nodes")
-    .addOption(configOption("set a node setting (see man walrus)"));
+    .addOption(configOption("set a node setting (see man walrus)"))
+    // Flags of the original Walrus. Its first node can list its peers. Here, each peer registers when it joins.
+    .addOption(
+      new Option("--initial-peer <host:port>", "ignored; nodes join with --join").hideHelp(),
+    )
+    .addOption(new Option("--port <port>", "alias of --client-port").argParser(port).hideHelp())
+    .on(
+      "option:port",
+      () => command.setOptionValueWithSource("clientPort", command.getOptionValue("port"), "cli"),
+    );
   for (const setting of Object.values<Setting>(NODE_SETTINGS)) {
     if (setting.hasFlag) command.addOption(optionOf(setting));
   }
@@ -315,12 +324,27 @@ export function planServe(flags: ServeFlags, environment: Environment): ServePla
     passwordFile: flags.passwordFile || null,
     memoryBytes: flags.memory ?? null,
     disableUring: valueOf(disableUring, processValues),
-    logThreshold: valueOf(logThreshold, processValues),
+    logThreshold: explicitValueOf(logThreshold, processValues) ??
+      rustLogThreshold(environment("RUST_LOG") ?? "") ?? logThreshold.default,
     logFile: flags.logFile ?? null,
     logFormat: flags.logFormat,
     auditLog: flags.auditLog || null,
     traceDirectory: environment("WALRUS_TRACE") || null,
   };
+}
+
+/**
+ * Returns the level in `RUST_LOG`, which the original Walrus reads: a list of `LEVEL` or `TARGET=LEVEL`. A level for
+ * Walrus overrides the general one. Anything else is ignored, because the variable may be meant for another program.
+ */
+function rustLogThreshold(text: string): LogThreshold | null {
+  const { type } = PROCESS_SETTINGS.logThreshold;
+  const directives = text.toLowerCase().split("/")[0]!.split(",").map((item) => item.trim());
+  const levelOf = (pattern: RegExp) =>
+    directives.map((item) => pattern.exec(item)?.[1]?.replace("trace", "debug") ?? "")
+      .findLast(type.isValid);
+  const level = levelOf(/^(?:distributed[_-])?walrus(?:[_-]rust)?=(\w+)$/) ?? levelOf(/^(\w+)$/);
+  return level === undefined ? null : type.decode(level);
 }
 
 /**

@@ -192,6 +192,27 @@ Deno.test("planServe() reads the log level", () => {
   strictEqual(plan(["--node-id", "1"], { WALRUS_LOG: "error" }).logThreshold, "error");
 });
 
+Deno.test("planServe() falls back to RUST_LOG, and ignores what it doesn't understand", () => {
+  const levels = {
+    "warn": "warn",
+    "TRACE": "debug",
+    "walrus=debug,info": "debug",
+    "error, distributed_walrus=off": "off",
+    "hyper=debug,warn/pattern": "warn",
+    "hyper=debug": "info",
+    "loud,=,walrus=": "info",
+  };
+  for (const [RUST_LOG, level] of Object.entries(levels)) {
+    strictEqual(plan(["--dev"], { RUST_LOG }).logThreshold, level, RUST_LOG);
+  }
+  strictEqual(plan(["--dev"], { RUST_LOG: "debug", WALRUS_LOG: "error" }).logThreshold, "error");
+});
+
+Deno.test("planServe() accepts --port and --initial-peer of the original Walrus", () => {
+  const original = "--node-id 1 --port 9091 --initial-peer n2:6002 --initial-peer n3:6003";
+  deepStrictEqual(plan(original.split(" ")), plan(["--node-id", "1", "--client-port", "9091"]));
+});
+
 Deno.test("planServe() rejects invalid settings, and names them", () => {
   const refused: [string, RegExp, Record<string, string>?][] = [
     ["", /--node-id/],
@@ -207,7 +228,7 @@ Deno.test("planServe() rejects invalid settings, and names them", () => {
     ["--node-id 1 --fsync 0ms", /each, none, or an interval/],
     // A message of this size could not be replicated, and would block its topic.
     ["--node-id 1 --config socket.request.max.bytes=16777217", /1024 to 16777216/],
-    ["--node-id 1 --port 80", /unknown option/],
+    ["--node-id 1 --listen 80", /unknown option/],
     ["--node-id 1 --client-port 6000", /both 6000/],
     ["--node-id 1 --client-listener db1:8080", /--client-port and --client-listener are both 8080/],
     ["--node-id 1 --client-listener db1", /HOST:PORT/],
