@@ -380,6 +380,7 @@ export class ClientListener {
       if (isStalled && !isDelayed) {
         session.end(
           `no progress for ${SWEEP_MS} ms: incomplete frame or unread responses`,
+          { isTimeout: true },
         );
       }
       served.progress = progress;

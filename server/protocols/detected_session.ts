@@ -8,7 +8,13 @@
 import { admitConnection } from "../../world/mod.ts";
 import { ResponseWriter } from "../../client/wire/mod.ts";
 import { mayAwaitResponse, type Protocol, protocolOf } from "./protocol.ts";
-import { type AcceptedClient, DisconnectError, type OpenSession, type Session } from "./session.ts";
+import {
+  type AcceptedClient,
+  DisconnectError,
+  type EndOptions,
+  type OpenSession,
+  type Session,
+} from "./session.ts";
 
 /** Size of the first read, in bytes. Most first requests fit, and an idle new connection needs no other buffer. */
 const FIRST_READ_BYTES = 256;
@@ -110,8 +116,8 @@ export class DetectedSession implements Session {
   }
 
   /** Before detection, sends the reason as a text response. Clients of other protocols read it as an invalid length. */
-  end(reason: string): void {
-    if (this.#session !== null) return this.#session.end(reason);
+  end(reason: string, options?: EndOptions): void {
+    if (this.#session !== null) return this.#session.end(reason, options);
     this.#isEnded = true;
     const last = new ResponseWriter();
     last.error(reason);

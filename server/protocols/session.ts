@@ -23,6 +23,12 @@ export class DisconnectError extends Error {
   override readonly name = "DisconnectError";
 }
 
+/** See {@link Session.end}. */
+export interface EndOptions {
+  /** Whether the client was too slow. Default: false, the node can't serve it. */
+  readonly isTimeout?: boolean;
+}
+
 /** One client connection of any protocol. */
 export interface Session {
   /**
@@ -38,7 +44,7 @@ export interface Session {
   /** Like {@link finish}, but waits until no request is in flight. For clients that switch nodes on disconnect. */
   finishWhenIdle?(): void;
   /** Closes the connection, after sending the reason to the client if possible. */
-  end(reason: string): void;
+  end(reason: string, options?: EndOptions): void;
   /** Total size of the session's buffers, in bytes. */
   readonly bufferedBytes: number;
   /** Number of completed reads. `ClientConnection` counts the writes. */

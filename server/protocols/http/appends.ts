@@ -194,9 +194,7 @@ export async function appendLines(
     const cause = error instanceof RangeError
       ? new TooLargeError(`a line exceeds ${deps.maxFrameBytes} bytes`)
       : error;
-    const { position: { count }, storedAfterFailure } = appender;
-    const more = storedAfterFailure === 0 ? "" : `, and ${storedAfterFailure} after it`;
-    throw withDetail(cause, `${count} lines were stored before the error${more}`);
+    throw appender.errorFor(cause);
   }
   return appender.position;
 }
@@ -218,7 +216,9 @@ class LineAppender {
   /** The offset range of the lines that were stored before the first failure. */
   position: LinesPosition = { count: 0, partition: null, firstOffset: null, lastOffset: null };
   /** Number of lines that were in flight when an earlier batch failed, and were stored anyway. */
-  storedAfterFailure = 0;
+  #storedAfterFailure = 0;
+  /** Whether a batch that failed may have been stored. It need not be the first one that failed. */
+  #isOutcomeUnknown = false;
 
   constructor(
     deps: AppendDeps,
@@ -256,6 +256,22 @@ class LineAppender {
     if (this.#failure !== null) throw this.#failure.error;
   }
 
+  /**
+   * Returns the error for a stream that `cause` has ended. ⛔ After a partial write, a server error becomes
+   * `outcomeUnknown`. Otherwise the client would repeat the stream and create duplicates. A client error keeps its code,
+   * because clients don't retry it.
+   */
+  errorFor(cause: unknown): HttpError {
+    const storedLines = this.position.count, later = this.#storedAfterFailure;
+    const more = later === 0 ? "" : `, and ${later} after it`;
+    const error = withDetail(cause, `${storedLines} lines were stored before the error${more}`);
+    const isUnknown = this.#isOutcomeUnknown || (storedLines + later > 0 && error.status >= 500);
+    return Object.assign(
+      isUnknown ? new HttpError(504, "outcomeUnknown", error.message, { cause }) : error,
+      { storedLines },
+    );
+  }
+
   /** Sends the current batch and waits until another batch may be in flight. */
   async #sendInOrder(): Promise<void> {
     this.#send();
@@ -273,7 +289,7 @@ class LineAppender {
     sent.catch(() => {}); // handled below, in order
     const settled = this.#settled = this.#settled.then(() => sent).then((offset) => {
       if (this.#failure !== null) {
-        this.storedAfterFailure += count;
+        this.#storedAfterFailure += count;
         return;
       }
       this.position = {
@@ -284,6 +300,7 @@ class LineAppender {
       };
     }).catch((error) => {
       this.#failure ??= { error };
+      this.#isOutcomeUnknown ||= errorCodeOf(error) === "outcomeUnknown";
     }).finally(() => {
       this.#onStored(bytes);
       this.#inFlight.delete(settled);

@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { fake } from "../../../tests/helpers/fake.ts";
-import { crc32cByTables, DiskFullError } from "../../../storage/mod.ts";
+import { crc32cByTables, DiskFullError, TooLargeError } from "../../../storage/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import { RealClock } from "../../../world/real/mod.ts";
 import type { Broker } from "../../broker/mod.ts";
-import { UnavailableError } from "../../common/mod.ts";
+import { OutcomeUnknownError, UnavailableError } from "../../common/mod.ts";
 import { decodeBatchHeader } from "../../records/mod.ts";
 import { appendLines, appendMessages } from "./appends.ts";
-import { HttpError } from "./problems.ts";
+import { HttpError, problemOf } from "./problems.ts";
 
 Deno.test("appendLines() reports how many lines were stored before and after a rejected one", async () => {
   const clock = new RealClock();
@@ -44,10 +44,47 @@ Deno.test("appendLines() reports how many lines were stored before and after a r
   const parts = { broker, clock, connection: 0, crc32c: crc32cByTables, maxFrameBytes: 1e6 };
   const options = { lines: lines(), onStored: () => {}, partition: undefined };
   await assert.rejects(appendLines(parts, "logs", options), {
-    status: 507,
+    status: 504,
+    code: "outcomeUnknown",
+    storedLines: 2,
     message: /: 2 lines were stored before the error, and 1 after it$/,
   });
   assert.deepEqual(counts, [2, 1, 1]);
+});
+
+Deno.test("appendLines() fails with a retriable code only if it stored no line", async () => {
+  const unavailable = new UnavailableError("no leader");
+  /** Each line becomes one batch, and all batches are in flight together. `null` is a stored batch. */
+  const problemAfter = async (...outcomes: (Error | null)[]) => {
+    const allSent = Promise.withResolvers<void>();
+    let sent = 0;
+    const append = async () => {
+      const error = outcomes[sent++];
+      if (sent === outcomes.length) allSent.resolve();
+      await allSent.promise;
+      return error ? Promise.reject(error) : 0;
+    };
+    const broker = fake<Broker>({
+      describeTopic: () => Promise.resolve(null),
+      openAppends: () => ({ append }),
+      partitions: { forKey: () => Promise.resolve("logs") },
+    });
+    const clock = new RealClock();
+    const parts = { broker, clock, connection: 0, crc32c: crc32cByTables, maxFrameBytes: 1e6 };
+    const line = new TextEncoder().encode(`${"x".repeat(300_000)}\n`);
+    const lines = ReadableStream.from(outcomes.map(() => line));
+    const options = { lines, onStored: () => {}, partition: undefined };
+    const { code, storedLines } = problemOf(
+      await appendLines(parts, "logs", options).catch((e) => e),
+    );
+    return [code, storedLines];
+  };
+  assert.deepEqual(await problemAfter(unavailable, unavailable), ["unavailable", 0]);
+  assert.deepEqual(await problemAfter(null, unavailable), ["outcomeUnknown", 1]);
+  assert.deepEqual(await problemAfter(unavailable, null), ["outcomeUnknown", 0]);
+  const timeout = new OutcomeUnknownError("timed out");
+  assert.deepEqual(await problemAfter(unavailable, timeout), ["outcomeUnknown", 0]);
+  assert.deepEqual(await problemAfter(null, new TooLargeError("long line")), ["tooLarge", 1]);
 });
 
 Deno.test("appendLines() keeps batches within the topic's size limit", async () => {

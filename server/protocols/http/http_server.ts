@@ -110,7 +110,9 @@ export class HttpServer implements SessionServer {
       // ⛔ Y5: release the body only after the handler returns. The handler holds it even if the client disconnects.
       guard.detach(closed.then(() => body.release()));
     }
-    const response = body.problem === null ? handled : problemResponse(body.problem);
+    // The handler of a line stream reports a body error itself, because it may have stored some lines.
+    const isHandled = body.problem === null || body.isLineStream;
+    const response = isHandled ? handled : problemResponse(body.problem);
     if (!incoming.complete) session.stream.mustLinger = true;
     if (!incoming.complete || session.finishing.aborted) outgoing.shouldKeepAlive = false;
     for (const [name, value] of response.headers) {

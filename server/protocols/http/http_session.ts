@@ -6,8 +6,9 @@
 
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Access } from "../../auth/mod.ts";
-import { type AcceptedClient, Admission, type Session } from "../mod.ts";
+import { type AcceptedClient, Admission, type EndOptions, type Session } from "../mod.ts";
 import { ConnectionStream } from "./connection_stream.ts";
+import type { Problem } from "./problems.ts";
 
 /**
  * Maximum number of pipelined requests per connection. Above it, the connection is closed, because each request uses
@@ -185,10 +186,15 @@ export class HttpSession implements Session {
     if (this.#open.size === 0) this.stream.destroy();
   }
 
-  end(reason: string): void {
+  /** Builds the response without problems.ts, whose libraries are loaded only with the HTTP server. */
+  end(detail: string, { isTimeout = false }: EndOptions = {}): void {
     if (this.#open.size > 0 || this.stream.destroyed) return void this.stream.destroy();
-    const body = `${reason}\n`;
-    const head = "HTTP/1.1 408 Request Timeout\r\nContent-Type: text/plain; charset=utf-8\r\n" +
+    const problem: Problem = isTimeout
+      ? { title: "Request Timeout", status: 408, detail, code: "requestTimeout" }
+      : { title: "Service Unavailable", status: 503, detail, code: "unavailable" };
+    const body = `${JSON.stringify(problem)}\n`;
+    const head = `HTTP/1.1 ${problem.status} ${problem.title}\r\n` +
+      "Content-Type: application/problem+json\r\n" +
       `Content-Length: ${Buffer.byteLength(body)}\r\nConnection: close\r\n\r\n`;
     this.client.connection.end(Buffer.from(head + body));
   }

@@ -7,7 +7,12 @@ import { type Connection, sleep } from "../../../world/mod.ts";
 import { RealClock } from "../../../world/real/mod.ts";
 import { connectedEnds } from "../../../tests/helpers/world/mod.ts";
 import type { Broker } from "../../broker/mod.ts";
-import { InvalidSettingError, MemoryPool, READ_BYTES_MAX } from "../../common/mod.ts";
+import {
+  InvalidSettingError,
+  MemoryPool,
+  READ_BYTES_MAX,
+  UnavailableError,
+} from "../../common/mod.ts";
 import { parsePartitionName, partitionName } from "../../metadata/mod.ts";
 import { DecompressionBudget } from "../../records/mod.ts";
 import { producedBatch } from "../../../tests/helpers/records/mod.ts";
@@ -318,9 +323,33 @@ Deno.test("HttpSession reports no progress while headers arrive byte by byte", a
   }
   assert.equal(client.session.progress, progress);
   assert.equal(client.session.isMidRequest, true);
-  client.session.end("no progress");
-  assert.match(await client.until(/no progress\n$/), /^HTTP\/1\.1 408 /);
+  client.session.end("no progress", { isTimeout: true });
+  const response = await client.until(/\}\n$/);
+  assert.match(response, /^HTTP\/1\.1 408 .*problem\+json.*"no progress","code":"requestTimeout"/s);
   await client.ended;
+});
+
+Deno.test("HttpSession.end() responds with unavailable if the client is not at fault", async () => {
+  const client = new TestClient();
+  await client.send("GET /live HTTP/1.1\nHost: localhost\n\n");
+  await client.until(/live\n$/);
+  await client.send("GET /");
+  await until(() => client.session.isMidRequest);
+  client.session.end("too many bytes");
+  assert.match(await client.until(/\}\n$/), /^HTTP\/1\.1 503 .*problem\+json.*"unavailable"/s);
+  await client.ended;
+});
+
+Deno.test("HttpSession reports the stored lines if a stream gets no memory for a long line", async () => {
+  const reserve = () => Promise.reject(new UnavailableError("no memory"));
+  const pool = Object.assign(new MemoryPool(1e8, new RealClock()), { reserve });
+  const client = new TestClient({}, undefined, pool);
+  const head = "POST /v1/topics/logs/messages HTTP/1.1\nHost: localhost\n" +
+    "Content-Type: application/x-ndjson\nContent-Length: 3000000\n\n";
+  const sent = client.send(`${head}first\n${"x".repeat(2_000_000)}`).catch(() => {});
+  assert.match(await client.until(/\}\n$/), /^HTTP\/1\.1 504 .*"storedLines":1/s);
+  client.close();
+  await Promise.all([sent, client.ended]);
 });
 
 Deno.test("HttpSession counts as mid-request within a body, but not between streamed lines", async () => {

@@ -17,6 +17,9 @@ export const Problem = z.object({
   status: z.int(),
   detail: z.string(),
   code: z.string().describe("A stable error code, such as `unknownTopic`"),
+  storedLines: z.int().optional().describe(
+    "For a line stream: the number of lines that were stored before the first failure",
+  ),
 }).openapi("Problem");
 export type Problem = z.infer<typeof Problem>;
 
@@ -69,6 +72,8 @@ export const PROBLEM_TYPE = "application/problem+json";
 /** An HTTP-specific error with an explicit status. */
 export class HttpError extends Error {
   override readonly name = "HttpError";
+  /** The field of the same name in {@link Problem}. */
+  storedLines?: number;
   constructor(
     readonly status: number,
     readonly code: string,
@@ -99,7 +104,9 @@ export function problemOf(error: unknown): Problem {
     : isHttpError
     ? error.message
     : wireMessage(error);
-  return { title: STATUS_CODES[status] ?? "", status, detail, code };
+  const problem = { title: STATUS_CODES[status] ?? "", status, detail, code };
+  const storedLines = error instanceof HttpError ? error.storedLines : undefined;
+  return storedLines === undefined ? problem : { ...problem, storedLines };
 }
 
 function classify(error: unknown): { code: string; status: number } {

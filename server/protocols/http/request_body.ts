@@ -28,6 +28,7 @@ export class RequestBody {
   readonly stream: ReadableStream<Uint8Array>;
   /** The error that prevents reading the complete body, or `null`. */
   problem: unknown = null;
+  readonly isLineStream: boolean;
   readonly #largeRequest: LargeRequest;
   #controller!: ReadableStreamDefaultController<Uint8Array>;
   #isComplete = false;
@@ -37,7 +38,7 @@ export class RequestBody {
     const { guard } = session.client;
     this.#largeRequest = new LargeRequest(session.client);
     const { "content-length": length, "content-type": type } = incoming.headers;
-    const isLineStream = mediaTypeOf(type) === LINES_TYPE;
+    const isLineStream = this.isLineStream = mediaTypeOf(type) === LINES_TYPE;
     /** Size of a line stream's incomplete line. A large line needs a reservation, like a large request. */
     let lineBytes = 0;
     const expectedBytes = () => {
