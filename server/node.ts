@@ -333,6 +333,7 @@ class RunningNode implements Node {
     if (this.#store.failure) throw this.#store.failure;
     this.#broker = this.#services.broker;
     this.#isServing = true;
+    this.#clients!.startGate.open();
     if (this.#access.isOpen) {
       const text = "authentication is disabled (no users, no password); any client has full access";
       const { clients, raft } = this.#config;
@@ -433,6 +434,8 @@ class RunningNode implements Node {
       nodeEpoch: this.#epochs.current,
       publicKey: this.#secret.publicKey,
     };
+    const mayBootstrap = this.#identity.clusterId === null && config.join === null;
+    this.#clients.startGate.close(mayBootstrap ? config.bootstrapWaitMs ?? 0 : 0);
     this.#clients.start();
   }
 

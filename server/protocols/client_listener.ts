@@ -38,6 +38,7 @@ import { ConnectionGuard } from "./connection_guard.ts";
 import { DetectedSession, type ProtocolSessions } from "./detected_session.ts";
 import type { Protocol } from "./protocol.ts";
 import { DisconnectError, IDLE_SESSION_BYTES_MAX, type SessionBudgets } from "./session.ts";
+import { StartGate } from "./start_gate.ts";
 
 /** Maximum number of connections, if the memory budget allows it. Further connections get an error and are closed. */
 export const CLIENT_CONNECTIONS_MAX = 20_000;
@@ -99,6 +100,7 @@ interface ServedSession {
 
 /** Owns the node's client connections and their memory budgets. It starts a session for each connection. */
 export class ClientListener {
+  readonly startGate: StartGate;
   readonly #listeners: readonly Listener[];
   readonly #deps: ClientListenerDeps;
   readonly #budgets: SessionBudgets;
@@ -116,6 +118,7 @@ export class ClientListener {
   constructor(listeners: readonly Listener[], deps: ClientListenerDeps) {
     this.#listeners = deps.ownerListener ? [...listeners, deps.ownerListener] : listeners;
     this.#deps = deps;
+    this.startGate = new StartGate(deps.clock);
     const { memory } = deps, bufferBytes = memory.bytesOf("connections");
     const budgetedMax = Math.floor(IDLE_FRACTION_MAX * bufferBytes / IDLE_SESSION_BYTES_MAX);
     this.#connectionsMax = Math.min(CLIENT_CONNECTIONS_MAX, budgetedMax);
@@ -131,6 +134,7 @@ export class ClientListener {
       onOverBudget: () => this.#limitBuffers(),
       scheduler: deps.clock.scheduler,
       reports: new SharedReports(deps.clock),
+      startGate: this.startGate,
     };
   }
 
@@ -191,6 +195,7 @@ export class ClientListener {
 
   #stopAccepting(): void {
     this.#isClosed = true;
+    this.startGate.open();
     for (const listener of this.#listeners) listener.close();
   }
 
@@ -267,8 +272,12 @@ export class ClientListener {
       keepOpen();
       this.#sessions.delete(session);
     });
+    // A starting node may learn only later that it has users. The client then still needs time to authenticate.
+    const loginEndMs = client.acceptedMs + (this.startGate.isClosed ? LOGIN_TIMEOUT_MS : 0);
     // HTTP authenticates each request, so its connections can stay open.
-    const isLoggedOut = () => stopTimer === null && access.mustLogIn && session.protocol !== "http";
+    const isLoggedOut = () =>
+      stopTimer === null && access.mustLogIn && session.protocol !== "http" &&
+      clock.nowMs() >= loginEndMs;
     this.#sessions.set(session, { progress: 0, connection, ended, isLoggedOut });
     this.#armCheck();
   }

@@ -57,6 +57,29 @@ function listenerWith(
   return new ClientListener([listener], partsWith(...deps));
 }
 
+Deno.test("ClientListener gives a client of a starting node time to log in, and ends its wait at shutdown", async () => {
+  const clock = new SimClock(), connections = [new FakeConnection(), new FakeConnection()];
+  const pending = [...connections];
+  const listener: Listener = {
+    address: { host: "n1", port: 8080 },
+    accept: () => Promise.resolve(pending.shift() ?? null),
+    close: () => {},
+  };
+  const access = { ...testAccess(unavailableBroker("starting")) };
+  const parts = { ...partsWith(clock, access.broker()), openAccess: () => access };
+  const clients = new ClientListener([listener], parts);
+  clients.startGate.close(LOGIN_TIMEOUT_MS);
+  clients.start();
+  await clock.runFor(CHECK_MS);
+  connections[0]!.send(Uint8Array.of(5, 0, 0, 0, ...new TextEncoder().encode("GET t")));
+  access.mustLogIn = true; // the node has loaded its users
+  await clock.runFor(2 * CHECK_MS);
+  assert.deepEqual(connections.map(({ isClosed }) => isClosed), [false, false]);
+  clients.close();
+  await clock.runFor(CHECK_MS);
+  assert.equal(clients.connections.text, 0);
+});
+
 Deno.test("ClientListener logs plaintext clients and unreportable client errors once a minute", async () => {
   const errors = [new NetworkError("NoTls", "no TLS"), new DisconnectError("it has 9 bytes")];
   const broken: Connection = {

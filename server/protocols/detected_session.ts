@@ -90,6 +90,9 @@ export class DetectedSession implements Session {
     try {
       const protocol = this.#protocol = await this.#detect();
       if (protocol === null) return;
+      // The other protocols have health probes, so their sessions wait for each request.
+      const { startGate } = this.#client.budgets;
+      if (protocol === "kafka" && startGate.isClosed) await startGate.wait();
       // Yield to the scheduler, because a thousand clients may connect first and then authenticate simultaneously.
       await admitConnection(this.#client.budgets.scheduler);
       if (this.#isEnded) return;

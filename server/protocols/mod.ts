@@ -15,3 +15,4 @@ export * from "./connection_guard.ts";
 export * from "./large_messages.ts";
 export * from "./large_request.ts";
 export * from "./session.ts";
+export * from "./start_gate.ts";

@@ -10,6 +10,7 @@ import type { Access } from "../auth/mod.ts";
 import type { BufferBudget } from "./buffer_budget.ts";
 import type { ClientConnection } from "./client_connection.ts";
 import type { ConnectionGuard } from "./connection_guard.ts";
+import type { StartGate } from "./start_gate.ts";
 import type { MemoryBudget, MemoryPool } from "../common/mod.ts";
 
 /** Maximum buffer memory of an idle session, in bytes. */
@@ -72,6 +73,7 @@ export interface SessionBudgets {
   scheduler: Scheduler;
   /** Serializes status reports to JSON, once for all concurrent requests. */
   reports: SharedReports;
+  startGate: StartGate;
 }
 
 /** An accepted connection and its context, which the listener passes to a session. */

@@ -74,6 +74,8 @@ export function makeApp(deps: HttpDeps): App {
     try {
       const { path, raw: request } = context.req;
       if (HEALTH_PATH.test(path)) return null;
+      const { startGate } = context.env.session.client.budgets;
+      if (startGate.isClosed) await startGate.wait();
       const access = await accessOf(request, context.env.session);
       context.set("access", access);
       // A login carries a password, so it is not treated as anonymous access.

@@ -25,7 +25,11 @@ Deno.test("makeApp() generates the OpenAPI document only once for unauthenticate
     made++;
     return make(...options);
   };
-  const env = { session: { client: { access: testAccess({}, { mustLogIn: true }) } } };
+  const env = {
+    session: {
+      client: { access: testAccess({}, { mustLogIn: true }), budgets: testBudgets(new SimClock()) },
+    },
+  };
   for (let i = 0; i < 3; i++) {
     const response = await app.request("/openapi.json", {}, fake<AppEnv["Bindings"]>(env));
     assert.equal((await response.json()).openapi, "3.1.0");
@@ -41,6 +45,7 @@ Deno.test("makeApp() allows login behind a proxy when anonymous access is enable
   const access = testAccess({}, { logIn });
   const client = {
     access,
+    budgets: testBudgets(new SimClock()),
     guard: testGuard(new SimClock()),
     openAccess: () => access,
     connection: idleConnection(),

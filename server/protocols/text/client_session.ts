@@ -33,6 +33,7 @@ import {
   LargeRequest,
   RetainedBuffer,
   type Session,
+  type StartGate,
 } from "../mod.ts";
 import { errorText } from "./error_text.ts";
 import { logIn } from "./login.ts";
@@ -78,6 +79,7 @@ export class ClientSession implements Session {
   readonly #clock: Clock;
   readonly #scheduler: Scheduler;
   readonly #reports: SharedReports;
+  readonly #startGate: StartGate;
   readonly #request = new Request();
   readonly #topics: TopicNames;
   readonly #writer = new ResponseWriter();
@@ -90,6 +92,8 @@ export class ClientSession implements Session {
   #gets: { topic: string; count: number } | null = null;
   readonly #acceptedMs: number;
   #reads = 0;
+  /** The last read whose requests have waited for the node to start. Pipelined requests share one timeout. */
+  #waitedRead = 0;
   /** Number of requests received, excluding those that the fast path handled. */
   #frames = 0;
   /** True from a read until its last response is sent. */
@@ -106,6 +110,7 @@ export class ClientSession implements Session {
     this.#acceptedMs = options.acceptedMs;
     this.#scheduler = budgets.scheduler;
     this.#reports = budgets.reports;
+    this.#startGate = budgets.startGate;
     this.#topics = options.topics;
     this.#responseBudget = budgets.responses;
     this.#largeRequest = new LargeRequest({ budgets, connection });
@@ -152,7 +157,10 @@ export class ClientSession implements Session {
 
   async run(): Promise<void> {
     try {
-      if (this.#access.mustLogIn && !await logIn(this.#connection, this.#access)) return;
+      if (
+        this.#access.mustLogIn &&
+        !await logIn(this.#connection, { logInWith: (secret) => this.#logInWith(secret) })
+      ) return;
       await this.#serveReads();
     } finally {
       this.#connection.close();
@@ -252,6 +260,7 @@ export class ClientSession implements Session {
     const { bytes, start, end } = this.#reader;
     const request = this.#request;
     const kind = parseRequest(bytes, start, end, request);
+    if (this.#startGate.isClosed && this.#mustWait(kind)) return this.#handleAfterStart();
     this.#frames++;
     if (kind === "PUT") {
       return this.#addToBatch(this.#topics.intern(bytes, request.topicStart, request.nameEnd));
@@ -262,6 +271,18 @@ export class ClientSession implements Session {
       return undefined;
     }
     return this.#flushAndHandle(kind, topic);
+  }
+
+  /** Whether a request waits for a starting node. `PING` is a health probe, and `AUTH` waits only if it fails. */
+  #mustWait(kind: RequestKind): boolean {
+    return kind !== "PING" && kind !== "AUTH" && this.#waitedRead < this.#reads;
+  }
+
+  async #handleAfterStart(): Promise<void> {
+    this.#waitedRead = this.#reads;
+    await this.#send();
+    await this.#startGate.wait();
+    await this.#handleFrame();
   }
 
   #addToBatch(topic: string): Promise<void> | undefined {
@@ -343,13 +364,25 @@ export class ClientSession implements Session {
           }
           return this.#writer.ok();
         case "AUTH": // reauthentication, or authentication is optional
-          await this.#access.logInWith(this.#payload());
+          await this.#logInWith(this.#payload());
           return this.#writer.ok();
         default:
           unreachable(kind);
       }
     } catch (error) {
       this.#writer.error(errorText(error));
+    }
+  }
+
+  /** A starting node can verify the cluster password and the owner token at once, but may not know its users yet. */
+  async #logInWith(secret: Uint8Array): Promise<void> {
+    const isStarting = this.#startGate.isClosed;
+    try {
+      await this.#access.logInWith(secret);
+    } catch (error) {
+      if (!isStarting) throw error;
+      await this.#startGate.wait();
+      await this.#access.logInWith(secret);
     }
   }
 

@@ -23,7 +23,10 @@ const LOGIN_FAILED = "invalid username or password: closing the connection";
  * Reads requests until `AUTH`. Each other request gets an error response and uses no memory, regardless of its size.
  * Returns false if the client disconnects or authentication fails.
  */
-export async function logIn(connection: ClientConnection, access: Access): Promise<boolean> {
+export async function logIn(
+  connection: ClientConnection,
+  access: Pick<Access, "logInWith">,
+): Promise<boolean> {
   const requests = new UnauthenticatedRequests();
   const responses = new ResponseWriter();
   for (;;) {
@@ -53,7 +56,10 @@ export async function logIn(connection: ClientConnection, access: Access): Promi
 }
 
 /** Authenticates the client. Returns the error message on failure, or `null` on success. */
-async function rejectionOf(access: Access, secret: Uint8Array): Promise<string | null> {
+async function rejectionOf(
+  access: Pick<Access, "logInWith">,
+  secret: Uint8Array,
+): Promise<string | null> {
   try {
     await access.logInWith(secret);
     return null;

@@ -14,6 +14,7 @@ import {
   ClientConnection,
   ConnectionGuard,
   type SessionBudgets,
+  StartGate,
 } from "../../../server/protocols/mod.ts";
 import { connectedEnds } from "../world/mod.ts";
 
@@ -29,6 +30,7 @@ export function testBudgets(clock: Clock, budgets: Partial<SessionBudgets> = {})
     onOverBudget: () => {},
     scheduler: clock.scheduler,
     reports: new SharedReports(clock),
+    startGate: new StartGate(clock),
     ...budgets,
   };
 }
