@@ -10,6 +10,7 @@ import type { Access } from "../auth/mod.ts";
 import type { BufferBudget } from "./buffer_budget.ts";
 import type { ClientConnection } from "./client_connection.ts";
 import type { ConnectionGuard } from "./connection_guard.ts";
+import type { StartGate } from "./start_gate.ts";
 import type { MemoryBudget, MemoryPool } from "../common/mod.ts";
 
 /** Maximum buffer memory of an idle session, in bytes. */
@@ -21,6 +22,12 @@ export const IDLE_SESSION_BYTES_MAX: number = 12 * 1024;
  */
 export class DisconnectError extends Error {
   override readonly name = "DisconnectError";
+}
+
+/** See {@link Session.end}. */
+export interface EndOptions {
+  /** Whether the client was too slow. Default: false, the node can't serve it. */
+  readonly isTimeout?: boolean;
 }
 
 /** One client connection of any protocol. */
@@ -38,7 +45,7 @@ export interface Session {
   /** Like {@link finish}, but waits until no request is in flight. For clients that switch nodes on disconnect. */
   finishWhenIdle?(): void;
   /** Closes the connection, after sending the reason to the client if possible. */
-  end(reason: string): void;
+  end(reason: string, options?: EndOptions): void;
   /** Total size of the session's buffers, in bytes. */
   readonly bufferedBytes: number;
   /** Number of completed reads. `ClientConnection` counts the writes. */
@@ -66,6 +73,7 @@ export interface SessionBudgets {
   scheduler: Scheduler;
   /** Serializes status reports to JSON, once for all concurrent requests. */
   reports: SharedReports;
+  startGate: StartGate;
 }
 
 /** An accepted connection and its context, which the listener passes to a session. */
