@@ -281,7 +281,7 @@ ConsumerSeesLatestValue ==
 
 NoGapAtEnd == LastStableOffset > First(meta) => LastStableOffset - 1 \in Retained(meta)
 
-\* A client that read an offset before compaction has the original segment's number as its leader epoch.
+\* Each offset stays in a segment whose number is at most that of its original segment.
 EpochsAreMonotonic ==
   \A o \in First(meta)..Len(written) : \E s \in meta.segments : s.number <= o /\ s.to >= o
 

@@ -134,7 +134,7 @@ export class UnknownQueueError extends Error {
   override readonly name = "UnknownQueueError";
 }
 
-/** The client's leader epoch predates the re-creation of the topic. */
+/** The client's leader epoch has ended: the partition was restored, re-created or may have lost data. */
 export class FencedLeaderEpochError extends Error {
   override readonly name = "FencedLeaderEpochError";
 }

@@ -148,8 +148,7 @@ function replace(
       segment < old[0]!.number || segment > last.number
     );
   }
-  // ⛔ The merged segment keeps the lowest number as its leader epoch. A consumer that has read from the first segment
-  // requests the end offset of that epoch. If it received the end of an earlier epoch, it would report log truncation.
+  // C9. The merged segment keeps the lowest number.
   const { isTruncatedByRestore: _, stateBytes: _removed, ...first } = old[0]!;
   const mayHaveLost = old.some((segment) => segment.mayHaveLost);
   segments.splice(at, old.length, {

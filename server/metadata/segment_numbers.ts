@@ -1,5 +1,5 @@
 /**
- * Limits on segment numbers. A segment's number is also its Kafka leader epoch, which has 31 bits and never decreases.
+ * Limits on segment numbers. Any of them may become a Kafka leader epoch, which has 31 bits and never decreases.
  * Numbers are therefore not reused, even by a re-created topic.
  *
  * @module

@@ -98,17 +98,11 @@ Deno.test("A batch is never split across segments or replicas, and every message
       assert.deepEqual(await placeOf(sentMs), [offset, 0], `round ${index} by time`);
     }
     assert.deepEqual(await placeOf(-3), [begins.at(-1)!.offset, 0], "the largest timestamp");
-    const { segments } = partition();
-    for (const [index, { baseOffset, number }] of segments.entries()) {
-      const { topics } = await clock.settle(client.ask("OffsetForLeaderEpoch", 4, {
-        topics: [{ topic: "t", partitions: [{ partition: 0, leaderEpoch: number }] }],
-      }));
-      const { endOffset, leaderEpoch } = topics[0]!.partitions[0]!;
-      const end = segments[index + 1]?.baseOffset ?? expected.length;
-      // An epoch without messages resolves to the preceding epoch.
-      const isEmpty = end === baseOffset;
-      assert.deepEqual([endOffset, leaderEpoch], [end, isEmpty ? number - 1 : number]);
-    }
+    const { topics } = await clock.settle(client.ask("OffsetForLeaderEpoch", 4, {
+      topics: [{ topic: "t", partitions: [{ partition: 0, leaderEpoch: 1 }] }],
+    }));
+    const { endOffset, leaderEpoch } = topics[0]!.partitions[0]!;
+    assert.deepEqual([endOffset, leaderEpoch], [expected.length, 1]);
   }
   finish();
 });

@@ -12,7 +12,7 @@ import { code, table } from "./markdown.ts";
 const MEANINGS: Readonly<Record<ErrorCode, string>> = {
   corrupt: "A replica's data is corrupt. Another replica may be intact.",
   diskFull: "A node's disk is full. Free disk space and retry.",
-  fencedLeaderEpoch: "The client's leader epoch is from before the topic was re-created.",
+  fencedLeaderEpoch: "The client's leader epoch has ended, for example with a restore.",
   forbidden: "The user is not authorized. The message names the missing ACL.",
   internal: "An unexpected error occurred. Check the node's log.",
   invalidAssignment: "The replica assignment is invalid.",

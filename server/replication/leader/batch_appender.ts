@@ -187,7 +187,9 @@ export class BatchAppender {
   ): Promise<readonly BatchResult[]> {
     const headers = headersIn(records.bytes);
     const { producerEpoch, producerId } = headers[0]!;
-    let transaction: TransactionNumber | null = null;
+    let verified:
+      | { transaction: TransactionNumber; table: ProducerTable; removals: number }
+      | null = null;
     for (let isCopied = false;; isCopied = true) {
       const wait = this.#mustWait(true);
       if (wait === null) {
@@ -195,15 +197,18 @@ export class BatchAppender {
         if (!headers.some((header) => table.beginsTransaction(header))) {
           return await this.#appendNow(records, true);
         }
-        if (transaction !== null) {
-          const begins = { producerId, producerEpoch, transaction };
+        // ⛔ Only the producer's entry shows that the transaction has ended since. It must not have expired meanwhile.
+        if (verified?.table === table && verified.removals === table.removals) {
+          const begins = { producerId, producerEpoch, transaction: verified.transaction };
           table.validateBegin(begins);
           return await this.#appendNow(records, true, begins);
         }
       }
       if (!isCopied) records = { ...records, bytes: records.bytes.slice() };
-      if (wait === null) transaction = await join(headers[0]!);
-      else await wait;
+      if (wait === null) {
+        const table = this.#table!, { removals } = table;
+        verified = { table, removals, transaction: await join(headers[0]!) };
+      } else await wait;
     }
   }
 

@@ -25,6 +25,7 @@ import {
   readProducers,
 } from "../segment/mod.ts";
 import { openWriter } from "../../../tests/helpers/replication/mod.ts";
+import { sleep } from "../../../world/mod.ts";
 import { partValue } from "../../../tests/helpers/metric_value.ts";
 import { BatchAppender, TAGS_SAVE_MS_MIN, UNTAGGED_PRODUCERS_MAX } from "./batch_appender.ts";
 import { ProducerBudget, TABLE_IDLE_MS_MIN } from "./producer_budget.ts";
@@ -271,6 +272,23 @@ Deno.test("BatchAppender doesn't open a transaction that ends during its verific
   await assert.rejects(
     clock.settle(batches.appendInTransaction(inside(0), late)),
     TransactionEndingError,
+  );
+  assert.equal(writer.log.endOffset, 0);
+});
+
+Deno.test("BatchAppender verifies a transaction again if its end may have expired meanwhile", async () => {
+  const { batches, clock, writer } = await setUp();
+  let calls = 0;
+  const late = async () => {
+    if (calls++ > 0) throw new InvalidTransactionStateError("the transaction has ended");
+    await batches.end(endOf(5n));
+    await sleep(clock, 25 * HOUR_MS);
+    batches.check();
+    return 5n;
+  };
+  await assert.rejects(
+    clock.settle(batches.appendInTransaction(inside(0), late), { maxMs: 26 * HOUR_MS }),
+    InvalidTransactionStateError,
   );
   assert.equal(writer.log.endOffset, 0);
 });

@@ -58,8 +58,7 @@ export const PRODUCERS_RETAINED = 10_000;
 export const PRODUCER_IDLE_MS_MIN: number = 3600 * 1000;
 /**
  * Above `FINISHED_RETAINED` producers, those that can no longer retry a batch expire after `FINISHED_MS_MAX`
- * milliseconds, because each HTTP transaction may use a new producer. The timeout is safe because no coordinator
- * response stays in flight for that long.
+ * milliseconds, because each HTTP transaction may use a new producer.
  */
 const FINISHED_RETAINED = 1000;
 const FINISHED_MS_MAX = 300_000;
@@ -156,6 +155,8 @@ interface Producer {
 export class ProducerTable {
   /** Number of tags that {@link accept} has changed. The caller resets it when it writes a snapshot. */
   unsavedTags = 0;
+  /** Number of producers that this object has expired or evicted. */
+  removals = 0;
   readonly #producers: Map<bigint, Producer> = new Map();
   /** The producers of the batches accepted since the last {@link commit}, in order. */
   readonly #accepted: Producer[] = [];
@@ -461,6 +462,7 @@ export class ProducerTable {
   }
 
   #remove({ id, last }: Producer): void {
+    this.removals++;
     this.#producers.delete(id);
     this.#batches -= lengthOf(last);
   }

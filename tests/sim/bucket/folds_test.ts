@@ -139,9 +139,7 @@ Deno.test("Folded segments are found by offset, timestamp and leader epoch, and 
     35,
   ]);
   const spec = { offset: 21, count: 1, maxBytes: 1000 };
-  assert.equal((await call((broker) => broker.fetch("t", spec))).leaderEpoch, 6);
-  const end = await call((broker) => broker.epochEnd("t", 6));
-  assert.deepEqual(end, { leaderEpoch: 6, endOffset: 24 });
+  assert.equal((await call((broker) => broker.fetch("t", spec))).segment, 6);
   const state = await call((broker) => broker.state("t"));
   assert.deepEqual([state.segment_count, state.sealed_segments], [10, { 1: 16, 5: 16, 9: 4 }]);
   assert.deepEqual(state.segments![5]!.folded, { last_segment: 8, segment_count: 4 });
@@ -403,17 +401,5 @@ Deno.test("After a restore, the source cluster may delete the manifests that its
   await restoreCluster("needed");
   await until("all is copied", () => partition().segments.every(({ stored }) => stored !== old));
   assert.deepEqual(await keys(), upTo(88));
-  finish();
-});
-
-Deno.test("A consumer at the end of a range validates its leader epoch without a manifest read", async () => {
-  const { bucket, call, fill, finish, named, untilEntries } = await folding("short range");
-  await fill(2);
-  await untilEntries("1-2 3");
-  bucket.objects.delete(named("/manifests/")[0]!);
-  for (const epoch of [2, 3]) {
-    const end = await call((broker) => broker.epochEnd("t", epoch).catch(({ name }) => name));
-    assert.deepEqual(end, { leaderEpoch: 2, endOffset: 8 });
-  }
   finish();
 });

@@ -5,7 +5,7 @@
  */
 
 import { errorCodeOf } from "../../../server/common/mod.ts";
-import { isInternal, openSegmentOf, type PartitionInfo } from "../../../server/metadata/mod.ts";
+import { isInternal, leaderEpochOf, type PartitionInfo } from "../../../server/metadata/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import type { ObservedCluster, ObservedMessage, ObservedPartition } from "./checks.ts";
 import { BILLING, JOBS, ORDERS, QUEUE, read, take } from "./clients.ts";
@@ -70,7 +70,7 @@ async function readPartition(
     if (found.next === offset) await sleep(site.clock, PAUSE_MS);
     offset = found.next;
   }
-  return { ...offsets, topicEpoch, leaderEpoch: openSegmentOf(partition).number, messages };
+  return { ...offsets, topicEpoch, leaderEpoch: leaderEpochOf(partition), messages };
 }
 
 /** Acquires all messages that the queue delivers. */

@@ -39,7 +39,7 @@ import { BackupRecords, type Wanted } from "./backup_records.ts";
 import { CoordinatorState } from "./coordinator_state.ts";
 
 /**
- * ⛔ Rule 8. Segment numbers are leader epochs, so a restore advances them by this amount. Otherwise a client that has
+ * ⛔ Rule 8. Leader epochs are segment numbers, so a restore advances them by this amount. Otherwise a client that has
  * seen leader epoch 58 would ignore metadata with epoch 57, and keep connecting to the old leader.
  */
 export const SKIPPED_SEGMENTS = 1000;
