@@ -31,6 +31,8 @@ const BATCHES_PER_CONNECTION_MAX = 40;
 const LATE_MS_MAX = 400;
 /** Probability that a producer without pending batches takes a new producer id. */
 const RESTART_CHANCE = 0.5;
+/** Probability that a new producer sends its second batch on another connection. */
+const MOVE_CHANCE = 0.3;
 
 /** A connection to a node. */
 export type ProducerClient = Pick<KafkaConnection, "ask" | "close" | "together">;
@@ -236,9 +238,29 @@ export class KafkaProducers {
       }
       inFlight.push(this.#send(producer, connection, at));
       if (inFlight.length >= IN_FLIGHT_MAX) await inFlight.shift();
-      if (random.chance(0.5)) await sleep(clock, random.between(0, thinkMsMax));
+      if (isNew && inFlight.length === 1 && left >= 1 && random.chance(MOVE_CHANCE)) {
+        await this.#sendElsewhere(producer, connection, random);
+        break;
+      }
+      // A new producer spreads its batches over the time in which it may not have seen an error.
+      const pauseMsMax = Math.max(thinkMsMax, isNew ? connection.lateMs : 0);
+      if (random.chance(0.5)) await sleep(clock, random.between(0, pauseMsMax));
     }
     if (!abandonsResponses) await Promise.all(inFlight);
+  }
+
+  /** Sends a new batch through any node while earlier ones are in flight, as Java does after a metadata refresh. */
+  async #sendElsewhere(
+    producer: Producer,
+    { lateMs }: Connection,
+    random: SeededRandom,
+  ): Promise<void> {
+    const client = await this.#deps.connect(producer.name, random);
+    const connection = { client, number: ++this.#connections, lateMs, hasFailed: false };
+    this.#add(producer, { connection: connection.number, messages: 1 });
+    await this.#send(producer, connection, producer.batches.length - 1).finally(() =>
+      client.close()
+    );
   }
 
   async #produceInBursts(
@@ -282,6 +304,8 @@ export class KafkaProducers {
       sequence: batch.sequence,
       timestampMs: batch.number,
     });
+    // A batch can't be out of order if all earlier batches were acknowledged when it was sent.
+    const isNext = at === producer.settled;
     const what = `${producer.name}: ${textOf(batch)}`;
     const { onResponse, onFailure } = this.#deps;
     let answer: { errorCode: number; errorMessage?: string | null; baseOffset: number };
@@ -313,8 +337,6 @@ export class KafkaProducers {
       producer.settled = Math.max(producer.settled, at + 1);
       return;
     }
-    // A batch can't be out of order if all earlier batches are acknowledged.
-    const isNext = at === producer.settled;
     if (isNext && errorCode === ERROR_CODES.OUT_OF_ORDER_SEQUENCE_NUMBER) {
       onFailure(`${what} is out of order: ${answer.errorMessage}`);
     }
