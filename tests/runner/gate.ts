@@ -81,6 +81,7 @@ export const SUITES = {
     oneByOne(
       ...CLUSTER_FILES.filter((file) => !SHORT_FILES.includes(file)).map(fileStep),
       taskStep("test:kafka clients kcat confluent-kafka"),
+      taskStep("test:kafka hostile confluent-kafka"),
       ...EXECUTABLE_STEPS,
     ),
   ],

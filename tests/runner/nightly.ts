@@ -88,6 +88,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
     )],
   },
   "kafka-clients": kafkaPart(["clients", "compacted", "logins", "transactions", "zones-3"]),
+  "kafka-hostile": kafkaPart(["hostile"]),
   "kafka-suites": kafkaPart(["franz-go", "librdkafka"]),
   "kafka-tools": kafkaPart(["configs", "workers", "streams", "perf", "zones-6"]),
   "only-deno": {

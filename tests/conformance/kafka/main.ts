@@ -34,6 +34,7 @@ const SCRIPTS: Readonly<Record<SuiteName, readonly string[]>> = {
   clients: ["clients.sh"],
   compacted: ["compacted.sh"],
   configs: ["configs.sh"],
+  hostile: ["hostile.sh"],
   logins: ["logins.sh"],
   transactions: ["transactions.sh"],
   workers: ["workers.sh"],
@@ -43,8 +44,11 @@ const SCRIPTS: Readonly<Record<SuiteName, readonly string[]>> = {
   streams: ["streams.sh"],
   perf: ["perf.sh", "5"],
 };
+/** The server of a suite that starts its own nodes. */
+const NO_SERVER: Server = { address: "-", environment: {}, isRunning: () => true };
 /** Suites that need something other than a single node without authentication. */
 const SERVERS: Readonly<Partial<Record<SuiteName, typeof withOpenNode>>> = {
+  hostile: (_, use) => use(NO_SERVER),
   logins: withSecuredCluster,
   "zones-3": (options, use) => withZones({ ...options, nodes: 3 }, use),
   "zones-6": (options, use) => withZones({ ...options, nodes: 6 }, use),
@@ -159,7 +163,9 @@ for (const suite of suites) {
   const missing = whyNotInstalled("bash", ...suite === "logins" ? ["openssl"] : []);
   if (missing !== null) record(suite, { name: suite, status: "skipped", why: missing });
   else if (values.server === undefined) await runWithServer(run);
-  else await runSuite(run, { address: values.server, environment: {} });
+  else if (suite === "hostile") {
+    record(suite, { name: suite, status: "skipped", why: "needs its own nodes" });
+  } else await runSuite(run, { address: values.server, environment: {} });
 }
 if (values.results !== undefined) await Deno.writeTextFile(values.results, JSON.stringify(results));
 console.log([...describeResults(results), "", totalOf(results)].join("\n"));

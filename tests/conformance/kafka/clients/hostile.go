@@ -1,0 +1,212 @@
+// The Go drivers of the hostile suite. hostile/history.ts describes their roles and their output.
+// hostile franz-go|kafka-go|sarama BOOTSTRAP TOPIC produce|consume [OFFSET]
+package main
+
+import (
+	"context"
+	"fmt"
+	"log"
+	"os"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/IBM/sarama"
+	"github.com/segmentio/kafka-go"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+const (
+	partitions          = 3
+	messagesPerProducer = 24
+	loops               = 4
+	sendInterval        = 10 * time.Millisecond
+	refresh             = 100 * time.Millisecond
+)
+
+var (
+	nodes, topic = strings.Split(os.Args[2], ","), os.Args[3]
+	ctx          = context.Background()
+)
+
+// A producer sends asynchronously, and calls report for each message.
+type producer struct {
+	send  func(partition int, value string)
+	close func()
+}
+
+type library struct {
+	open    func(report reporter) producer
+	consume func(offset int64)
+}
+
+type reporter func(value []byte, partition int, offset int64, err error)
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		log.Fatal(err)
+	}
+	return value
+}
+
+func deliver(partition int, offset int64, value []byte) {
+	os.Stdin.Read(make([]byte, 1))
+	fmt.Printf("consumed %d %d %s\n", partition, offset, value)
+}
+
+func franzClient(options ...kgo.Opt) *kgo.Client {
+	return must(kgo.NewClient(append(options, kgo.SeedBrokers(nodes...), kgo.MetadataMinAge(refresh), kgo.MetadataMaxAge(refresh))...))
+}
+
+func franzOpen(report reporter) producer {
+	client := franzClient(kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	return producer{func(partition int, value string) {
+		client.Produce(ctx, &kgo.Record{Topic: topic, Partition: int32(partition), Value: []byte(value)}, func(r *kgo.Record, err error) {
+			report(r.Value, partition, r.Offset, err)
+		})
+	}, client.Close}
+}
+
+func franzConsume(offset int64) {
+	places := map[int32]kgo.Offset{}
+	for partition := range int32(partitions) {
+		places[partition] = kgo.NewOffset().At(offset)
+	}
+	client := franzClient(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: places}), kgo.ConsumeResetOffset(kgo.NoResetOffset()))
+	for {
+		fetches := client.PollFetches(ctx)
+		fetches.EachError(func(_ string, _ int32, err error) { fmt.Println("error", err) })
+		fetches.EachRecord(func(r *kgo.Record) { deliver(int(r.Partition), r.Offset, r.Value) })
+	}
+}
+
+// kafka-go has no idempotent producer. MetadataTTL keeps its default, because it is also the timeout of the request.
+func kafkaGoOpen(report reporter) producer {
+	transport := &kafka.Transport{}
+	writer := &kafka.Writer{
+		Addr: kafka.TCP(nodes...), Topic: topic, Transport: transport, RequiredAcks: kafka.RequireAll, Async: true, BatchTimeout: sendInterval,
+		Balancer: kafka.BalancerFunc(func(m kafka.Message, _ ...int) int { return m.WriterData.(int) }),
+		Completion: func(messages []kafka.Message, err error) {
+			for _, m := range messages {
+				report(m.Value, m.Partition, m.Offset, err)
+			}
+		},
+	}
+	return producer{func(partition int, value string) {
+		if err := writer.WriteMessages(ctx, kafka.Message{Value: []byte(value), WriterData: partition}); err != nil {
+			report([]byte(value), partition, -1, err)
+		}
+	}, func() { writer.Close(); transport.CloseIdleConnections() }}
+}
+
+// A reader requests metadata only when it connects.
+func kafkaGoConsume(offset int64) {
+	for partition := range partitions {
+		reader := kafka.NewReader(kafka.ReaderConfig{Brokers: nodes, Topic: topic, Partition: partition, OffsetOutOfRangeError: true})
+		must(0, reader.SetOffset(offset))
+		go func() {
+			for {
+				if m, err := reader.ReadMessage(ctx); err != nil {
+					fmt.Println("error", err)
+				} else {
+					deliver(partition, m.Offset, m.Value)
+				}
+			}
+		}()
+	}
+}
+
+func saramaConfig() *sarama.Config {
+	config := sarama.NewConfig()
+	config.Metadata.RefreshFrequency = refresh
+	config.Consumer.Return.Errors, config.Producer.Return.Successes = true, true
+	config.Producer.Partitioner = sarama.NewManualPartitioner
+	// Sarama's idempotence requires one request in flight per connection.
+	config.Producer.Idempotent, config.Producer.RequiredAcks, config.Net.MaxOpenRequests = true, sarama.WaitForAll, 1
+	return config
+}
+
+func saramaOpen(report reporter) producer {
+	async, err := sarama.NewAsyncProducer(nodes, saramaConfig())
+	for ; err != nil; async, err = sarama.NewAsyncProducer(nodes, saramaConfig()) {
+		fmt.Println("error", err)
+		time.Sleep(refresh)
+	}
+	go func() {
+		for m := range async.Successes() {
+			report(must(m.Value.Encode()), int(m.Partition), m.Offset, nil)
+		}
+	}()
+	go func() {
+		for failure := range async.Errors() {
+			report(must(failure.Msg.Value.Encode()), int(failure.Msg.Partition), -1, failure.Err)
+		}
+	}()
+	return producer{func(partition int, value string) {
+		async.Input() <- &sarama.ProducerMessage{Topic: topic, Partition: int32(partition), Value: sarama.StringEncoder(value)}
+	}, async.AsyncClose}
+}
+
+func saramaConsume(offset int64) {
+	consumer := must(sarama.NewConsumer(nodes, saramaConfig()))
+	for partition := range partitions {
+		stream := must(consumer.ConsumePartition(topic, int32(partition), offset))
+		go func() {
+			for err := range stream.Errors() {
+				fmt.Println("error", err)
+			}
+		}()
+		go func() {
+			for m := range stream.Messages() {
+				deliver(partition, m.Offset, m.Value)
+			}
+			log.Fatal("the consumer stopped")
+		}()
+	}
+}
+
+func produce(client library, name string) {
+	fmt.Println("opened", name)
+	var pending sync.WaitGroup
+	producer := client.open(func(value []byte, partition int, offset int64, err error) {
+		if err != nil {
+			fmt.Printf("failed %s %v\n", value, err)
+		} else {
+			fmt.Printf("acked %s %d %d\n", value, partition, offset)
+		}
+		pending.Done()
+	})
+	for n := range messagesPerProducer {
+		pending.Add(1)
+		producer.send(n%partitions, fmt.Sprintf("%s:%d", name, n))
+		// Until the producer is connected, it would collect all messages in one batch per partition.
+		if n == 0 {
+			pending.Wait()
+		}
+		time.Sleep(sendInterval)
+	}
+	pending.Wait()
+	producer.close()
+	fmt.Println("closed", name)
+}
+
+func main() {
+	client := map[string]library{
+		"franz-go": {franzOpen, franzConsume},
+		"kafka-go": {kafkaGoOpen, kafkaGoConsume},
+		"sarama":   {saramaOpen, saramaConsume},
+	}[os.Args[1]]
+	if os.Args[4] == "consume" {
+		client.consume(must(strconv.ParseInt(os.Args[5], 10, 64)))
+	} else {
+		for loop := range loops {
+			go func() {
+				for number := 0; ; number++ {
+					produce(client, fmt.Sprintf("%d-%d", loop, number))
+				}
+			}()
+		}
+	}
+	select {}
+}

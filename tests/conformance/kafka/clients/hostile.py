@@ -1,0 +1,158 @@
+"""The Python drivers of the hostile suite. hostile/history.ts describes their roles and their output.
+hostile.py confluent-kafka|aiokafka|kafka-python BOOTSTRAP TOPIC produce|consume [OFFSET]"""
+import asyncio, itertools, os, sys, threading, time, traceback
+
+PARTITIONS, MESSAGES_PER_PRODUCER, LOOPS = 3, 24, 4
+SEND_INTERVAL_S = 0.01
+REFRESH_MS = 100
+client, bootstrap, topic, role, *rest = sys.argv[1:]
+
+
+def tell(*words):
+    os.write(1, (" ".join(" ".join(map(str, words)).split()) + "\n").encode())  # One write, because threads share stdout.
+
+
+def deliver(partition, offset, value):
+    os.read(0, 1)
+    tell("consumed", partition, offset, value.decode())
+
+
+def messages_of(name):
+    return [(f"{name}:{n}", n % PARTITIONS) for n in range(MESSAGES_PER_PRODUCER)]
+
+
+class ConfluentKafka:
+    # Two refreshes per round trip provoke the races of a consumer's offset validation. They would starve an idempotent
+    # producer, because it allows five requests in flight and sends Metadata first.
+    settings = {"bootstrap.servers": bootstrap, "topic.metadata.refresh.interval.ms": 50 if role == "consume" else 500,
+                "error_cb": lambda error: tell("error", error)}
+
+    def produce(self, name):
+        from confluent_kafka import Producer
+
+        def on_delivery(error, message):
+            value, offset = message.value().decode(), message.offset()
+            tell("failed", value, error) if error else tell("acked", value, message.partition(), -1 if offset is None else offset)
+
+        producer = Producer({**self.settings, "enable.idempotence": True})
+        for n, (value, partition) in enumerate(messages_of(name)):
+            producer.produce(topic, value, partition=partition, on_delivery=on_delivery)
+            # Until the producer is connected, it would collect all messages in one batch per partition.
+            producer.flush() if n == 0 else time.sleep(SEND_INTERVAL_S)
+        producer.flush()
+
+    def consume(self, offset):
+        from confluent_kafka import Consumer, TopicPartition
+        consumer = Consumer({**self.settings, "group.id": f"from-{offset}", "auto.offset.reset": "error"})
+        consumer.assign([TopicPartition(topic, partition, offset) for partition in range(PARTITIONS)])
+        while True:
+            message = consumer.poll(1)
+            if message is not None:
+                tell("error", message.error()) if message.error() else deliver(message.partition(), message.offset(), message.value())
+
+
+class Aiokafka:
+    settings = {"bootstrap_servers": bootstrap, "metadata_max_age_ms": REFRESH_MS}
+
+    def produce(self, name):
+        from aiokafka import AIOKafkaProducer
+        from aiokafka.errors import KafkaError
+
+        async def send(producer, n, value, partition):
+            await asyncio.sleep(n * SEND_INTERVAL_S)
+            try:
+                async with in_order:
+                    result = await producer.send(topic, value.encode(), partition=partition)
+                tell("acked", value, partition, (await result).offset)
+            except KafkaError as error:
+                tell("failed", value, repr(error))
+
+        async def run():
+            while True:
+                producer = AIOKafkaProducer(**self.settings, enable_idempotence=True)
+                try:
+                    await producer.start()
+                    break
+                except KafkaError as error:
+                    tell("error", repr(error))
+                    await producer.stop()
+            await asyncio.gather(*(send(producer, n, *message) for n, message in enumerate(messages_of(name))))
+            await producer.stop()
+
+        in_order = asyncio.Lock()
+        asyncio.run(run())
+
+    def consume(self, offset):
+        from aiokafka import AIOKafkaConsumer, TopicPartition
+        from aiokafka.errors import KafkaError
+
+        async def run():
+            consumer = AIOKafkaConsumer(**self.settings, auto_offset_reset="none")
+            await consumer.start()
+            places = [TopicPartition(topic, partition) for partition in range(PARTITIONS)]
+            consumer.assign(places)
+            for place in places:
+                consumer.seek(place, offset)
+            while True:
+                try:
+                    message = await consumer.getone()
+                    await asyncio.to_thread(deliver, message.partition, message.offset, message.value)
+                except KafkaError as error:
+                    tell("error", repr(error))
+
+        asyncio.run(run())
+
+
+class KafkaPython:
+    settings = {"bootstrap_servers": bootstrap.split(","), "metadata_max_age_ms": REFRESH_MS}
+
+    def produce(self, name):
+        from kafka import KafkaProducer
+        from kafka.errors import KafkaError
+        producer, results = KafkaProducer(**self.settings, enable_idempotence=True), []
+        for value, partition in messages_of(name):
+            results.append((value, partition, producer.send(topic, value.encode(), partition=partition)))
+            time.sleep(SEND_INTERVAL_S)
+        for value, partition, result in results:
+            try:
+                tell("acked", value, partition, result.get().offset)
+            except KafkaError as error:
+                tell("failed", value, repr(error))
+        producer.close()
+
+    def consume(self, offset):
+        from kafka import KafkaConsumer, TopicPartition
+        from kafka.errors import KafkaError
+        consumer = KafkaConsumer(**self.settings, auto_offset_reset="none")
+        places = [TopicPartition(topic, partition) for partition in range(PARTITIONS)]
+        consumer.assign(places)
+        for place in places:
+            consumer.seek(place, offset)
+        while True:
+            try:
+                for message in itertools.chain(*consumer.poll(timeout_ms=1000).values()):
+                    deliver(message.partition, message.offset, message.value)
+            except KafkaError as error:
+                tell("error", repr(error))
+
+
+def produce_forever(loop):
+    try:
+        for number in itertools.count():
+            name = f"{loop}-{number}"
+            tell("opened", name)
+            library.produce(name)
+            tell("closed", name)
+    except BaseException:
+        traceback.print_exc()
+        os._exit(1)
+
+
+library = {"confluent-kafka": ConfluentKafka, "aiokafka": Aiokafka, "kafka-python": KafkaPython}[client]()
+if role == "consume":
+    library.consume(int(rest[0]))
+# Concurrent first imports of a package can deadlock.
+__import__({"confluent-kafka": "confluent_kafka", "kafka-python": "kafka"}.get(client, client))
+for loop in range(1, LOOPS):
+    threading.Thread(target=produce_forever, args=(loop,)).start()
+produce_forever(0)
