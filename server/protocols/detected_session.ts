@@ -8,7 +8,13 @@
 import { admitConnection } from "../../world/mod.ts";
 import { ResponseWriter } from "../../client/wire/mod.ts";
 import { mayAwaitResponse, type Protocol, protocolOf } from "./protocol.ts";
-import { type AcceptedClient, DisconnectError, type OpenSession, type Session } from "./session.ts";
+import {
+  type AcceptedClient,
+  DisconnectError,
+  type EndOptions,
+  type OpenSession,
+  type Session,
+} from "./session.ts";
 
 /** Size of the first read, in bytes. Most first requests fit, and an idle new connection needs no other buffer. */
 const FIRST_READ_BYTES = 256;
@@ -84,6 +90,9 @@ export class DetectedSession implements Session {
     try {
       const protocol = this.#protocol = await this.#detect();
       if (protocol === null) return;
+      // The other protocols have health probes, so their sessions wait for each request.
+      const { startGate } = this.#client.budgets;
+      if (protocol === "kafka" && startGate.isClosed) await startGate.wait();
       // Yield to the scheduler, because a thousand clients may connect first and then authenticate simultaneously.
       await admitConnection(this.#client.budgets.scheduler);
       if (this.#isEnded) return;
@@ -110,8 +119,8 @@ export class DetectedSession implements Session {
   }
 
   /** Before detection, sends the reason as a text response. Clients of other protocols read it as an invalid length. */
-  end(reason: string): void {
-    if (this.#session !== null) return this.#session.end(reason);
+  end(reason: string, options?: EndOptions): void {
+    if (this.#session !== null) return this.#session.end(reason, options);
     this.#isEnded = true;
     const last = new ResponseWriter();
     last.error(reason);
