@@ -1,7 +1,8 @@
 // The Java driver of the hostile suite. hostile/history.ts describes its roles and its output.
-// Hostile BOOTSTRAP TOPIC produce|consume [OFFSET]
+// Hostile BOOTSTRAP produce|consume [OFFSET]
 import java.time.Duration;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.stream.IntStream;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
@@ -12,14 +13,13 @@ import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
 class Hostile {
-  static final int PARTITIONS = 3, MESSAGES_PER_PRODUCER = 24, LOOPS = 4, SEND_INTERVAL_MS = 10, REFRESH_MS = 100;
+  static final int MESSAGES_PER_PRODUCER = 24, LOOPS = 4, SEND_INTERVAL_MS = 10, REFRESH_MS = 100;
   static final Map<String, Object> settings = new HashMap<>();
-  static String topic;
+  static final List<String> TOPICS = List.of("orders-0", "orders-1", "orders-2");
 
   public static void main(String[] args) throws Exception {
     settings.putAll(Map.of("bootstrap.servers", args[0], "metadata.max.age.ms", REFRESH_MS));
-    topic = args[1];
-    if (args[2].equals("consume")) consume(Long.parseLong(args[3]));
+    if (args[1].equals("consume")) consume(Long.parseLong(args[2]));
     else IntStream.range(0, LOOPS).forEach(loop -> new Thread(() -> produceForever(loop)).start());
   }
 
@@ -37,11 +37,11 @@ class Hostile {
     try (var producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer())) {
       for (int n = 0; n < MESSAGES_PER_PRODUCER; n++) {
         var value = name + ":" + n;
-        producer.send(new ProducerRecord<>(topic, n % PARTITIONS, null, value), (place, error) ->
+        producer.send(new ProducerRecord<>(TOPICS.get(n % TOPICS.size()), value), (place, error) ->
             System.out.println(error == null
-                ? "acked " + value + " " + place.partition() + " " + place.offset()
+                ? "acked " + value + " " + place.topic() + " " + place.offset()
                 : "failed " + value + " " + error));
-        // Until the producer has its id, it would collect all messages in one batch per partition.
+        // Until the producer has its id, it would collect all messages in one batch per topic.
         if (n == 0) producer.flush();
         Thread.sleep(SEND_INTERVAL_MS);
       }
@@ -53,13 +53,13 @@ class Hostile {
   static void consume(long offset) throws Exception {
     settings.put("auto.offset.reset", "none");
     var consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer());
-    var places = IntStream.range(0, PARTITIONS).mapToObj(partition -> new TopicPartition(topic, partition)).toList();
+    var places = TOPICS.stream().map(topic -> new TopicPartition(topic, 0)).toList();
     consumer.assign(places);
     for (var place : places) consumer.seek(place, offset);
     while (true) {
       for (var message : consumer.poll(Duration.ofSeconds(1))) {
         System.in.read();
-        System.out.println("consumed " + message.partition() + " " + message.offset() + " " + message.value());
+        System.out.println("consumed " + message.topic() + " " + message.offset() + " " + message.value());
       }
     }
   }

@@ -1,5 +1,5 @@
 // The Go drivers of the hostile suite. hostile/history.ts describes their roles and their output.
-// hostile franz-go|kafka-go|sarama BOOTSTRAP TOPIC produce|consume [OFFSET]
+// hostile franz-go|kafka-go|sarama BOOTSTRAP produce|consume [OFFSET]
 package main
 
 import (
@@ -18,7 +18,6 @@ import (
 )
 
 const (
-	partitions          = 3
 	messagesPerProducer = 24
 	loops               = 4
 	sendInterval        = 10 * time.Millisecond
@@ -26,13 +25,14 @@ const (
 )
 
 var (
-	nodes, topic = strings.Split(os.Args[2], ","), os.Args[3]
-	ctx          = context.Background()
+	nodes  = strings.Split(os.Args[2], ",")
+	topics = []string{"orders-0", "orders-1", "orders-2"}
+	ctx    = context.Background()
 )
 
 // A producer sends asynchronously, and calls report for each message.
 type producer struct {
-	send  func(partition int, value string)
+	send  func(topic string, value string)
 	close func()
 }
 
@@ -41,7 +41,7 @@ type library struct {
 	consume func(offset int64)
 }
 
-type reporter func(value []byte, partition int, offset int64, err error)
+type reporter func(value []byte, topic string, offset int64, err error)
 
 func must[T any](value T, err error) T {
 	if err != nil {
@@ -50,9 +50,9 @@ func must[T any](value T, err error) T {
 	return value
 }
 
-func deliver(partition int, offset int64, value []byte) {
+func deliver(topic string, offset int64, value []byte) {
 	os.Stdin.Read(make([]byte, 1))
-	fmt.Printf("consumed %d %d %s\n", partition, offset, value)
+	fmt.Printf("consumed %s %d %s\n", topic, offset, value)
 }
 
 func franzClient(options ...kgo.Opt) *kgo.Client {
@@ -60,24 +60,24 @@ func franzClient(options ...kgo.Opt) *kgo.Client {
 }
 
 func franzOpen(report reporter) producer {
-	client := franzClient(kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	return producer{func(partition int, value string) {
-		client.Produce(ctx, &kgo.Record{Topic: topic, Partition: int32(partition), Value: []byte(value)}, func(r *kgo.Record, err error) {
-			report(r.Value, partition, r.Offset, err)
+	client := franzClient()
+	return producer{func(topic string, value string) {
+		client.Produce(ctx, &kgo.Record{Topic: topic, Value: []byte(value)}, func(r *kgo.Record, err error) {
+			report(r.Value, topic, r.Offset, err)
 		})
 	}, client.Close}
 }
 
 func franzConsume(offset int64) {
-	places := map[int32]kgo.Offset{}
-	for partition := range int32(partitions) {
-		places[partition] = kgo.NewOffset().At(offset)
+	places := map[string]map[int32]kgo.Offset{}
+	for _, topic := range topics {
+		places[topic] = map[int32]kgo.Offset{0: kgo.NewOffset().At(offset)}
 	}
-	client := franzClient(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: places}), kgo.ConsumeResetOffset(kgo.NoResetOffset()))
+	client := franzClient(kgo.ConsumePartitions(places), kgo.ConsumeResetOffset(kgo.NoResetOffset()))
 	for {
 		fetches := client.PollFetches(ctx)
 		fetches.EachError(func(_ string, _ int32, err error) { fmt.Println("error", err) })
-		fetches.EachRecord(func(r *kgo.Record) { deliver(int(r.Partition), r.Offset, r.Value) })
+		fetches.EachRecord(func(r *kgo.Record) { deliver(r.Topic, r.Offset, r.Value) })
 	}
 }
 
@@ -85,32 +85,31 @@ func franzConsume(offset int64) {
 func kafkaGoOpen(report reporter) producer {
 	transport := &kafka.Transport{}
 	writer := &kafka.Writer{
-		Addr: kafka.TCP(nodes...), Topic: topic, Transport: transport, RequiredAcks: kafka.RequireAll, Async: true, BatchTimeout: sendInterval,
-		Balancer: kafka.BalancerFunc(func(m kafka.Message, _ ...int) int { return m.WriterData.(int) }),
+		Addr: kafka.TCP(nodes...), Transport: transport, RequiredAcks: kafka.RequireAll, Async: true, BatchTimeout: sendInterval,
 		Completion: func(messages []kafka.Message, err error) {
 			for _, m := range messages {
-				report(m.Value, m.Partition, m.Offset, err)
+				report(m.Value, m.Topic, m.Offset, err)
 			}
 		},
 	}
-	return producer{func(partition int, value string) {
-		if err := writer.WriteMessages(ctx, kafka.Message{Value: []byte(value), WriterData: partition}); err != nil {
-			report([]byte(value), partition, -1, err)
+	return producer{func(topic string, value string) {
+		if err := writer.WriteMessages(ctx, kafka.Message{Value: []byte(value), Topic: topic}); err != nil {
+			report([]byte(value), topic, -1, err)
 		}
 	}, func() { writer.Close(); transport.CloseIdleConnections() }}
 }
 
 // A reader requests metadata only when it connects.
 func kafkaGoConsume(offset int64) {
-	for partition := range partitions {
-		reader := kafka.NewReader(kafka.ReaderConfig{Brokers: nodes, Topic: topic, Partition: partition, OffsetOutOfRangeError: true})
+	for _, topic := range topics {
+		reader := kafka.NewReader(kafka.ReaderConfig{Brokers: nodes, Topic: topic, OffsetOutOfRangeError: true})
 		must(0, reader.SetOffset(offset))
 		go func() {
 			for {
 				if m, err := reader.ReadMessage(ctx); err != nil {
 					fmt.Println("error", err)
 				} else {
-					deliver(partition, m.Offset, m.Value)
+					deliver(topic, m.Offset, m.Value)
 				}
 			}
 		}()
@@ -121,7 +120,6 @@ func saramaConfig() *sarama.Config {
 	config := sarama.NewConfig()
 	config.Metadata.RefreshFrequency = refresh
 	config.Consumer.Return.Errors, config.Producer.Return.Successes = true, true
-	config.Producer.Partitioner = sarama.NewManualPartitioner
 	// Sarama's idempotence requires one request in flight per connection.
 	config.Producer.Idempotent, config.Producer.RequiredAcks, config.Net.MaxOpenRequests = true, sarama.WaitForAll, 1
 	return config
@@ -135,23 +133,23 @@ func saramaOpen(report reporter) producer {
 	}
 	go func() {
 		for m := range async.Successes() {
-			report(must(m.Value.Encode()), int(m.Partition), m.Offset, nil)
+			report(must(m.Value.Encode()), m.Topic, m.Offset, nil)
 		}
 	}()
 	go func() {
 		for failure := range async.Errors() {
-			report(must(failure.Msg.Value.Encode()), int(failure.Msg.Partition), -1, failure.Err)
+			report(must(failure.Msg.Value.Encode()), failure.Msg.Topic, -1, failure.Err)
 		}
 	}()
-	return producer{func(partition int, value string) {
-		async.Input() <- &sarama.ProducerMessage{Topic: topic, Partition: int32(partition), Value: sarama.StringEncoder(value)}
+	return producer{func(topic string, value string) {
+		async.Input() <- &sarama.ProducerMessage{Topic: topic, Value: sarama.StringEncoder(value)}
 	}, async.AsyncClose}
 }
 
 func saramaConsume(offset int64) {
 	consumer := must(sarama.NewConsumer(nodes, saramaConfig()))
-	for partition := range partitions {
-		stream := must(consumer.ConsumePartition(topic, int32(partition), offset))
+	for _, topic := range topics {
+		stream := must(consumer.ConsumePartition(topic, 0, offset))
 		go func() {
 			for err := range stream.Errors() {
 				fmt.Println("error", err)
@@ -159,7 +157,7 @@ func saramaConsume(offset int64) {
 		}()
 		go func() {
 			for m := range stream.Messages() {
-				deliver(partition, m.Offset, m.Value)
+				deliver(topic, m.Offset, m.Value)
 			}
 			log.Fatal("the consumer stopped")
 		}()
@@ -169,18 +167,18 @@ func saramaConsume(offset int64) {
 func produce(client library, name string) {
 	fmt.Println("opened", name)
 	var pending sync.WaitGroup
-	producer := client.open(func(value []byte, partition int, offset int64, err error) {
+	producer := client.open(func(value []byte, topic string, offset int64, err error) {
 		if err != nil {
 			fmt.Printf("failed %s %v\n", value, err)
 		} else {
-			fmt.Printf("acked %s %d %d\n", value, partition, offset)
+			fmt.Printf("acked %s %s %d\n", value, topic, offset)
 		}
 		pending.Done()
 	})
 	for n := range messagesPerProducer {
 		pending.Add(1)
-		producer.send(n%partitions, fmt.Sprintf("%s:%d", name, n))
-		// Until the producer is connected, it would collect all messages in one batch per partition.
+		producer.send(topics[n%len(topics)], fmt.Sprintf("%s:%d", name, n))
+		// Until the producer is connected, it would collect all messages in one batch per topic.
 		if n == 0 {
 			pending.Wait()
 		}
@@ -197,8 +195,8 @@ func main() {
 		"kafka-go": {kafkaGoOpen, kafkaGoConsume},
 		"sarama":   {saramaOpen, saramaConsume},
 	}[os.Args[1]]
-	if os.Args[4] == "consume" {
-		client.consume(must(strconv.ParseInt(os.Args[5], 10, 64)))
+	if os.Args[3] == "consume" {
+		client.consume(must(strconv.ParseInt(os.Args[4], 10, 64)))
 	} else {
 		for loop := range loops {
 			go func() {

@@ -1,5 +1,5 @@
 // The Node drivers of the hostile suite. hostile/history.ts describes their roles and their output.
-// node hostile.mjs kafkajs|platformatic BOOTSTRAP TOPIC produce|consume [OFFSET]
+// node hostile.mjs kafkajs|platformatic BOOTSTRAP produce|consume [OFFSET]
 // Runs in a directory whose node_modules contains the clients.
 // deno-lint-ignore-file no-console
 import { Buffer } from "node:buffer";
@@ -7,13 +7,14 @@ import { createRequire } from "node:module";
 import { setTimeout as sleep } from "node:timers/promises";
 
 const require = createRequire(process.cwd() + "/");
-const PARTITIONS = [0, 1, 2], MESSAGES_PER_PRODUCER = 24, LOOPS = 4;
+const TOPICS = ["orders-0", "orders-1", "orders-2"];
+const MESSAGES_PER_PRODUCER = 24, LOOPS = 4;
 const SEND_INTERVAL_MS = 10;
 const REFRESH_MS = 100;
-const [name, bootstrap, topic, role, start] = process.argv.slice(2);
+const [name, bootstrap, role, start] = process.argv.slice(2);
 const brokers = bootstrap.split(",");
-/** The next offset of each partition. A consumer resumes here after an error or a rebalance. */
-const positions = PARTITIONS.map(() => Number(start));
+/** The next offset of each topic. A consumer resumes here after an error or a rebalance. */
+const positions = Object.fromEntries(TOPICS.map((topic) => [topic, Number(start)]));
 const stdin = process.stdin[Symbol.asyncIterator]();
 let allowed = 0;
 
@@ -25,11 +26,11 @@ function describe(error) {
   );
 }
 
-async function deliver(partition, offset, value) {
+async function deliver(topic, offset, value) {
   if (allowed === 0) allowed = (await stdin.next()).value?.length ?? Infinity;
   allowed--;
-  positions[partition] = Number(offset) + 1;
-  console.log(`consumed ${partition} ${offset} ${value}`);
+  positions[topic] = Number(offset) + 1;
+  console.log(`consumed ${topic} ${offset} ${value}`);
 }
 
 function kafkajs() {
@@ -44,8 +45,8 @@ function kafkajs() {
       });
       await producer.connect();
       return {
-        async send(partition, value) {
-          const [{ baseOffset }] = await producer.send({ topic, messages: [{ partition, value }] });
+        async send(topic, value) {
+          const [{ baseOffset }] = await producer.send({ topic, messages: [{ value }] });
           return baseOffset;
         },
         close: () => producer.disconnect(),
@@ -59,14 +60,14 @@ function kafkajs() {
         if (!payload.restart) process.exit(1);
       });
       consumer.on(consumer.events.GROUP_JOIN, () => {
-        for (const partition of PARTITIONS) {
-          consumer.seek({ topic, partition, offset: `${positions[partition]}` });
+        for (const topic of TOPICS) {
+          consumer.seek({ topic, partition: 0, offset: `${positions[topic]}` });
         }
       });
       await consumer.connect();
-      await consumer.subscribe({ topic });
+      await consumer.subscribe({ topics: TOPICS });
       await consumer.run({
-        eachMessage: ({ message, partition }) => deliver(partition, message.offset, message.value),
+        eachMessage: ({ message, topic }) => deliver(topic, message.offset, message.value),
       });
     },
   };
@@ -79,43 +80,58 @@ async function platformatic() {
     open() {
       const producer = new Producer({ ...options, idempotent: true });
       return {
-        async send(partition, value) {
-          const messages = [{ topic, partition, value: Buffer.from(value) }];
+        async send(topic, value) {
+          const messages = [{ topic, value: Buffer.from(value) }];
           return (await producer.send({ messages })).offsets[0].offset;
         },
         close: () => producer.close(),
       };
     },
     async consume() {
-      const consumer = new Consumer({ ...options, groupId: `from-${start}` });
-      // An error ends the stream, so the application opens another.
-      for (;; await sleep(REFRESH_MS)) {
+      let fail;
+      // The library throws from a callback if Metadata no longer lists its coordinator.
+      process.on("uncaughtException", (error) => {
+        if (!error.message.includes("reading 'host'")) throw error;
+        fail(error);
+      });
+      // An error ends the stream, so the application starts another consumer.
+      for (let life = 0;; life++) {
+        // A retry would fetch from the killed node what the new leader has already returned. If that node is back
+        // within 3 s, the stream delivers those messages twice.
+        const consumer = new Consumer({ ...options, groupId: `from-${start}-${life}`, retries: 0 });
+        const crash = new Promise((_, reject) => fail = reject);
+        crash.catch(() => {});
         try {
-          const offsets = PARTITIONS.map((partition) => (
-            { topic, partition, offset: BigInt(positions[partition]) }
+          const offsets = TOPICS.map((topic) => (
+            { topic, partition: 0, offset: BigInt(positions[topic]) }
           ));
-          const stream = await consumer.consume({ topics: [topic], mode: "manual", offsets });
-          for await (const { offset, partition, value } of stream) {
-            await deliver(partition, offset, value);
+          const opening = consumer.consume({ topics: TOPICS, mode: "manual", offsets });
+          const messages = (await Promise.race([crash, opening]))[Symbol.asyncIterator]();
+          for (;;) {
+            const { offset, topic, value } = (await Promise.race([crash, messages.next()])).value;
+            await deliver(topic, offset, value);
           }
         } catch (error) {
           console.log("error", describe(error));
+          consumer.close(true).catch(() => {});
+          await sleep(REFRESH_MS);
         }
       }
     },
   };
 }
 
-// Neither library orders concurrent sends to one partition, so each partition has one request in flight.
-async function sendAll(producer, id, partition) {
+// Neither library orders concurrent sends to one topic, so each topic has one request in flight.
+async function sendAll(producer, id, topic) {
   let failure = null;
-  await sleep(partition * SEND_INTERVAL_MS);
-  for (let n = partition; n < MESSAGES_PER_PRODUCER; n += PARTITIONS.length) {
+  const first = TOPICS.indexOf(topic);
+  await sleep(first * SEND_INTERVAL_MS);
+  for (let n = first; n < MESSAGES_PER_PRODUCER; n += TOPICS.length) {
     const value = `${id}:${n}`;
     try {
       // After a failure, both libraries would reuse the sequence number for another message.
       if (failure !== null) throw failure;
-      console.log(`acked ${value} ${partition} ${await producer.send(partition, value)}`);
+      console.log(`acked ${value} ${topic} ${await producer.send(topic, value)}`);
     } catch (error) {
       failure = error;
       console.log("failed", value, describe(error));
@@ -128,7 +144,7 @@ async function produceForever(loop) {
     const id = `${loop}-${number}`;
     console.log("opened", id);
     const producer = await library.open();
-    await Promise.all(PARTITIONS.map((partition) => sendAll(producer, id, partition)));
+    await Promise.all(TOPICS.map((topic) => sendAll(producer, id, topic)));
     await producer.close();
     console.log("closed", id);
   }

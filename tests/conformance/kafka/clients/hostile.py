@@ -1,24 +1,25 @@
 """The Python drivers of the hostile suite. hostile/history.ts describes their roles and their output.
-hostile.py confluent-kafka|aiokafka|kafka-python BOOTSTRAP TOPIC produce|consume [OFFSET]"""
+hostile.py confluent-kafka|aiokafka|kafka-python BOOTSTRAP produce|consume [OFFSET]"""
 import asyncio, itertools, os, sys, threading, time, traceback
 
-PARTITIONS, MESSAGES_PER_PRODUCER, LOOPS = 3, 24, 4
+TOPICS = ["orders-0", "orders-1", "orders-2"]
+MESSAGES_PER_PRODUCER, LOOPS = 24, 4
 SEND_INTERVAL_S = 0.01
 REFRESH_MS = 100
-client, bootstrap, topic, role, *rest = sys.argv[1:]
+client, bootstrap, role, *rest = sys.argv[1:]
 
 
 def tell(*words):
     os.write(1, (" ".join(" ".join(map(str, words)).split()) + "\n").encode())  # One write, because threads share stdout.
 
 
-def deliver(partition, offset, value):
+def deliver(topic, offset, value):
     os.read(0, 1)
-    tell("consumed", partition, offset, value.decode())
+    tell("consumed", topic, offset, value.decode())
 
 
 def messages_of(name):
-    return [(f"{name}:{n}", n % PARTITIONS) for n in range(MESSAGES_PER_PRODUCER)]
+    return [(f"{name}:{n}", TOPICS[n % len(TOPICS)]) for n in range(MESSAGES_PER_PRODUCER)]
 
 
 class ConfluentKafka:
@@ -32,23 +33,23 @@ class ConfluentKafka:
 
         def on_delivery(error, message):
             value, offset = message.value().decode(), message.offset()
-            tell("failed", value, error) if error else tell("acked", value, message.partition(), -1 if offset is None else offset)
+            tell("failed", value, error) if error else tell("acked", value, message.topic(), -1 if offset is None else offset)
 
         producer = Producer({**self.settings, "enable.idempotence": True})
-        for n, (value, partition) in enumerate(messages_of(name)):
-            producer.produce(topic, value, partition=partition, on_delivery=on_delivery)
-            # Until the producer is connected, it would collect all messages in one batch per partition.
+        for n, (value, topic) in enumerate(messages_of(name)):
+            producer.produce(topic, value, on_delivery=on_delivery)
+            # Until the producer is connected, it would collect all messages in one batch per topic.
             producer.flush() if n == 0 else time.sleep(SEND_INTERVAL_S)
         producer.flush()
 
     def consume(self, offset):
         from confluent_kafka import Consumer, TopicPartition
         consumer = Consumer({**self.settings, "group.id": f"from-{offset}", "auto.offset.reset": "error"})
-        consumer.assign([TopicPartition(topic, partition, offset) for partition in range(PARTITIONS)])
+        consumer.assign([TopicPartition(topic, 0, offset) for topic in TOPICS])
         while True:
             message = consumer.poll(1)
             if message is not None:
-                tell("error", message.error()) if message.error() else deliver(message.partition(), message.offset(), message.value())
+                tell("error", message.error()) if message.error() else deliver(message.topic(), message.offset(), message.value())
 
 
 class Aiokafka:
@@ -58,12 +59,12 @@ class Aiokafka:
         from aiokafka import AIOKafkaProducer
         from aiokafka.errors import KafkaError
 
-        async def send(producer, n, value, partition):
+        async def send(producer, n, value, topic):
             await asyncio.sleep(n * SEND_INTERVAL_S)
             try:
                 async with in_order:
-                    result = await producer.send(topic, value.encode(), partition=partition)
-                tell("acked", value, partition, (await result).offset)
+                    result = await producer.send(topic, value.encode())
+                tell("acked", value, topic, (await result).offset)
             except KafkaError as error:
                 tell("failed", value, repr(error))
 
@@ -72,6 +73,8 @@ class Aiokafka:
                 producer = AIOKafkaProducer(**self.settings, enable_idempotence=True)
                 try:
                     await producer.start()
+                    # A topic that is already in the metadata is not tracked on send, and a later refresh drops it.
+                    await producer.client.set_topics(TOPICS)
                     break
                 except KafkaError as error:
                     tell("error", repr(error))
@@ -89,14 +92,14 @@ class Aiokafka:
         async def run():
             consumer = AIOKafkaConsumer(**self.settings, auto_offset_reset="none")
             await consumer.start()
-            places = [TopicPartition(topic, partition) for partition in range(PARTITIONS)]
+            places = [TopicPartition(topic, 0) for topic in TOPICS]
             consumer.assign(places)
             for place in places:
                 consumer.seek(place, offset)
             while True:
                 try:
                     message = await consumer.getone()
-                    await asyncio.to_thread(deliver, message.partition, message.offset, message.value)
+                    await asyncio.to_thread(deliver, message.topic, message.offset, message.value)
                 except KafkaError as error:
                     tell("error", repr(error))
 
@@ -110,12 +113,12 @@ class KafkaPython:
         from kafka import KafkaProducer
         from kafka.errors import KafkaError
         producer, results = KafkaProducer(**self.settings, enable_idempotence=True), []
-        for value, partition in messages_of(name):
-            results.append((value, partition, producer.send(topic, value.encode(), partition=partition)))
+        for value, topic in messages_of(name):
+            results.append((value, topic, producer.send(topic, value.encode())))
             time.sleep(SEND_INTERVAL_S)
-        for value, partition, result in results:
+        for value, topic, result in results:
             try:
-                tell("acked", value, partition, result.get().offset)
+                tell("acked", value, topic, result.get().offset)
             except KafkaError as error:
                 tell("failed", value, repr(error))
         producer.close()
@@ -124,14 +127,14 @@ class KafkaPython:
         from kafka import KafkaConsumer, TopicPartition
         from kafka.errors import KafkaError
         consumer = KafkaConsumer(**self.settings, auto_offset_reset="none")
-        places = [TopicPartition(topic, partition) for partition in range(PARTITIONS)]
+        places = [TopicPartition(topic, 0) for topic in TOPICS]
         consumer.assign(places)
         for place in places:
             consumer.seek(place, offset)
         while True:
             try:
                 for message in itertools.chain(*consumer.poll(timeout_ms=1000).values()):
-                    deliver(message.partition, message.offset, message.value)
+                    deliver(message.topic, message.offset, message.value)
             except KafkaError as error:
                 tell("error", repr(error))
 

@@ -1,37 +1,38 @@
 /**
  * Records what the drivers of one client report, and compares it with the log.
  *
- * A driver is a program in `../clients/` that takes `BOOTSTRAP TOPIC ROLE`, and runs until it is killed.
+ * A driver is a program in `../clients/` that takes `BOOTSTRAP ROLE`, and runs until it is killed.
  *
  * - The role `produce` runs four loops. Each creates a producer, sends {@link MESSAGES_PER_PRODUCER} messages 10 ms
  *   apart, waits for their results, closes the producer, and repeats. Message N has the value `PRODUCER:N`, and goes
- *   to partition N modulo {@link PARTITIONS}.
- * - The role `consume OFFSET` reads all partitions from that offset. It reads one byte from stdin before it reports a
+ *   to the topic at index N modulo 3 of {@link TOPICS}.
+ * - The role `consume OFFSET` reads all topics from that offset. It reads one byte from stdin before it reports a
  *   message, so that the harness sets its pace. After the end of stdin, it runs at full speed.
  *
  * | line on stdout | meaning |
  * | -------------- | ------- |
  * | `opened PRODUCER` | the driver creates a producer |
- * | `acked VALUE PARTITION OFFSET` | a message is acknowledged; the offset is negative if the library reports none |
+ * | `acked VALUE TOPIC OFFSET` | a message is acknowledged; the offset is negative if the library reports none |
  * | `failed VALUE TEXT` | the outcome of a message is unknown |
  * | `closed PRODUCER` | the driver has reported all messages of this producer |
- * | `consumed PARTITION OFFSET VALUE` | the consumer has delivered a message |
+ * | `consumed TOPIC OFFSET VALUE` | the consumer has delivered a message |
  * | `error TEXT` | the library has reported an error to the application |
  *
  * @module
  */
 
-/** Partition count of the topic. The drivers have the same constant. */
-export const PARTITIONS = 3;
+/** Each topic has one partition, because only then does its leader rotate. The drivers have the same constant. */
+export const TOPICS = ["orders-0", "orders-1", "orders-2"];
 /** Number of messages that each producer sends. The drivers have the same constant. */
 export const MESSAGES_PER_PRODUCER = 24;
 /** Matches errors that no leader kill may cause, because the log never loses a committed message. */
 const TRUNCATION = /truncat|out.?of.?range|offset.?reset|data.?loss|lost records/i;
 
-/** The values of each partition, by offset. */
+/** The values of each partition, in the order of {@link TOPICS} and by offset. */
 export type Log = readonly (readonly string[])[];
 
 interface Placed {
+  /** The index in {@link TOPICS}. */
   readonly partition: number;
   readonly offset: number;
   readonly value: string;
@@ -74,14 +75,14 @@ export class ProducerHistory extends History {
   /** The values that were acknowledged or have failed. */
   readonly #reported: Set<string> = new Set();
 
-  protected record(kind: string, [name, partition, offset]: readonly string[]): boolean {
+  protected record(kind: string, [name, topic, offset]: readonly string[]): boolean {
     if (kind === "opened") this.open.add(name!);
     else if (kind === "closed") this.#close(name!);
     else if (kind === "acked" || kind === "failed") this.#reported.add(name!);
     else return false;
     if (kind === "acked") {
       this.acknowledged.push({
-        partition: Number(partition),
+        partition: TOPICS.indexOf(topic!),
         offset: Number(offset),
         value: name!,
       });
@@ -124,12 +125,12 @@ export class ProducerHistory extends History {
         if (number === undefined) continue; // The harness wrote this message.
         let expected = next.get(producer) ?? partition;
         while (expected < Number(number) && hasFailed(`${producer}:${expected}`)) {
-          expected += PARTITIONS;
+          expected += TOPICS.length;
         }
         if (expected !== Number(number)) {
           problems.push(`${partition}/${offset} is ${value}, expected ${producer}:${expected}`);
         }
-        next.set(producer, Math.max(expected, Number(number) + PARTITIONS));
+        next.set(producer, Math.max(expected, Number(number) + TOPICS.length));
       }
     }
     return problems;
@@ -144,12 +145,12 @@ export class ConsumerHistory extends History {
 
   constructor(startOffset: number) {
     super();
-    this.positions = Array.from({ length: PARTITIONS }, () => startOffset);
+    this.positions = TOPICS.map(() => startOffset);
   }
 
   protected record(kind: string, words: readonly string[]): boolean {
     if (kind !== "consumed") return false;
-    const partition = Number(words[0]), offset = Number(words[1]);
+    const partition = TOPICS.indexOf(words[0]!), offset = Number(words[1]);
     const expected = this.positions[partition];
     if (offset !== expected) {
       this.violations.push(`received ${partition}/${offset}, expected offset ${expected}`);

@@ -7,7 +7,7 @@ function withLines<T extends History>(history: T, ...lines: string[]): T {
 }
 
 Deno.test("ProducerHistory.compare() finds lost and misplaced messages", () => {
-  const history = withLines(new ProducerHistory(), "acked a:0 0 -1", "acked a:3 0 1");
+  const history = withLines(new ProducerHistory(), "acked a:0 orders-0 -1", "acked a:3 orders-0 1");
   assert.deepEqual(history.compare([["a:0", "a:3"]]), []);
   assert.deepEqual(history.compare([["a:3"]]), [
     "a:0 was acknowledged, but is not in partition 0",
@@ -26,10 +26,15 @@ Deno.test("ProducerHistory.checkSequences() allows a gap only for a failed messa
 });
 
 Deno.test("ConsumerHistory finds skipped, repeated and changed messages, and truncations", () => {
-  const history = withLines(new ConsumerHistory(1), "consumed 0 1 b", "error disconnected");
+  const history = withLines(new ConsumerHistory(1), "consumed orders-0 1 b", "error disconnected");
   assert.deepEqual([...history.problems(), ...history.compare([["a", "b"]])], []);
   assert.deepEqual(history.compare([["a", "c"]]), ["received b at 0/1, not c"]);
-  withLines(history, "consumed 0 1 b", "consumed 0 3 d", "error LogTruncationException");
+  withLines(
+    history,
+    "consumed orders-0 1 b",
+    "consumed orders-0 3 d",
+    "error LogTruncationException",
+  );
   assert.deepEqual(history.problems(), [
     "received 0/1, expected offset 2",
     "received 0/3, expected offset 2",

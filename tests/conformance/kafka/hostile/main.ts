@@ -26,11 +26,8 @@ import {
 } from "../../../cluster/mod.ts";
 import { LONG_TIMEOUT } from "../../../helpers/client/mod.ts";
 import { Driver } from "./driver.ts";
-import { ConsumerHistory, type Log, PARTITIONS, ProducerHistory } from "./history.ts";
+import { ConsumerHistory, type Log, ProducerHistory, TOPICS } from "./history.ts";
 
-const TOPIC = "orders";
-/** The names of the partitions in requests. */
-const PARTITION_NAMES = Array.from({ length: PARTITIONS }, (_, index) => `${TOPIC}/${index}`);
 const ONE_WAY_DELAY_MS = 50;
 const SEGMENT_ENTRIES = 16;
 /** Number of messages in each partition before the drivers start. The lagging consumer stays this far behind. */
@@ -69,7 +66,7 @@ class Scenario {
   ) {
     this.#running = running;
     this.#proxies = proxies;
-    const prefix = [...command, proxies.map(({ port }) => `127.0.0.1:${port}`).join(","), TOPIC];
+    const prefix = [...command, proxies.map(({ port }) => `127.0.0.1:${port}`).join(",")];
     const consumeFrom = (offset: number) =>
       new Driver([...prefix, "consume", `${offset}`], new ConsumerHistory(offset));
     this.#producer = new Driver([...prefix, "produce"], new ProducerHistory());
@@ -97,7 +94,7 @@ class Scenario {
     );
     await this.#untilProgress(PRODUCERS_BEFORE_KILLS);
     for (let round = 0; round < KILLS; round++) {
-      await this.#killLeader(PARTITION_NAMES[(round + 1) % PARTITIONS]!);
+      await this.#killLeader(TOPICS[(round + 1) % TOPICS.length]!);
       await this.#untilProgress(PRODUCERS_PER_KILL);
     }
     await this.#producer.kill();
@@ -123,7 +120,7 @@ class Scenario {
   /** Returns one line with the counts. */
   async describe(): Promise<string> {
     const port = this.#running.clientPorts[0]!;
-    const states = await Promise.all(PARTITION_NAMES.map((name) => stateOf(port, name)));
+    const states = await Promise.all(TOPICS.map((name) => stateOf(port, name)));
     const { acknowledged, closedCount } = this.#producer.history;
     return Object.entries({
       acknowledged: acknowledged.length,
@@ -192,7 +189,7 @@ class Scenario {
     await pause(PAUSE_BEFORE_KILL_MS);
     this.#proxies[index]!.stopListening();
     await nodes[index]!.kill();
-    for (const name of PARTITION_NAMES) {
+    for (const name of TOPICS) {
       await this.#until(
         `${name} has another leader`,
         async () => (await stateOf(survivorPort, name)).leader_node !== victim,
@@ -205,7 +202,7 @@ class Scenario {
   /** Reads all partitions over HTTP, without a proxy or a Kafka client. */
   #readLog(): Promise<Log> {
     const port = this.#running.clientPorts[0]!;
-    return Promise.all(PARTITION_NAMES.map((name) => fetchTopic(name, port)));
+    return Promise.all(TOPICS.map((name) => fetchTopic(name, port)));
   }
 }
 
@@ -219,11 +216,11 @@ function requireNone(problems: readonly string[]): void {
   throw new Error(`${shown} (${problems.length} in total)`);
 }
 
-/** Creates the topic, and fills each partition with one batch per segment. */
+/** Creates the topics, and fills each with one batch per segment. */
 async function writeBacklog({ clientPorts, cluster }: RunningCluster): Promise<void> {
   const client = await WalrusClient.connect(cluster.addresses, LONG_TIMEOUT);
-  await client.register(TOPIC, { partitions: PARTITIONS }).finally(() => client.close());
-  await Promise.all(PARTITION_NAMES.map(async (name, partition) => {
+  await Promise.all(TOPICS.map((topic) => client.register(topic))).finally(() => client.close());
+  await Promise.all(TOPICS.map(async (name, partition) => {
     for (let offset = 0; offset < BACKLOG_ENTRIES; offset += SEGMENT_ENTRIES) {
       const values = Array.from({ length: SEGMENT_ENTRIES }, (_, i) => `${name}/${offset + i}`);
       const port = clientPorts[partition % clientPorts.length]!;
