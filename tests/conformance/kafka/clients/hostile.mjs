@@ -43,7 +43,13 @@ function kafkajs() {
         metadataMaxAge: REFRESH_MS,
         createPartitioner: Partitioners.DefaultPartitioner,
       });
-      await producer.connect();
+      // KafkaJS does not retry InitProducerId if the connection closes.
+      const connect = () =>
+        producer.connect().catch((error) => {
+          console.log("error", describe(error));
+          return sleep(REFRESH_MS).then(connect);
+        });
+      await connect();
       return {
         async send(topic, value) {
           const [{ baseOffset }] = await producer.send({ topic, messages: [{ value }] });
