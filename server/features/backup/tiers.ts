@@ -307,10 +307,16 @@ export class Tiers {
 
   async #copySegment({ partition, segment }: Due, own: string): Promise<void> {
     const id = segmentIdOf(partition, segment), name = segmentObjectName(own, id);
-    const { sha256, stored } = segment;
+    const { sha256, stored } = segment, { store } = this.#context;
     // The source may be missing if an earlier attempt has already copied it.
-    await unlessUnusable(this.#context.store.copy(segmentObjectName(stored!, id), name));
-    validateObjectLength((await verifiedIndex(this.#context, { name, sha256 })).digest, segment);
+    const copy = store.copy(segmentObjectName(stored!, id), name);
+    const isCopied = await unlessUnusable(copy.then(() => true));
+    const { digest } = await verifiedIndex(this.#context, { name, sha256 }).catch(async (error) => {
+      // Otherwise a later upload would take this copy for the object of another cluster, and stop the backup.
+      if (isCopied && error instanceof ReplacedObjectError) await store.delete(name);
+      throw error;
+    });
+    validateObjectLength(digest, segment);
   }
 
   #propose(
