@@ -674,7 +674,8 @@ function openAppends(check: Authorizer): Broker["openAppends"] {
       begin,
       append: (partition, batch, write) =>
         new Promise((resolve, reject) => begin(partition, batch, { resolve, reject }, write)),
-      postpone: (partition) => appends.postpone(partition),
+      postpone: (partition) =>
+        check.may("write", "topic", partition) ? appends.postpone(partition) : () => {},
       startOffset: (partition) => appends.startOffset(partition),
     };
   };

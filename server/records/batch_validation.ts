@@ -46,7 +46,7 @@ export function validateBatchRecords(
   { isRequired = false } = {},
 ): number | null {
   const codec = codecOf(batch);
-  const bytesMax = codec === "none" ? batch.length : decompressedBatchBytesMax(batch);
+  const bytesMax = codec === "none" ? batch.length : decompressedBytesMax(codec, batch);
   const canExceedLimit = codec !== "none" && bytesMax > DECOMPRESSED_BYTES_MAX;
   if (canExceedLimit && decompression.isSpent) throw tooLargeError();
   const costBytes = RELATIVE_COST[codec] * bytesMax +
@@ -72,9 +72,7 @@ export function validateBatchRecords(
   }
 }
 
-/** Returns an upper bound of the size of a compressed batch's records. @throws {RecordBatchError} */
-export function decompressedBatchBytesMax(batch: Uint8Array): number {
-  const codec = codecOf(batch);
+function decompressedBytesMax(codec: Codec, batch: Uint8Array): number {
   try {
     return decompressedBytesMaxOf(codec, batch.subarray(BATCH_HEADER_BYTES));
   } catch (error) {

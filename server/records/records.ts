@@ -60,9 +60,9 @@ export function* readMessages(
  *
  * @throws {RecordBatchError} with the indexes of the messages without a key, or if the batch is unreadable.
  */
-export function requireKeys(batch: Uint8Array, decompressedBytesMax?: number): number {
+export function requireKeys(batch: Uint8Array): number {
   const keyless: number[] = [];
-  const reader = new BatchReader(batch, decompressedBytesMax);
+  const reader = new BatchReader(batch);
   for (let index = 0; reader.next(); index++) if (!reader.hasKey) keyless.push(index);
   if (keyless.length === 0) return reader.bytes.length;
   const text = "a topic with cleanup.policy=compact does not accept messages without a key";

@@ -141,3 +141,16 @@ Deno.test("A retry with an Idempotency-Key finds its first attempt after partiti
   assert.equal(stored, 14 + 13 * 4);
   cluster.finish();
 });
+
+Deno.test("A request with an Idempotency-Key is stored although its batch for fewer partitions is too large", async () => {
+  const cluster = await startedCluster("large lookup", ROOMY);
+  await createTopic(cluster, { "max.message.bytes": "10000" });
+  await cluster.administer((broker) => broker.addPartitions("t", 8));
+  const { status } = await cluster.clock.settle(sendHttp(cluster, {
+    line: "POST /v1/topics/t/messages",
+    headers: { "idempotency-key": "large" },
+    body: Array.from({ length: 40 }, (_, i) => ({ key: `${i}`, value: "v".repeat(500) })),
+  }));
+  assert.equal(status, 200);
+  cluster.finish();
+});

@@ -26,8 +26,9 @@ async function setUp(seed: string) {
   const connect = async (host: string) => {
     const client = await clock.settle(SimKafkaClient.connect(cluster, "producer", host));
     /** Sends the batch with this sequence number, which is also its value. */
-    return async (sequence: number) => {
+    return async (sequence: number, { isCorrupt = false } = {}) => {
       const batch = producedBatch({ producerId: 7n, sequence, values: [`${sequence}`] });
+      if (isCorrupt) batch[batch.length - 2]! ^= 1;
       return errorNameOf((await client.produce("t", batch)).errorCode);
     };
   };
@@ -75,12 +76,26 @@ Deno.test("A resent second batch is rejected again if the resent first batch is 
   cluster.finish();
 });
 
+Deno.test("A second batch is rejected each time that the first one arrives corrupt", async () => {
+  const { clock, cluster, connect, others, stored } = await setUp("corrupt");
+  const send = await connect(others[0]!);
+  for (let attempt = 0; attempt < 3; attempt++) {
+    assert.equal(await clock.settle(send(0, { isCorrupt: true })), "CORRUPT_MESSAGE");
+    await clock.runFor(LATE_MS);
+    assert.equal(await clock.settle(send(1)), RETRY);
+  }
+  assert.deepEqual(await clock.settle(Promise.all([send(0), send(1)])), ["NONE", "NONE"]);
+  assert.deepEqual(await stored(), ["0", "1"]);
+  cluster.finish();
+});
+
 for (const reconnects of [false, true]) {
   Deno.test(`A forgotten producer continues after one retry (reconnects: ${reconnects})`, async () => {
     const { clock, cluster, connect, leader, others, stored } = await setUp("forgotten");
     const host = reconnects ? leader().host : others[0]!;
     let send = await connect(host);
-    const sendAll = () => clock.settle(Promise.all([500, 501, 502].map(send)));
+    const sendAll = () =>
+      clock.settle(Promise.all([500, 501, 502].map((sequence) => send(sequence))));
     assert.deepEqual(await sendAll(), [RETRY, RETRY, RETRY]);
     if (reconnects) send = await connect(host);
     assert.deepEqual(await sendAll(), ["NONE", "NONE", "NONE"]);

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { batchesIn, decodeBatchHeader } from "../../server/records/mod.ts";
 import { directedCluster, ENTRIES_PER_SEGMENT, startedCluster } from "./directed_cluster.ts";
+import { SimKafkaClient } from "./kafka_client.ts";
 
 Deno.test("A consumer reads across rollovers and a failover with one leader epoch, and gets no error", async () => {
   const cluster = await startedCluster("one epoch", { shape: { replicationFactor: 3 } });
@@ -41,7 +42,14 @@ Deno.test("A consumer is told if a power failure has lost messages that it has r
     for (let i = 0; i < count; i++) assert.equal(await ask("PUT t value"), "OK");
   };
   await put(3);
-  const { leaderEpoch } = (await (await cluster.connectKafka()).epochOf("t"))!;
+  const client = await clock.settle(SimKafkaClient.connect(cluster, "consumer", "n1"));
+  const { leaderEpoch } = (await clock.settle(client.epochOf("t")))!;
+  // A consumer that starts at the end gets the epoch of its position from ListOffsets.
+  const partitions = [{ partitionIndex: 0, currentLeaderEpoch: leaderEpoch, timestamp: -1 }];
+  const { topics } = await clock.settle(
+    client.ask("ListOffsets", 7, { topics: [{ name: "t", partitions }] }),
+  );
+  assert.equal(topics[0]!.partitions[0]!.leaderEpoch, leaderEpoch);
   cluster.machines[0]!.crash("lost");
   cluster.machines[0]!.start();
   await clock.runFor(3000);

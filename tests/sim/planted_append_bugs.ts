@@ -32,8 +32,8 @@ export const PLANTED_APPEND_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "a batch is checked against the topic in which it is stored",
     edits: [{
       file: "server/partitions/append/pending_append.ts",
-      from: "() => this.#maybeCheckAgain()",
-      to: "() => {}",
+      from: "() => this.#maybeCheck()",
+      to: "() => undefined",
     }],
     scenario: null,
     test: { file: "tests/sim/append_checks_test.ts", filter: "doesn't know a re-created topic" },

@@ -11,7 +11,6 @@
 import { listOf, ShortLivedMap } from "../../../world/mod.ts";
 import { segmentBytesOf } from "../../metadata/mod.ts";
 import type { Routes } from "../routing/routes.ts";
-import { BatchChecks } from "./batch_checks.ts";
 import { BufferPool } from "./buffer_pool.ts";
 import { type AppendContext, PendingAppend, type TransactionalProducer } from "./pending_append.ts";
 import { RejectedBatches } from "./rejected_batches.ts";
@@ -44,7 +43,6 @@ export class Accumulator {
       routes,
       buffers,
       earlyBytes,
-      checks: new BatchChecks(routes),
       rejected: this.rejected,
     };
   }
@@ -69,7 +67,7 @@ export class Accumulator {
   /** Schedules an append for this event loop turn. Returns it, or the append that it was merged into. */
   submit(append: PendingAppend): PendingAppend {
     // A transactional append is never merged, so that other producers don't wait for its coordinator.
-    if (append.producer !== null) return this.#schedule(append);
+    if (append.producer !== null || append.isCheckDeferred) return this.#schedule(append);
     const { isSequenced, lengthBytes, partition } = append;
     const open = this.#openAppends(isSequenced).get(partition);
     if (lengthBytes <= MERGED_BYTES_MAX && open?.accepts(lengthBytes, null)) {

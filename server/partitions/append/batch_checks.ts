@@ -10,7 +10,6 @@ import type { Clock } from "../../../world/mod.ts";
 import { explicitValueOf, type SettingValues, valueOf } from "../../common/mod.ts";
 import {
   codecOf,
-  decompressedBatchBytesMax,
   type DecompressionBudget,
   firstTimestampOf,
   hasExactMaxTimestamp,
@@ -22,12 +21,6 @@ import {
   validateBatchRecords,
 } from "../../records/mod.ts";
 import { hasAppendTime, isCompacted, TOPIC_SETTINGS, type TopicInfo } from "../../metadata/mod.ts";
-
-/** Maximum decompressed size for a required check while the decompression budget is exhausted, in bytes. */
-const BUSY_DECOMPRESSED_BYTES_MAX = 1024 * 1024;
-
-/** The node is too busy to decompress the batch. The error code is retriable. */
-export class CheckPostponedError extends RecordBatchError {}
 
 /** Validates the batches of one connection. Called by `ConnectionAppends`. */
 export class BatchChecks {
@@ -48,11 +41,13 @@ export class BatchChecks {
   }
 
   /**
-   * Validates a batch against the topic's settings, and corrects the maximum timestamp in its header.
+   * Validates a batch against the topic's settings, and corrects the maximum timestamp in its header. Returns false if
+   * that needs a decompression, and this turn's budget is spent. Call it again after `DecompressionBudget.next()`.
+   * ⛔ A request can hold thousands of 1 KB batches that each decompress to megabytes.
    *
    * @throws {RecordBatchError | TooLargeError}
    */
-  check(batch: Uint8Array, topic: TopicInfo): void {
+  maybeCheck(batch: Uint8Array, topic: TopicInfo): boolean {
     const { settings } = topic;
     const batchBytesMax = explicitValueOf(TOPIC_SETTINGS.maxMessageBytes, settings);
     if (batchBytesMax !== null && batch.length > batchBytesMax) {
@@ -60,10 +55,19 @@ export class BatchChecks {
         `record batch of ${batch.length} bytes exceeds the topic's max.message.bytes of ${batchBytesMax}`;
       throw new TooLargeError(text);
     }
-    if (isCompacted(topic)) this.#validateKeys(batch);
-    if (hasAppendTime(settings)) return void validateBatchRecords(batch, this.#decompression);
-    this.#validateRecords(batch);
+    const needsKeys = isCompacted(topic), hasCreateTime = !hasAppendTime(settings);
+    const isRequired = hasCreateTime && this.#mayHaveWrongTimestamp(batch);
+    const decompresses = (needsKeys || isRequired) && codecOf(batch) !== "none";
+    if (decompresses && this.#decompression.isSpent) return false;
+    const timestampMs = validateBatchRecords(batch, this.#decompression, { isRequired });
+    if (needsKeys) this.#validateKeys(batch);
+    if (!hasCreateTime) return true;
+    if (timestampMs !== null && timestampMs !== maxTimestampOf(batch)) {
+      this.#hadWrongHeader = true;
+      setMaxTimestamp(batch, timestampMs, this.#crc32c);
+    }
     this.#validateTimestamps(batch, settings);
+    return true;
   }
 
   /**
@@ -71,40 +75,18 @@ export class BatchChecks {
    * It is therefore taken from the records. Decompressing every batch would limit the throughput, so a compressed one is
    * read if its header is implausible, if the validation samples it, or if its connection has sent a wrong header.
    */
-  #validateRecords(batch: Uint8Array): void {
-    const isCompressed = codecOf(batch) !== "none";
-    const isRequired = isCompressed
-      ? this.#hadWrongHeader || maxTimestampOf(batch) < firstTimestampOf(batch)
-      : !hasExactMaxTimestamp(batch);
-    const isBusy = isRequired && isCompressed && this.#decompression.isSpent;
-    if (isBusy && decompressedBatchBytesMax(batch) > BUSY_DECOMPRESSED_BYTES_MAX) {
-      const text = "the node is too busy to read the timestamps of this batch: retry";
-      throw new CheckPostponedError("CORRUPT_MESSAGE", text);
-    }
-    const timestampMs = validateBatchRecords(batch, this.#decompression, { isRequired });
-    if (timestampMs === null || timestampMs === maxTimestampOf(batch)) return;
-    this.#hadWrongHeader = true;
-    setMaxTimestamp(batch, timestampMs, this.#crc32c);
+  #mayHaveWrongTimestamp(batch: Uint8Array): boolean {
+    if (codecOf(batch) === "none") return !hasExactMaxTimestamp(batch);
+    return this.#hadWrongHeader || maxTimestampOf(batch) < firstTimestampOf(batch);
   }
 
-  /**
-   * Checks that every record has a key. ⛔ Decompression is charged to a budget, because a request can hold thousands of
-   * 1 KB batches that each decompress to megabytes.
-   */
   #validateKeys(batch: Uint8Array): void {
-    const decompression = this.#decompression;
-    const startMs = decompression.nowMs();
-    const isBusy = decompression.isSpent;
+    const decompression = this.#decompression, startMs = decompression.nowMs();
     try {
-      const bytes = requireKeys(batch, isBusy ? BUSY_DECOMPRESSED_BYTES_MAX : undefined);
-      decompression.spend(bytes, recordCountOf(batch));
+      decompression.spend(requireKeys(batch), recordCountOf(batch));
     } catch (error) {
       decompression.spendSince(startMs);
-      const mayBeValid = error instanceof RecordBatchError && error.code === "CORRUPT_MESSAGE";
-      if (!isBusy || !mayBeValid) throw error;
-      const text =
-        `the node is too busy to validate the keys of this batch: retry (${error.message})`;
-      throw new CheckPostponedError(error.code, text);
+      throw error;
     }
   }
 

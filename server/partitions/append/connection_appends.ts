@@ -10,7 +10,7 @@ import { decodeBatchHeader, isTransactionalBatch } from "../../records/mod.ts";
 import { logStartOffsetOf } from "../../metadata/mod.ts";
 import type { Routes } from "../routing/routes.ts";
 import type { Accumulator } from "./accumulator.ts";
-import { BatchChecks, CheckPostponedError } from "./batch_checks.ts";
+import { BatchChecks } from "./batch_checks.ts";
 import { PartitionQueue, type QueueContext } from "./partition_queue.ts";
 import type { BatchWaiter, TransactionalProducer } from "./pending_append.ts";
 
@@ -23,7 +23,12 @@ export class ConnectionAppends {
   constructor({ accumulator, routes }: { routes: Routes; accumulator: Accumulator }) {
     this.#routes = routes;
     this.#checks = new BatchChecks(routes);
-    this.#context = { accumulator, clock: routes.clock, queues: new ShortLivedMap() };
+    this.#context = {
+      accumulator,
+      clock: routes.clock,
+      queues: new ShortLivedMap(),
+      hasDroppedError: false,
+    };
   }
 
   /** Promise version of {@link begin}. Resolves with the base offset when the batch is committed. */
@@ -49,20 +54,20 @@ export class ConnectionAppends {
     waiter: BatchWaiter,
     write?: TransactionalWrite,
   ): void {
-    // `PendingAppend` checks the batch of a partition that this node doesn't know yet.
     const info = this.#routes.partitionNow(partition);
     // Use the string from metadata, which map lookups can compare by identity.
     const queue = this.#queueOf(info?.name ?? partition);
-    let producer: TransactionalProducer | null = null;
+    let producer: TransactionalProducer | null = null, isChecked: boolean;
     try {
       queue.onBatch(batch);
       if (isTransactionalBatch(batch, 0)) producer = producerOf(batch, write);
-      if (info !== undefined) this.#checks.check(batch, info.topic);
+      isChecked = info !== undefined && this.#checks.maybeCheck(batch, info.topic);
     } catch (error) {
-      queue.onRejected(error instanceof CheckPostponedError);
+      queue.onRejected();
       return waiter.reject(error);
     }
-    queue.enqueue(batch, waiter, producer);
+    if (isChecked) queue.enqueue(batch, waiter, producer);
+    else queue.enqueueUnchecked(batch, waiter, { producer, checks: this.#checks });
   }
 
   /**

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { gzipSync } from "node:zlib";
 import { fake } from "../../../tests/helpers/fake.ts";
 import { crc32cByTables, RecordReader } from "../../../storage/mod.ts";
-import { concatBytes, sleep } from "../../../world/mod.ts";
+import { concatBytes } from "../../../world/mod.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import {
   errorCodeOf,
@@ -10,8 +10,14 @@ import {
   OutOfOrderSequenceError,
   TransactionEndingError,
 } from "../../common/mod.ts";
-import { DecompressionBudget, RecordBatchError } from "../../records/mod.ts";
-import { encodeBatch, producedBatch } from "../../../tests/helpers/records/mod.ts";
+import {
+  decodeBatchHeader,
+  DecompressionBudget,
+  maxTimestampOf,
+  RecordBatchError,
+  setMaxTimestamp,
+} from "../../records/mod.ts";
+import { encodeBatch, keyedBatch, producedBatch } from "../../../tests/helpers/records/mod.ts";
 import type { SegmentInfo } from "../../metadata/mod.ts";
 import type { BatchResult } from "../../replication/mod.ts";
 import { Accumulator } from "./accumulator.ts";
@@ -71,9 +77,17 @@ function setUp(
   const connect = () => new ConnectionAppends({ ...parts, accumulator });
   const settled = (appended: Promise<number>[]) =>
     clock.settle(Promise.all(appended.map((one) => one.catch((error: unknown) => error))), {
-      maxMs: 100,
+      maxMs: 1000,
     });
-  return { appends: connect(), clock, connect, flights, settled };
+  return {
+    accumulator,
+    appends: connect(),
+    clock,
+    connect,
+    decompression: routes.decompression,
+    flights,
+    settled,
+  };
 }
 
 /** Resolves when a batch is in flight, so that later batches aren't merged with it. */
@@ -285,45 +299,39 @@ function packedBatch(): Uint8Array {
   return batch;
 }
 
-Deno.test("ConnectionAppends.append() lets no batch overtake one whose decompression is throttled", async () => {
-  const { appends, clock, connect, flights, settled } = setUp(
-    (_, messages) => messages.map(() => 0),
-    {
-      "cleanup.policy": "compact",
-    },
-  );
-  const message = { offset: 0, timestampMs: 0, key: new Uint8Array(1), value: null, headers: [] };
-  const later = encodeBatch([message], { leaderEpoch: -1, crc32c: crc32cByTables });
-  // Another client exhausts the node's decompression budget.
-  const others = connect().append("u", packedBatch());
-  const first = appends.append("t", packedBatch());
-  const [, refused, behind, elsewhere] = await settled([
-    others,
-    first,
-    appends.append("t", later),
-    appends.append("u", later),
-  ]);
-  assert.equal((refused as RecordBatchError).code, "CORRUPT_MESSAGE"); // clients retry it
-  assert.equal(errorCodeOf(behind), "unavailable"); // and then retry this one
-  assert.equal(elsewhere, 0);
-  assert.ok(flights.every((flight) => flight.startsWith("u/")));
-  await clock.settle(sleep(clock, 80), { maxMs: 100 });
-  assert.deepEqual(await settled([appends.append("t", packedBatch())]), [0]);
-  assert.deepEqual(await settled([appends.append("t", later)]), [0]);
-});
-
-Deno.test("ConnectionAppends.append() limits the bytes that it decompresses per event loop turn", async () => {
-  const { appends, clock, settled } = setUp((_, messages) => messages.map(() => 0), {
-    "cleanup.policy": "compact",
+for (const needs of ["keys", "timestamps"]) {
+  Deno.test(`ConnectionAppends.append() waits to decompress a batch for its ${needs}, and keeps the order`, async () => {
+    let end = 0;
+    const { appends, decompression, settled } = setUp(
+      (_, messages) => messages.map(() => end++),
+      needs === "keys" ? { "cleanup.policy": "compact" } : {},
+    );
+    const large = () => {
+      const batch = packedBatch();
+      if (needs === "timestamps") setMaxTimestamp(batch, -1, crc32cByTables);
+      return batch;
+    };
+    const invalid = large();
+    invalid[100]! ^= 1;
+    const batches = [large(), large(), keyedBatch([{ key: "k", value: "v" }]), large(), invalid];
+    decompression.spend(100_000_000, 0);
+    const results = batches.map((batch) => appends.append("t", batch));
+    if (needs === "timestamps") assert.equal(maxTimestampOf(batches[0]!), -1, "it is not read yet");
+    const offsets = await settled(results);
+    assert.ok(offsets.pop() instanceof RecordBatchError);
+    assert.deepEqual(offsets, [0, 1, 2, 3]);
   });
-  const batch = packedBatch();
-  const append = () => settled([appends.append("t", batch), appends.append("t", batch)]);
-  for (let turn = 0; turn < 2; turn++) {
-    const [first, second] = await append();
-    assert.equal(first, 0);
-    assert.equal((second as RecordBatchError).code, "CORRUPT_MESSAGE"); // clients retry it
-    await clock.settle(sleep(clock, 50), { maxMs: 100 });
-  }
+}
+
+Deno.test("ConnectionAppends assumes a predecessor after it has removed a queue with an error", async () => {
+  const { accumulator, appends, clock, settled } = setUp((_, messages) => messages.map(() => 0));
+  for (let index = 0; index < 1000; index++) appends.postpone(`t/${index}`)();
+  await clock.runFor(100);
+  // The first queues are removed. Their next batch may follow an omitted one, so it is never taken as the oldest.
+  const batch = producedBatch({ producerId: 7n, sequence: 1 });
+  accumulator.rejected.add("t/0", batch);
+  await settled([appends.append("t/0", batch)]);
+  assert.equal(decodeBatchHeader(batch).baseOffset, 0);
 });
 
 Deno.test("ConnectionAppends.append() rejects timestamps outside the topic's configured range", async () => {

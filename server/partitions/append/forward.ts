@@ -49,23 +49,21 @@ export function serveAppends(routes: Routes): Endpoints {
  * Resolves with a result for each batch once the append is committed. If a local segment accepts the append
  * immediately, it is passed to the log store before this function returns.
  *
- * @param beforeAttempt Called when local metadata has the segment of an attempt. It may throw to reject the append.
+ * @param beforeAttempt Called when local metadata has the segment of an attempt. It may delay or reject it.
  * @throws the errors of `Routes.callLeader`.
  */
 export function sendToLeader(
   routes: Routes,
   { batch, hasPuts, partition, write }: Omit<AppendRequest, "segment">,
-  beforeAttempt: () => void,
+  beforeAttempt: () => Promise<void> | undefined,
 ): Promise<readonly BatchResult[]> {
   return routes.callLeader(partition, ({ leader, number: segment }, timeoutMs) => {
-    try {
-      beforeAttempt();
-    } catch (error) {
-      return Promise.reject(error);
-    }
     const request = { partition, segment, hasPuts, write, batch };
-    if (leader === routes.nodeId) return appendAsLeader(routes, request);
-    return APPEND_RPC.append.call(routes.peers, leader, request, { timeoutMs });
+    const send = () =>
+      leader === routes.nodeId
+        ? appendAsLeader(routes, request)
+        : APPEND_RPC.append.call(routes.peers, leader, request, { timeoutMs });
+    return beforeAttempt()?.then(send) ?? send();
   });
 }
 

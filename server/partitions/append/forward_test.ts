@@ -43,7 +43,9 @@ Deno.test("sendToLeader() waits only once for a stalled local disk", async () =>
     await sleep(clock, 10_000);
     throw new NotLeaderError("the local disk has stalled");
   });
-  await clock.settle(assert.rejects(sendToLeader(routes, REQUEST, () => {}), UnavailableError));
+  await clock.settle(
+    assert.rejects(sendToLeader(routes, REQUEST, () => undefined), UnavailableError),
+  );
   assert.ok(clock.nowMs() < 11_000, `${clock.nowMs()} ms`);
 });
 
@@ -51,6 +53,8 @@ Deno.test("sendToLeader() retries only if the request is known to have had no ef
   const clock = new SimClock();
   const errors = [new OverloadedError("busy"), new ConnectionLostError("lost"), new Error("again")];
   const routes = routesTo(2, clock, () => Promise.reject(errors.shift()));
-  await clock.settle(assert.rejects(sendToLeader(routes, REQUEST, () => {}), OutcomeUnknownError));
+  await clock.settle(
+    assert.rejects(sendToLeader(routes, REQUEST, () => undefined), OutcomeUnknownError),
+  );
   assert.equal(errors.length, 1);
 });

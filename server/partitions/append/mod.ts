@@ -17,7 +17,6 @@
  */
 
 export { Accumulator } from "./accumulator.ts";
-export * from "./batch_checks.ts";
 export { ConnectionAppends } from "./connection_appends.ts";
 export { serveAppends } from "./forward.ts";
 export type { BatchWaiter } from "./pending_append.ts";

@@ -13,7 +13,7 @@
  */
 
 import { type Clock, listOf, type ShortLivedMap } from "../../../world/mod.ts";
-import { errorCodeOf, UnavailableError, wireMessage } from "../../common/mod.ts";
+import { UnavailableError, wireMessage } from "../../common/mod.ts";
 import {
   baseSequenceOf,
   isSequencedBatch,
@@ -22,6 +22,7 @@ import {
   setSequenceHint,
 } from "../../records/mod.ts";
 import type { Accumulator } from "./accumulator.ts";
+import type { BatchChecks } from "./batch_checks.ts";
 import type {
   AppendListener,
   BatchWaiter,
@@ -44,6 +45,8 @@ const REJECT_AFTER_FAILURE_MS = 50;
 const EARLY_APPENDS_MAX = 64;
 /** Maximum number of idle queues per connection. */
 const IDLE_QUEUES_MAX = 16;
+/** The same limit for a queue whose last batch was rejected. */
+const FAILED_QUEUES_MAX = 256;
 
 /** State shared by the queues of a connection. */
 export interface QueueContext {
@@ -51,6 +54,8 @@ export interface QueueContext {
   readonly clock: Clock;
   /** Queues by partition. An idle queue removes itself. */
   readonly queues: ShortLivedMap<string, PartitionQueue>;
+  /** Whether a queue was removed although its last batch was rejected. A new queue may then have a predecessor. */
+  hasDroppedError: boolean;
 }
 
 /** Owns the queued appends of one connection and partition. Called by `ConnectionAppends`. */
@@ -63,14 +68,15 @@ export class PartitionQueue implements AppendListener {
   readonly #behind: PendingAppend[] = listOf();
   /** Number of rejections that the client may not have received yet. */
   #rejections = 0;
-  /** Whether a batch of the last append to an existing partition was rejected. */
+  /** Whether the last batch may have been rejected. */
   #hasError = false;
-  /** The sequence number that directly follows the connection's last batch. `null`: that batch was not read. */
-  #nextSequence: number | null = -1;
+  /** The sequence number that directly follows the connection's last batch. `null` if it is unknown. */
+  #nextSequence: number | null;
 
   constructor(partition: string, context: QueueContext) {
     this.#partition = partition;
     this.#context = context;
+    this.#nextSequence = context.hasDroppedError ? null : -1;
   }
 
   /** Copies the batch into the last append of the queue, or into a new one. */
@@ -92,6 +98,22 @@ export class PartitionQueue implements AppendListener {
     last.maybeSendEarly(this.#behind.at(-2) ?? this.#inFlight);
   }
 
+  /**
+   * Like {@link enqueue}, for a batch that can't be checked yet. It gets an append of its own, so that its error affects
+   * no other batch.
+   */
+  enqueueUnchecked(
+    batch: Uint8Array,
+    waiter: BatchWaiter,
+    { checks, producer }: { producer: TransactionalProducer | null; checks: BatchChecks },
+  ): void {
+    const { accumulator } = this.#context, append = accumulator.create(this.#partition, producer);
+    append.add(batch, waiter);
+    append.deferCheck(checks);
+    if (this.#inFlight === null) this.#setInFlight(accumulator.submit(append));
+    else this.#behind.push(append);
+  }
+
   #setInFlight(append: PendingAppend): void {
     this.#inFlight = append;
     append.addListener(this);
@@ -99,7 +121,7 @@ export class PartitionQueue implements AppendListener {
 
   /** Called when the in-flight append completes. Promotes the next append to the head. */
   onAppendDone(error: unknown, hasRejections: boolean): void {
-    this.#hasError = hasRejections && errorCodeOf(error) !== "unknownTopic";
+    this.#hasError = hasRejections || this.#rejections > 0;
     if (error !== undefined) this.#failQueued(error);
     this.#inFlight = null;
     const next = this.#behind.shift();
@@ -151,10 +173,8 @@ export class PartitionQueue implements AppendListener {
   }
 
   /** Called instead of {@link enqueue} if the batch of {@link onBatch} was rejected. */
-  onRejected(isRetriable: boolean): void {
-    this.#hasError ||= isRetriable;
-    if (isRetriable) this.#postpone()();
-    else this.#maybeRemove();
+  onRejected(): void {
+    this.#maybeRemove();
   }
 
   /** See `ConnectionAppends.postpone`. */
@@ -164,10 +184,12 @@ export class PartitionQueue implements AppendListener {
     return this.#postpone();
   }
 
-  /** ⛔ A queue whose last append had an error is retained. The connection's next batch may be its successor. */
+  /** ⛔ A queue whose last append had an error is retained longer. The connection's next batch may be its successor. */
   #maybeRemove(): void {
     const { queues } = this.#context;
-    const isIdle = this.#inFlight === null && this.#rejections === 0 && !this.#hasError;
-    if (isIdle && queues.size > IDLE_QUEUES_MAX) queues.delete(this.#partition);
+    if (this.#inFlight !== null || this.#rejections > 0) return;
+    if (queues.size <= (this.#hasError ? FAILED_QUEUES_MAX : IDLE_QUEUES_MAX)) return;
+    queues.delete(this.#partition);
+    this.#context.hasDroppedError ||= this.#hasError;
   }
 }

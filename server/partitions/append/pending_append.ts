@@ -33,7 +33,7 @@ import {
 import { openSegmentOf, type TopicInfo } from "../../metadata/mod.ts";
 import type { BatchesWaiter, BatchResult, OpenSegment } from "../../replication/mod.ts";
 import { isNotLeading, type Routes } from "../routing/routes.ts";
-import type { BatchChecks } from "./batch_checks.ts";
+import { BatchChecks } from "./batch_checks.ts";
 import type { BufferPool } from "./buffer_pool.ts";
 import { sendToLeader } from "./forward.ts";
 import type { RejectedBatches } from "./rejected_batches.ts";
@@ -69,7 +69,6 @@ export interface TransactionalProducer {
 export interface AppendContext {
   readonly routes: Routes;
   readonly buffers: BufferPool;
-  readonly checks: BatchChecks;
   readonly rejected: RejectedBatches;
   /** Only appends above this size are sent early. */
   readonly earlyBytes: number;
@@ -101,6 +100,8 @@ export class PendingAppend implements BatchesWaiter {
   /** The topic and its settings against which all batches were checked. `undefined` if they must be checked again. */
   #checkedTopic: TopicInfo | undefined;
   #checkedSettings: SettingValues | undefined;
+  /** The checks of the connection, if the append has a single batch that was not checked on arrival. */
+  #deferredChecks: BatchChecks | null = null;
 
   constructor(
     context: AppendContext,
@@ -132,7 +133,17 @@ export class PendingAppend implements BatchesWaiter {
   /** Whether batches of this size and producer can be added. */
   accepts(lengthBytes: number, producer: TransactionalProducer | null): boolean {
     return this.#state === "accumulating" && this.lengthBytes + lengthBytes <= this.#bytesMax &&
-      producer?.key === this.producer?.key;
+      producer?.key === this.producer?.key && !this.isCheckDeferred;
+  }
+
+  get isCheckDeferred(): boolean {
+    return this.#deferredChecks !== null;
+  }
+
+  /** Makes the first attempt check the append's batch. The append accepts no further batches. */
+  deferCheck(checks: BatchChecks): void {
+    this.#deferredChecks = checks;
+    this.#checkedTopic = undefined;
   }
 
   /** Adds a copy of a batch. */
@@ -219,13 +230,17 @@ export class PendingAppend implements BatchesWaiter {
    * ⛔ Checks the batches against the topic that is about to store them. While the append waited, the topic may have
    * been created, altered or re-created. Several batches get a retriable error, and then each gets its own on retry.
    */
-  #maybeCheckAgain(): void {
-    const { checks, routes } = this.#context;
-    const topic = routes.partitionNow(this.partition)?.topic;
-    if (topic === undefined || this.#isCheckedFor(topic)) return;
+  #maybeCheck(): Promise<void> | undefined {
+    const topic = this.#context.routes.partitionNow(this.partition)?.topic;
+    return topic === undefined || this.#isCheckedFor(topic) ? undefined : this.#check(topic);
+  }
+
+  async #check(topic: TopicInfo): Promise<void> {
+    const { routes } = this.#context, { settings } = topic;
+    const checks = this.#deferredChecks ?? new BatchChecks(routes);
     try {
       for (const reader = new RecordReader(this.#records.bytes); reader.next();) {
-        checks.check(reader.payload(), topic);
+        while (!checks.maybeCheck(reader.payload(), topic)) await routes.decompression.next();
         reader.largestTimestampMs = maxTimestampOf(reader.payload());
       }
     } catch (error) {
@@ -234,7 +249,7 @@ export class PendingAppend implements BatchesWaiter {
       throw new UnavailableError(text);
     }
     this.#checkedTopic = topic;
-    this.#checkedSettings = topic.settings;
+    this.#checkedSettings = settings;
   }
 
   /** Returns false, without side effects, if the segment can't accept the append immediately. */
@@ -257,7 +272,7 @@ export class PendingAppend implements BatchesWaiter {
     this.#state = "routed";
     const write = producer?.write ?? null;
     const request = { partition, batch: this.#records, write, hasPuts: this.#hasPuts };
-    sendToLeader(routes, request, () => this.#maybeCheckAgain())
+    sendToLeader(routes, request, () => this.#maybeCheck())
       .then((results) => this.#succeed(results), (error) => this.fail(error));
     this.#recordAppended(led, endBefore);
   }

@@ -145,13 +145,17 @@ async function routingOf(
   for (const count of earlier) {
     const routing = routingFor(count), appends = deps.broker.openAppends();
     const found = await Promise.all(
-      batchesOf(request, routing).map(({ partition, producer, writer }) => {
-        const batch = encodeHttpBatch(deps, writer, producer);
-        setSequenceHint(batch, "isLookup");
-        return appends.append(partition, batch).then(() => true, (error) => {
-          if (errorCodeOf(error) !== "outOfOrderSequence") throw error;
-          return false;
-        });
+      batchesOf(request, routing).map(async ({ partition, producer, writer }) => {
+        try {
+          const batch = encodeHttpBatch(deps, writer, producer);
+          setSequenceHint(batch, "isLookup");
+          await appends.append(partition, batch);
+          return true;
+        } catch (error) {
+          // With fewer partitions, a batch may be too large. It was then never stored.
+          if (["outOfOrderSequence", "tooLarge"].includes(errorCodeOf(error))) return false;
+          throw error;
+        }
       }),
     );
     if (found.includes(true)) return routing;

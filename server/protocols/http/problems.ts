@@ -8,7 +8,6 @@ import { STATUS_CODES } from "node:http";
 import { HTTPException } from "hono/http-exception";
 import { type ErrorCode, errorCodeOf, wireMessage } from "../../common/mod.ts";
 import { GroupError, type GroupProblem } from "../../features/groups/mod.ts";
-import { CheckPostponedError } from "../../partitions/mod.ts";
 import { z } from "@hono/zod-openapi";
 
 /** Problem details (RFC 9457). `code` is stable, and `detail` is human-readable. */
@@ -115,7 +114,7 @@ function classify(error: unknown): { code: string; status: number } {
   if (error instanceof GroupError) {
     return { code: error.problem, status: GROUP_STATUSES[error.problem] ?? 409 };
   }
-  const code = error instanceof CheckPostponedError ? "unavailable" : errorCodeOf(error);
+  const code = errorCodeOf(error);
   return { code, status: STATUSES[code] };
 }
 

@@ -244,8 +244,8 @@ export class SingleProduce extends ReservedResponse implements AppendWaiter, Pro
   append(batch: Uint8Array, appends: OrderedAppends): void {
     this.#appends = appends;
     try {
-      checkBatch(batch, this.#deps);
-      this.#partition = this.#deps.names.of(this.topic, this.index);
+      const partition = this.#partition = this.#deps.names.of(this.topic, this.index);
+      checkBatch(batch, this.#deps, { appends, partition });
     } catch (error) {
       return this.reject(error);
     }

@@ -51,7 +51,7 @@ export const ListOffsets = api({
 }, async ({ isolationLevel, topics }, call) => ({
   topics: await mapPartitions(topics, call, async ({ name }, partition) => ({
     partitionIndex: partition.partitionIndex,
-    ...await outcomeOf(() => findOffset(name, { ...partition, isolationLevel }, call), "read"),
+    ...await outcomeOf(() => findPosition(name, { ...partition, isolationLevel }, call), "read"),
   })),
 }));
 
@@ -62,14 +62,28 @@ interface RequestedPartition {
   readonly isolationLevel: number;
 }
 
-async function findOffset(
+/**
+ * ⛔ Returns the offset with its leader epoch, if the client uses epochs. Otherwise a consumer that has not received a
+ * message yet would have nothing to validate after a restore.
+ */
+async function findPosition(
   topic: string,
-  { currentLeaderEpoch, isolationLevel, partitionIndex, timestamp }: RequestedPartition,
+  requested: RequestedPartition,
   call: Call,
-): Promise<{ offset?: number; timestamp?: number }> {
-  const { broker } = call;
+): Promise<{ offset?: number; timestamp?: number; leaderEpoch?: number }> {
+  const { currentLeaderEpoch: leaderEpoch, partitionIndex } = requested;
   const name = readablePartitionOf(topic, partitionIndex);
-  await checkEpoch(call, name, currentLeaderEpoch);
+  await checkEpoch(call, name, leaderEpoch);
+  const found = await findOffset(name, requested, call);
+  await checkEpoch(call, name, leaderEpoch); // it may have ended during the lookup
+  return (found.offset ?? -1) < 0 ? found : { ...found, leaderEpoch };
+}
+
+async function findOffset(
+  name: string,
+  { isolationLevel, timestamp }: RequestedPartition,
+  { broker }: Call,
+): Promise<{ offset?: number; timestamp?: number }> {
   const isCommitted = isolationLevel === READ_COMMITTED;
   if (timestamp === LATEST) {
     return { offset: (await broker.offsets(name))[isCommitted ? "stable" : "next"] };

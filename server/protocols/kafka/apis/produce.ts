@@ -10,6 +10,7 @@ import {
   UnavailableError,
   wireMessage,
 } from "../../../common/mod.ts";
+import type { OrderedAppends } from "../../../broker/mod.ts";
 import { checkProducedBatch, RecordBatchError } from "../../../records/mod.ts";
 import type { BatchWaiter } from "../../../partitions/mod.ts";
 import { DisconnectError } from "../../mod.ts";
@@ -189,8 +190,8 @@ class ProducedPartition implements BatchWaiter, PartitionResult {
         );
       }
       const batch = records ?? new Uint8Array(0);
-      checkBatch(batch, call.deps);
       const appends = call.appends(), partition = partitionOf(this.#topic, this.index);
+      checkBatch(batch, call.deps, { appends, partition });
       // Read the log start offset now. When the append completes, the partition's state is no longer in the CPU cache.
       this.logStartOffset = appends.startOffset(partition);
       appends.begin(partition, batch, this, write);
@@ -243,9 +244,20 @@ export function errorResult(index: number, error: unknown): PartitionResult {
 }
 
 /** Rejects a corrupt or oversized batch. */
-export function checkBatch(batch: Uint8Array, deps: KafkaDeps): void {
+export function checkBatch(
+  batch: Uint8Array,
+  deps: KafkaDeps,
+  target: { appends: OrderedAppends; partition: string },
+): void {
   validateBatchSize(batch.length, deps);
-  checkProducedBatch(batch, deps.crc32c);
+  try {
+    checkProducedBatch(batch, deps.crc32c);
+  } catch (error) {
+    // Clients retry a corrupt batch.
+    const isRetriable = error instanceof RecordBatchError && error.code === "CORRUPT_MESSAGE";
+    if (isRetriable) target.appends.postpone(target.partition)();
+    throw error;
+  }
 }
 
 function validateBatchSize(lengthBytes: number, deps: KafkaDeps): void {
