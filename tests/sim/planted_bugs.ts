@@ -500,16 +500,6 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     }],
     scenario: "repetitions",
   },
-  earlyGroupOvertakes: {
-    rule: "an append starts early only directly after its predecessor",
-    edits: [{
-      file: PENDING_APPEND,
-      from: "const led = previous.#loggedIn;",
-      to:
-        "const led = previous.#loggedIn ?? this.#context.routes.segments.leaderSegment(this.partition) ?? null;",
-    }],
-    scenario: "repetitions",
-  },
   producersForgotten: {
     rule: "the next leader has each producer's last batches",
     edits: [{
@@ -548,7 +538,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
         const { crc32cByTables: crc32c } = await import("../../../../storage/mod.ts");
         const { clock, routes, topic } = this.#deps;
         const batch = new ValueBatches({ clock, crc32c }).pack(entries, 0);
-        await sendToLeader(routes, { partition: topic, batch, write: null, hasPuts: false });
+        await sendToLeader(routes, { partition: topic, batch, write: null, hasPuts: false }, () => undefined);
       });`,
     }],
     // A seal must reject a commit whose coordinator can then reach its successor. Random faults rarely cause that.

@@ -245,6 +245,17 @@ Deno.test("ConnectionAppends reports an unknown outcome for appends pipelined be
   assert.deepEqual(results, Array(3).fill(errorCodeOf(error)));
 });
 
+Deno.test("ConnectionAppends pipelines no append while its predecessor waits for a leader", async () => {
+  const { appends, clock, segments: [segment] } = ownLeader();
+  segment!.isLedLocally = false;
+  void appends.append("t", producedBatch({ values: [""] }));
+  await clock.runFor(5);
+  segment!.isLedLocally = true;
+  void appends.append("t", producedBatch({ values: ["", ""] }));
+  await clock.runFor(5);
+  assert.deepEqual(segment!.appends.map(({ names }) => names), [[1]]);
+});
+
 Deno.test("ConnectionAppends appends nothing to a segment that metadata has replaced", async () => {
   const { clock, segments, send } = await withThreeEarly();
   for (const { resolve } of segments[0]!.appends) resolve([0]);
