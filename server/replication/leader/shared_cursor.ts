@@ -151,6 +151,8 @@ export class SharedCursor {
       reading = from;
       const entries = await this.#source.read(from, { count, maxBytes: READ_BYTES_MAX });
       reading = Infinity;
+      // The topic may have been re-created during the read, which then has returned the new topic's messages.
+      this.#writer.ensureWritable();
       if (entries.bytes.length > READ_BYTES_MAX) { // a single message
         const others = rejectOversized(entries, consumers);
         if (others.length < consumers.length) {

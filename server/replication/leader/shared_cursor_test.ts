@@ -159,6 +159,15 @@ Deno.test("SharedCursor.consume() is rejected once the segment is closed", async
   await assert.rejects(cursor.consume(1), SegmentClosedError);
 });
 
+Deno.test("SharedCursor.consume() discards a read if the segment is closed meanwhile", async () => {
+  const { writer, cursor } = setUp(3);
+  const taken = cursor.consume(1).catch((error) => error);
+  writer.isClosed = true;
+  await settle();
+  assert.deepEqual(writer.moves, []);
+  assert.ok(await taken instanceof SegmentClosedError);
+});
+
 Deno.test("SharedCursor.settled() waits until a committed move is applied", async () => {
   const { writer, cursor } = setUp(10);
   const taking = cursor.consume(4);
