@@ -28,7 +28,8 @@ const BYTES_PER_CYCLE = 1024 * 1024;
 const IMMEDIATE_REPAIRS_MAX = 3;
 /** Maximum number of segments per command, and of missing objects listed in metadata. */
 const COMMAND_SEGMENTS_MAX = 500;
-const MISSING_MAX = 10;
+/** Maximum number of missing or replaced objects that a report names. */
+const LISTED_OBJECTS_MAX = 10;
 
 /** Dependencies of {@link Verifier}, provided by the planner. */
 export interface VerifierDeps {
@@ -112,7 +113,7 @@ export class Verifier {
     let findings = await this.inspector.inspect(point);
     if (corruptionText(findings, prefix) !== null) findings = await this.inspector.inspect(point);
     const damage = corruptionText(findings, prefix),
-      missing = findings.missing.slice(0, MISSING_MAX);
+      missing = findings.missing.slice(0, LISTED_OBJECTS_MAX);
     const previous = historyOf(this.#context);
     if (missing.some((name) => !previous.missing.includes(name))) {
       logger.log("error", "objects without a local replica are missing from the bucket", {
@@ -184,7 +185,11 @@ function corruptionText(
   prefix: string,
 ): string | null {
   if (replaced.length > 0) {
-    return `${replaced[0]} was replaced: delete it, and it will be uploaded again`;
+    const names = replaced.slice(0, LISTED_OBJECTS_MAX), others = replaced.length - names.length;
+    return `replaced in the bucket: ${names.join(", ")}${
+      others > 0 ? `, and ${others} more` : ""
+    }` +
+      ". Delete the listed objects, and they will be uploaded again";
   }
   const count = objects.length + stored.length + gaps.length;
   if (count === 0) return null;

@@ -33,8 +33,8 @@ class CorruptedSite extends BackedUpSite {
   readonly #clones: Site[] = [];
   /** Whether the object of an offloaded segment may be lost. */
   readonly #hasLocalRetention: boolean;
-  /** The object that `check` advises the operator to delete. */
-  #replaced: string | undefined;
+  /** The objects that `check` advises the operator to delete. */
+  #replaced: readonly string[] = [];
 
   constructor(seed: number) {
     const random = new SeededRandom(`damage ${seed}`);
@@ -106,8 +106,10 @@ class CorruptedSite extends BackedUpSite {
         assert.ok(this.#hasLocalRetention, `${this.backupProblems()}`);
         return false;
       }
-      const [, replaced] = /(\S+) was replaced/.exec(this.backup.damage ?? "") ?? [];
-      if (replaced !== undefined && this.#replaced !== replaced) this.harm(replaced, undefined);
+      const [, listed] = /replaced in the bucket: (.*?)(?:, and \d+ more)?\. Delete/
+        .exec(this.backup.damage ?? "") ?? [];
+      const replaced = listed?.split(", ") ?? [];
+      for (const name of replaced) if (!this.#replaced.includes(name)) this.harm(name, undefined);
       this.#replaced = replaced;
       if (says(/has stopped/) || (waitedMs > 2000 && says(/is missing the prefix/))) {
         assert.ok(++moves <= 2, `${this.backupProblems()}`);
