@@ -286,6 +286,7 @@ Deno.test("DurableRaftLog on the real store preserves acknowledged writes across
       );
       history.length = at + 1;
       writer.state = found;
+      writer.restart();
       for (const step of steps.slice(life * 10, life * 10 + 10)) {
         const persist = writer.next(step);
         history.push(writer.state);

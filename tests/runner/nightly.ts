@@ -89,7 +89,8 @@ export const PARTS: Readonly<Record<string, Part>> = {
   },
   "kafka-clients": kafkaPart(["clients", "compacted", "logins", "transactions", "zones-3"]),
   "kafka-hostile": kafkaPart(["hostile"]),
-  "kafka-suites": kafkaPart(["franz-go", "librdkafka"]),
+  "kafka-franz-go": kafkaPart(["franz-go"]),
+  "kafka-librdkafka": kafkaPart(["librdkafka"]),
   "kafka-tools": kafkaPart(["configs", "workers", "streams", "perf", "zones-6"]),
   "only-deno": {
     summary: "the tests on a host without the native shim or any other program",
