@@ -6,7 +6,7 @@
  */
 
 import { assert, type Clock } from "../../world/mod.ts";
-import { defineMetrics, defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
+import { counter, defineMetrics, defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
 import { MemoryPool } from "./memory_pool.ts";
 
 const MIB = 1024 * 1024;
@@ -22,16 +22,16 @@ const UNASSIGNED_PERCENT = 14;
 
 /** Each component's share: a percentage of the budget above {@link RUNTIME_BYTES}, capped at `mibMax`. */
 export const MEMORY_SHARES = {
-  /** Buffers of client connections. This share also limits the number of connections. */
-  connections: { percent: 12, mibMax: 512 },
+  /** Buffers of client connections, and the state of waiting requests. This share also limits the number of connections. */
+  connections: { percent: 12, mibMax: Infinity },
   /** Requests above 128 KiB that are being read or handled. */
-  largeRequests: { percent: 6, mibMax: 128 },
-  /** Per-partition and per-item state of requests, and their unsent responses. */
-  requestState: { percent: 4, mibMax: 256 },
+  largeRequests: { percent: 6, mibMax: Infinity },
+  /** Per-partition and per-item state of running requests, and unsent responses without records. */
+  requestState: { percent: 4, mibMax: Infinity },
   /** Fetched records and pages that clients have not read yet. */
-  responses: { percent: 4, mibMax: 32 },
+  responses: { percent: 4, mibMax: Infinity },
   /** Decompressed messages above 1 MiB. Each counts from the time it is read until the client has received it. */
-  largeMessages: { percent: 8, mibMax: 96 },
+  largeMessages: { percent: 8, mibMax: Infinity },
   /** Committed ranges from the disk, peers and the bucket, with their indexes (`partitions/cache/`). */
   readCache: { percent: 8, mibMax: 176 },
   /** Idle buffers for appends. */
@@ -90,6 +90,8 @@ export interface ShareReport {
   readonly usedBytes: number | null;
   /** Number of requests or jobs that wait for memory. */
   readonly waiting: number;
+  /** See `MemoryPool.shortages`. `null` if the share has no pool. */
+  readonly shortages: number | null;
 }
 
 /**
@@ -126,6 +128,10 @@ export class MemoryBudget {
       walrus_memory_share_waiting_requests: gauge(
         "Number of requests waiting for memory in the component named by the share label.",
         (row) => row.waiting,
+      ),
+      walrus_memory_share_shortages_total: counter(
+        "Number of times that a full share delayed a request, shrank a read or ended a long poll early.",
+        (row) => row.shortages,
       ),
     }),
   ];
@@ -165,6 +171,7 @@ export class MemoryBudget {
         limitBytes: this.bytesOf(share),
         usedBytes: pool === undefined ? observed ?? null : pool.usedBytes + (observed ?? 0),
         waiting: pool?.waiting ?? 0,
+        shortages: pool?.shortages ?? null,
       };
     });
   }

@@ -1,6 +1,6 @@
 /**
- * A memory pool from which concurrent work reserves bytes, with fair queuing between users. Rules Y2 and Y3 are defined
- * in docs/internals/memory.md.
+ * A memory pool from which concurrent work reserves bytes, with fair queuing. Rules Y2 and Y3 are defined in
+ * docs/internals/memory.md.
  *
  * @module
  */
@@ -8,12 +8,19 @@
 import { type Clock, type Timer, untilAborted } from "../../world/mod.ts";
 import { UnavailableError } from "./errors.ts";
 
-/** Maximum fraction of a pool that one owner may hold in several reservations. */
-const OWNER_FRACTION_MAX = 3 / 4;
-/** Interval at which a pool with waiters checks for stalled holders, in milliseconds. */
+/** Fraction of the memory that the other accounts leave free, which one account may hold in several reservations. */
+const ACCOUNT_FRACTION_MAX = 3 / 4;
+/** Minimum interval between two checks for stalled holders, in milliseconds. */
 const EVICTION_CHECK_MS = 500;
 /** Stall time (ms) after which a holder is evicted. It depends on whether the waiter has the same owner. */
 export const STALL_MS_MAX = { otherOwner: 2000, sameOwner: 10_000 } as const;
+/** Upper bounds of the size classes, in bytes. The first covers the default request size of all Kafka clients. */
+const SIZE_CLASS_BYTES_MAX = [2 * 1024 * 1024, 8 * 1024 * 1024, Infinity];
+
+/** Returns the traffic class of a transfer, so that it never queues behind much larger ones. */
+export function sizeClassOf(bytes: number): number {
+  return SIZE_CLASS_BYTES_MAX.findIndex((bytesMax) => bytes <= bytesMax);
+}
 
 /** The client that holds a reservation. The pool evicts it if it stalls while others wait. */
 export interface Holder {
@@ -23,67 +30,88 @@ export interface Holder {
    * @param heldMs How long it has held the reservation while others waited.
    */
   stalledMs(heldMs: number): number;
-  /** Disconnects the client. Its reservations are released soon afterwards. */
+  /** Makes the client release its reservation soon, usually by disconnecting it. */
   evict(): void;
   /** Called when its reservation is granted, resized or released. */
   onResized?(changeBytes: number): void;
 }
 
-/** Options of {@link MemoryPool.reserve}. */
-export interface ReserveOptions {
+/** The requester of a reservation. Each pair of owner and traffic class has its own account and queue. */
+export interface Claimant {
   /** The user, or `null` for unauthenticated clients and internal work. */
   readonly owner: string | null;
+  /** Separates work of one owner that must not queue behind each other. A lower class is more urgent. Default: 0. */
+  readonly trafficClass?: number;
   readonly holder?: Holder | undefined;
+  /** The size up to which the reservation may {@link Reservation.grow}, in bytes. Default: its initial size. */
+  readonly claimBytes?: number;
+}
+
+/** Limits of a wait for memory. */
+export interface WaitOptions {
   readonly signal?: AbortSignal | undefined;
   /** Maximum time to wait, in milliseconds. Default: no limit. */
   readonly timeoutMs?: number | undefined;
+  /** Time to wait before stalled holders are evicted for this waiter, in milliseconds. Default: 0. */
+  readonly graceMs?: number;
 }
 
 /** Bytes that are reserved in a pool. */
 export interface Reservation {
   readonly bytes: number;
-  /** Resizes without waiting, even beyond the pool's capacity. Grow it only for memory that is already allocated. */
+  /** Resizes without waiting, even beyond the pool's capacity. */
   readonly resize: (bytes: number) => void;
+  /** Grows to at most `claimBytes`. Returns `undefined` if it needn't wait. Rejects as {@link MemoryPool.reserve}. */
+  readonly grow: (bytes: number, options: WaitOptions) => Promise<void> | undefined;
   /** Returns the bytes to the pool. Further calls do nothing. */
   readonly release: () => void;
 }
 
 interface Account {
+  readonly key: string;
   readonly owner: string | null;
+  readonly trafficClass: number;
   heldBytes: number;
   readonly held: Set<Entry>;
-  /** In order of arrival. */
-  readonly waiting: Set<Entry>;
+  /** Entries that wait for their first bytes, in order of arrival. */
+  readonly queue: Set<Entry>;
+  /** Held entries that wait to grow. */
+  readonly growing: Set<Entry>;
 }
 
 interface Entry {
   readonly account: Account;
   readonly holder: Holder | undefined;
+  readonly claimBytes: number;
   bytes: number;
   /** Time of the first eviction check at which the reservation was held. */
-  seenMs?: number;
-  onGranted?: () => void;
+  seenMs: number | null;
+  wait: { readonly bytes: number; readonly evictsFromMs: number; readonly end: () => void } | null;
 }
 
 /**
  * Grants reservations from one share of the memory budget, by these rules:
  *
- * - The owner that holds the fewest bytes is served first. Each owner's requests are served in order.
- * - ⛔ Y2: an owner that holds nothing is granted any size if a quarter of the pool is free. Otherwise the largest
- *   message would wait forever on a small node, and one owner's slow requests would block all other large requests.
- *   The pool can therefore be exceeded by one reservation.
+ * - An account may hold three quarters of what the other accounts leave free. The account that holds the fewest bytes
+ *   is served first, and each account's requests are served in order.
+ * - ⛔ Y2: an account that holds nothing is granted any size if a quarter of the pool is free. Otherwise the largest
+ *   message would wait forever on a small node. The pool can therefore be exceeded by one reservation.
+ * - ⛔ Y2: a reservation starts or grows only if its entire claim fits, and its growth bypasses all queues. The one that
+ *   grew last can therefore always complete, and then the one before it (Dijkstra's banker's algorithm).
  * - ⛔ Y3: while there are waiters, stalled holders are evicted, starting with the top consumer. Otherwise a client
  *   that stops reading would block all others.
- * - ⛔ A caller must not wait for a pool while it holds a reservation of that pool. Two such callers deadlock.
+ * - ⛔ A caller must not wait for a second reservation while it holds one of that pool. Two such callers deadlock.
  */
 export class MemoryPool {
   readonly capacityBytes: number;
   readonly #clock: Clock;
-  /** The owners that have reservations or waiters, ordered by last release. */
-  readonly #accounts: Map<string | null, Account> = new Map();
+  /** The accounts that have reservations or waiters, ordered by last change. */
+  readonly #accounts: Map<string, Account> = new Map();
   #usedBytes = 0;
   #waiting = 0;
+  #shortages = 0;
   #evictionCheck: Timer | null = null;
+  #reclaimedMs = -Infinity;
 
   constructor(capacityBytes: number, clock: Clock) {
     this.capacityBytes = capacityBytes;
@@ -99,31 +127,32 @@ export class MemoryPool {
     return this.#waiting;
   }
 
-  /** Whether an owner has reached its limit. */
-  isAtLimit(owner: string | null): boolean {
-    const account = this.#accounts.get(owner);
-    return account !== undefined && !this.#isWithinLimit(account, 1);
+  /** Number of times that a caller had to wait, or reported a shortage. */
+  get shortages(): number {
+    return this.#shortages;
+  }
+
+  /** Returns the bytes that remain until an account reaches its limit. The result is negative beyond the limit. */
+  availableBytes(claimant: Claimant): number {
+    return this.#availableTo(this.#accounts.get(keyOf(claimant))?.heldBytes ?? 0);
+  }
+
+  /** Whether an account holds memory and has reached its limit. */
+  isAtLimit(claimant: Claimant): boolean {
+    return this.#accounts.has(keyOf(claimant)) && this.availableBytes(claimant) <= 0;
   }
 
   /** Reserves bytes if that is possible without waiting. */
-  tryReserve(bytes: number, owner: string | null, holder?: Holder): Reservation | null {
-    const account = this.#accounts.get(owner) ?? newAccount(owner);
-    if (
-      account.waiting.size > 0 || !this.#isWithinLimit(account, bytes) ||
-      !this.#fits(account, bytes)
-    ) {
-      return null;
-    }
-    const next = this.#waiting > 0 ? this.#nextWaiter() : null;
-    if (next !== null && next.account.heldBytes <= account.heldBytes) return null;
-    return this.charge(bytes, owner, holder);
+  tryReserve(bytes: number, claimant: Claimant): Reservation | null {
+    const entry = this.#newEntry(bytes, claimant);
+    return entry.account.queue.size === 0 && this.#mayStart(entry)
+      ? this.#start(entry, bytes)
+      : null;
   }
 
-  /** Accounts for memory that is already allocated. It may exceed the capacity, in which case later callers wait. */
-  charge(bytes: number, owner: string | null, holder?: Holder): Reservation {
-    const entry = { account: this.#accountOf(owner), holder, bytes };
-    this.#addReservation(entry);
-    return this.#reservationOf(entry);
+  /** Reserves bytes unconditionally. It may exceed the capacity, in which case later callers wait. */
+  charge(bytes: number, claimant: Claimant): Reservation {
+    return this.#start(this.#newEntry(bytes, claimant), bytes);
   }
 
   /**
@@ -132,131 +161,214 @@ export class MemoryPool {
    * @throws {UnavailableError} after `timeoutMs`.
    * @throws the reason of `signal`.
    */
-  async reserve(bytes: number, options: ReserveOptions): Promise<Reservation> {
-    const { holder, owner, signal, timeoutMs } = options;
-    signal?.throwIfAborted();
-    const immediate = this.tryReserve(bytes, owner, holder);
+  async reserve(bytes: number, options: Claimant & WaitOptions): Promise<Reservation> {
+    options.signal?.throwIfAborted();
+    const immediate = this.tryReserve(bytes, options);
     if (immediate !== null) return immediate;
-    const { promise, resolve } = Promise.withResolvers<void>();
-    const account = this.#accountOf(owner);
-    const entry: Entry = { account, holder, bytes, onGranted: resolve };
-    account.waiting.add(entry);
-    this.#waiting++;
-    this.#grant();
-    const timer = timeoutMs === undefined ? null : this.#clock.after(timeoutMs, resolve);
-    await untilAborted(signal === undefined ? [] : [signal], promise);
-    timer?.cancel();
-    if (!account.waiting.delete(entry)) return this.#reservationOf(entry);
-    this.#waiting--;
-    this.#onUsageChanged(account);
-    signal?.throwIfAborted();
-    // Yield first. Callers that arrived together time out together, and each error response takes about 1 ms.
-    await this.#clock.scheduler.next("request");
-    throw new UnavailableError(
-      `failed to allocate ${bytes} bytes of memory within ${timeoutMs} ms: ` +
-        "retry later, or increase --memory",
+    const entry = this.#newEntry(bytes, options);
+    await this.#wait(entry, bytes, options);
+    return this.#reservationOf(entry);
+  }
+
+  /** Called by a claimant that continues with less memory instead of waiting. Evicts stalled holders as for a waiter. */
+  onShortage(claimant: Claimant): void {
+    this.#shortages++;
+    const nowMs = this.#clock.nowMs();
+    if (nowMs - this.#reclaimedMs < EVICTION_CHECK_MS) return;
+    this.#reclaimedMs = nowMs;
+    this.#evictFor([this.#accountOf(claimant)]);
+  }
+
+  /** A new account is registered only when it holds or waits. */
+  #accountOf(claimant: Claimant): Account {
+    const key = keyOf(claimant), { owner, trafficClass = 0 } = claimant;
+    return this.#accounts.get(key) ??
+      {
+        key,
+        owner,
+        trafficClass,
+        heldBytes: 0,
+        held: new Set(),
+        queue: new Set(),
+        growing: new Set(),
+      };
+  }
+
+  #newEntry(bytes: number, claimant: Claimant): Entry {
+    const { claimBytes = bytes, holder } = claimant, account = this.#accountOf(claimant);
+    return { account, holder, claimBytes, bytes: 0, seenMs: null, wait: null };
+  }
+
+  #availableTo(heldBytes: number): number {
+    const othersBytes = this.#usedBytes - heldBytes;
+    return Math.floor(ACCOUNT_FRACTION_MAX * (this.capacityBytes - othersBytes)) - heldBytes;
+  }
+
+  /** Whether the entry's entire claim fits. ⛔ The result must not depend on how much of it the entry already holds. */
+  #fits({ account: { heldBytes }, bytes, claimBytes }: Entry): boolean {
+    if (heldBytes > bytes) return claimBytes - bytes <= this.#availableTo(heldBytes);
+    const neededBytes = Math.min(claimBytes, (1 - ACCOUNT_FRACTION_MAX) * this.capacityBytes);
+    return this.#usedBytes - bytes + neededBytes <= this.capacityBytes;
+  }
+
+  /** Whether an entry at the head of its queue may get its first bytes. */
+  #mayStart(entry: Entry): boolean {
+    const { account } = entry;
+    if (account.growing.size > 0 || !this.#fits(entry)) return false;
+    if (this.#waiting === 0) return true;
+    // Leave freed memory to an account that can't even serve one request. Only a more urgent, idle account may pass.
+    return !this.#accounts.values().some((other) =>
+      (account.heldBytes > 0 || account.trafficClass >= other.trafficClass) &&
+      this.#isStarved(other)
     );
   }
 
-  #accountOf(owner: string | null): Account {
-    const account = this.#accounts.get(owner) ?? newAccount(owner);
-    this.#accounts.set(owner, account);
-    return account;
+  /** Whether an account has waiters, and nothing in progress that will free memory for them. */
+  #isStarved({ growing, held, queue }: Account): boolean {
+    const [first] = growing.size > 0 ? growing : queue;
+    return first !== undefined && held.size === growing.size && !this.#fits(first);
   }
 
-  #fits({ heldBytes }: Account, bytes: number): boolean {
-    const neededBytes = heldBytes > 0
-      ? bytes
-      : Math.min(bytes, (1 - OWNER_FRACTION_MAX) * this.capacityBytes);
-    return this.#usedBytes + neededBytes <= this.capacityBytes;
+  #start(entry: Entry, bytes: number): Reservation {
+    this.#hold(entry, bytes);
+    return this.#reservationOf(entry);
   }
 
-  #isWithinLimit({ heldBytes }: Account, bytes: number): boolean {
-    return heldBytes === 0 || heldBytes + bytes <= OWNER_FRACTION_MAX * this.capacityBytes;
-  }
-
-  #addReservation(entry: Entry): void {
-    entry.account.held.add(entry);
-    entry.account.heldBytes += entry.bytes;
-    this.#usedBytes += entry.bytes;
-    entry.holder?.onResized?.(entry.bytes);
+  #hold(entry: Entry, bytes: number): void {
+    const { account } = entry, changeBytes = bytes - entry.bytes;
+    this.#accounts.set(account.key, account);
+    account.held.add(entry);
+    entry.bytes = bytes;
+    account.heldBytes += changeBytes;
+    this.#usedBytes += changeBytes;
+    entry.holder?.onResized?.(changeBytes);
   }
 
   #reservationOf(entry: Entry): Reservation {
     const { account } = entry;
-    const resize = (bytes: number, isReleased: boolean) => {
-      if (!account.held.has(entry)) return;
-      if (isReleased) account.held.delete(entry);
-      account.heldBytes += bytes - entry.bytes;
-      this.#usedBytes += bytes - entry.bytes;
-      entry.holder?.onResized?.(bytes - entry.bytes);
-      entry.bytes = bytes;
-      this.#onUsageChanged(account);
-    };
     return {
       get bytes() {
         return entry.bytes;
       },
-      resize: (bytes) => resize(bytes, false),
-      release: () => resize(0, true),
+      resize: (bytes) => {
+        if (!account.held.has(entry)) return;
+        this.#hold(entry, bytes);
+        this.#grant();
+      },
+      grow: (bytes, options) => {
+        if (!account.held.has(entry)) return undefined;
+        return this.#fits(entry)
+          ? void this.#hold(entry, bytes)
+          : this.#wait(entry, bytes, options);
+      },
+      release: () => {
+        if (!account.held.has(entry)) return;
+        this.#endWait(entry);
+        this.#hold(entry, 0);
+        account.held.delete(entry);
+        this.#onChanged(account);
+      },
     };
   }
 
-  #onUsageChanged(account: Account): void {
-    // Move the account to the end, so that owners with equal usage are served round-robin.
-    this.#accounts.delete(account.owner);
-    if (account.held.size + account.waiting.size > 0) this.#accounts.set(account.owner, account);
+  async #wait(
+    entry: Entry,
+    bytes: number,
+    { graceMs = 0, signal, timeoutMs }: WaitOptions,
+  ): Promise<void> {
+    const { account } = entry, { promise, resolve } = Promise.withResolvers<void>();
+    entry.wait = { bytes, evictsFromMs: this.#clock.nowMs() + graceMs, end: resolve };
+    (account.held.has(entry) ? account.growing : account.queue).add(entry);
+    this.#accounts.set(account.key, account);
+    this.#waiting++;
+    this.#shortages++;
+    this.#grant();
+    const timer = timeoutMs === undefined ? null : this.#clock.after(timeoutMs, resolve);
+    await untilAborted(signal === undefined ? [] : [signal], promise);
+    timer?.cancel();
+    if (!this.#endWait(entry)) return;
+    this.#onChanged(account);
+    signal?.throwIfAborted();
+    // Yield first. Callers that arrived together time out together, and each error response takes about 1 ms.
+    await this.#clock.scheduler.next("request");
+    throw new UnavailableError(
+      `failed to allocate ${entry.claimBytes} bytes of memory within ${timeoutMs} ms: ` +
+        "retry later, or increase --memory",
+    );
+  }
+
+  /** Returns whether the entry was waiting. */
+  #endWait(entry: Entry): boolean {
+    const { account, wait } = entry;
+    if (wait === null) return false;
+    entry.wait = null;
+    account.queue.delete(entry);
+    account.growing.delete(entry);
+    this.#waiting--;
+    wait.end();
+    return true;
+  }
+
+  #onChanged(account: Account): void {
+    // Move the account to the end, so that accounts with equal usage are served round-robin.
+    this.#accounts.delete(account.key);
+    if (account.held.size + account.queue.size > 0) this.#accounts.set(account.key, account);
     this.#grant();
   }
 
-  /** Returns the oldest waiter of the owner that holds the fewest bytes. Skips owners at their limit. */
+  /** Returns a waiter that can be served now. One that grows comes first, then that of the smallest account. */
   #nextWaiter(): Entry | null {
     let next: Entry | null = null;
-    for (const account of this.#accounts.values()) {
-      const [first] = account.waiting;
-      if (first === undefined || !this.#isWithinLimit(account, first.bytes)) continue;
-      if (next === null || account.heldBytes < next.account.heldBytes) next = first;
+    for (const { growing, heldBytes, queue: [first] } of this.#accounts.values()) {
+      for (const entry of growing) if (this.#fits(entry)) return entry;
+      if (first === undefined || (next !== null && next.account.heldBytes <= heldBytes)) continue;
+      if (this.#mayStart(first)) next = first;
     }
     return next;
   }
 
   #grant(): void {
     for (let next; this.#waiting > 0 && (next = this.#nextWaiter());) {
-      const { account } = next;
-      if (!this.#fits(account, next.bytes)) break;
-      account.waiting.delete(next);
-      this.#waiting--;
-      this.#addReservation(next);
-      next.onGranted!();
+      this.#hold(next, next.wait!.bytes);
+      this.#endWait(next);
     }
     if (this.#waiting > 0) {
-      this.#evictionCheck ??= this.#clock.after(EVICTION_CHECK_MS, () => this.#evictStalled());
+      this.#evictionCheck ??= this.#clock.after(EVICTION_CHECK_MS, () => this.#checkStalls());
     } else {
       this.#evictionCheck?.cancel();
       this.#evictionCheck = null;
     }
   }
 
-  /** Evicts the stalled holders of one owner: the owner that holds the most bytes among those with stalled holders. */
-  #evictStalled(): void {
+  #checkStalls(): void {
     this.#evictionCheck = null;
+    const nowMs = this.#clock.nowMs(), isDue = ({ wait }: Entry) => wait!.evictsFromMs <= nowMs;
+    this.#evictFor(
+      [...this.#accounts.values()].filter(({ growing, queue }) =>
+        queue.values().some(isDue) || growing.values().some(isDue)
+      ),
+    );
+    this.#grant();
+  }
+
+  /** Evicts the stalled holders of the largest account that has any. A smaller account never yields to a larger one. */
+  #evictFor(needy: readonly Account[]): void {
     const nowMs = this.#clock.nowMs();
-    const blocked = this.#nextWaiter()?.account;
-    const byUsage = [...this.#accounts.values()].sort((a, b) => b.heldBytes - a.heldBytes);
-    for (const account of byUsage) {
-      const blocksOther = blocked !== undefined && blocked !== account;
-      if (!blocksOther && account.waiting.size === 0) continue;
+    for (const account of [...this.#accounts.values()].sort((a, b) => b.heldBytes - a.heldBytes)) {
+      const blocked = needy.filter(({ heldBytes }) => heldBytes <= account.heldBytes);
+      if (blocked.length === 0) return;
+      const blocksOther = blocked.some(({ owner }) => owner !== account.owner);
       const limitMs = blocksOther ? STALL_MS_MAX.otherOwner : STALL_MS_MAX.sameOwner;
       const stalled = [...account.held].filter((entry) =>
+        (blocksOther || entry.wait === null) &&
         (entry.holder?.stalledMs(nowMs - (entry.seenMs ??= nowMs)) ?? 0) >= limitMs
       );
       for (const { holder } of stalled) holder!.evict();
-      if (stalled.length > 0) break;
+      if (stalled.length > 0) return;
     }
-    this.#grant();
   }
 }
 
-function newAccount(owner: string | null): Account {
-  return { owner, heldBytes: 0, held: new Set(), waiting: new Set() };
+function keyOf({ owner, trafficClass = 0 }: Claimant): string {
+  return owner === null ? `${trafficClass}` : `${trafficClass} ${owner}`;
 }

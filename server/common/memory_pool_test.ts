@@ -7,9 +7,9 @@ import { MemoryPool, type Reservation, STALL_MS_MAX } from "./memory_pool.ts";
 
 /** Reserves bytes for a client that never makes progress. */
 function holdStalled(pool: MemoryPool, bytes: number, owner: string): Reservation {
-  const held: Reservation = pool.tryReserve(bytes, owner, {
-    stalledMs: (heldMs) => heldMs,
-    evict: () => held.release(),
+  const held: Reservation = pool.tryReserve(bytes, {
+    owner,
+    holder: { stalledMs: (heldMs) => heldMs, evict: () => held.release() },
   })!;
   return held;
 }
@@ -29,17 +29,17 @@ Deno.test("MemoryPool serves the owner with the lowest usage before another owne
 
 Deno.test("MemoryPool reserves capacity for other owners", () => {
   const pool = new MemoryPool(100, new SimClock());
-  while (pool.tryReserve(5, "greedy") !== null);
+  while (pool.tryReserve(5, { owner: "greedy" }) !== null);
   assert.equal(pool.usedBytes, 75);
-  assert.ok(pool.isAtLimit("greedy"));
-  assert.notEqual(pool.tryReserve(25, "modest"), null);
+  assert.ok(pool.isAtLimit({ owner: "greedy" }));
+  assert.notEqual(pool.tryReserve(25, { owner: "modest" }), null);
 });
 
 Deno.test("MemoryPool grants more than its capacity when it is empty", async () => {
   const clock = new SimClock(), pool = new MemoryPool(100, clock);
-  const held = pool.tryReserve(80, "a")!;
+  const held = pool.tryReserve(80, { owner: "a" })!;
   const large = pool.reserve(1000, { owner: "b" });
-  assert.equal(pool.tryReserve(1, "c"), null, "later callers don't overtake it");
+  assert.equal(pool.tryReserve(1, { owner: "c" }), null, "later callers don't overtake it");
   held.release();
   assert.equal(pool.usedBytes, 1000);
   assert.equal((await clock.settle(large)).bytes, 1000);
@@ -48,7 +48,10 @@ Deno.test("MemoryPool grants more than its capacity when it is empty", async () 
 Deno.test("MemoryPool evicts a stalled holder only while there are waiters", async () => {
   const clock = new SimClock(), pool = new MemoryPool(100, clock);
   holdStalled(pool, 70, "slow");
-  const busy = pool.tryReserve(10, "busy", { stalledMs: () => 0, evict: assert.fail })!;
+  const busy = pool.tryReserve(10, {
+    owner: "busy",
+    holder: { stalledMs: () => 0, evict: assert.fail },
+  })!;
   await clock.runFor(60_000);
   assert.equal(pool.usedBytes, 80);
   const timeoutMs = 2 * STALL_MS_MAX.otherOwner;
@@ -68,7 +71,7 @@ Deno.test("MemoryPool allows a longer stall if the holder blocks only its own us
 
 Deno.test("MemoryPool.reserve() fails on a timeout or abort, and unblocks the next waiter", async () => {
   const clock = new SimClock(), pool = new MemoryPool(100, clock);
-  pool.tryReserve(80, "a");
+  pool.tryReserve(80, { owner: "a" });
   const left = new AbortController();
   const timedOut = pool.reserve(60, { owner: "b", timeoutMs: 100 });
   const aborted = pool.reserve(60, { owner: "b", signal: left.signal });
@@ -82,7 +85,7 @@ Deno.test("MemoryPool.reserve() fails on a timeout or abort, and unblocks the ne
 
 Deno.test("MemoryPool.reserve() spreads simultaneous timeouts over turns", async () => {
   const clock = new SimClock(), pool = new MemoryPool(100, clock);
-  pool.tryReserve(100, "a");
+  pool.tryReserve(100, { owner: "a" });
   let failed = 0;
   const failedAtTurn: number[] = [];
   const waits = Array.from(
@@ -119,7 +122,71 @@ Deno.test("MemoryPool serves any mix of callers, and exceeds its capacity by at 
 
 Deno.test("MemoryPool never lets one owner block another's first reservation", () => {
   const pool = new MemoryPool(100, new SimClock());
-  while (pool.tryReserve(5, "greedy") !== null);
-  assert.notEqual(pool.tryReserve(50, "large"), null);
-  assert.equal(pool.tryReserve(1, "third"), null);
+  while (pool.tryReserve(5, { owner: "greedy" }) !== null);
+  assert.notEqual(pool.tryReserve(50, { owner: "large" }), null);
+  assert.equal(pool.tryReserve(1, { owner: "third" }), null);
+});
+
+Deno.test("MemoryPool doesn't queue one traffic class behind another of the same owner", async () => {
+  const clock = new SimClock(), pool = new MemoryPool(100, clock);
+  const large = { owner: null, trafficClass: 1 }, slow = pool.charge(45, large);
+  const waiting = pool.reserve(45, large);
+  assert.equal(pool.tryReserve(1, large), null);
+  assert.notEqual(pool.tryReserve(1, { owner: null }), null);
+  slow.release();
+  await clock.settle(waiting);
+});
+
+Deno.test("MemoryPool serves a large request while small ones saturate it", async () => {
+  const clock = new SimClock(), pool = new MemoryPool(100, clock);
+  let isServed = false;
+  const load = Array.from({ length: 100 }, async (_, index) => {
+    while (!isServed) {
+      const held = await pool.reserve(5, { owner: `${index % 3}` });
+      await sleep(clock, 1 + index % 7);
+      held.release();
+    }
+  });
+  const large = pool.reserve(70, { owner: "0", trafficClass: 2, timeoutMs: 100 });
+  (await clock.settle(large.finally(() => isServed = true))).release();
+  await clock.settle(Promise.all(load));
+});
+
+Deno.test("MemoryPool completes any mix of growing reservations within its bound", async () => {
+  const call = fc.record({
+    owner: fc.constantFrom("a", null),
+    trafficClass: fc.nat(2),
+    claimBytes: fc.integer({ min: 1, max: 130 }),
+    stepBytes: fc.integer({ min: 1, max: 40 }),
+    stepMs: fc.nat(5),
+    startMs: fc.nat(20),
+  });
+  await fc.assert(fc.asyncProperty(fc.array(call, { minLength: 8 }), async (calls) => {
+    const clock = new SimClock(), pool = new MemoryPool(100, clock);
+    const bytesMax = 75 + Math.max(25, ...calls.map(({ claimBytes }) => claimBytes));
+    await clock.settle(
+      Promise.all(calls.map(async ({ startMs, stepBytes, stepMs, ...claimant }) => {
+        await sleep(clock, startMs);
+        const wait = { timeoutMs: 60_000 }, held = await pool.reserve(1, { ...claimant, ...wait });
+        while (held.bytes < claimant.claimBytes) {
+          await held.grow(Math.min(claimant.claimBytes, held.bytes + stepBytes), wait);
+          assert.ok(pool.usedBytes <= bytesMax);
+          await sleep(clock, stepMs);
+        }
+        held.release();
+      })),
+    );
+    assert.deepEqual([pool.usedBytes, pool.waiting], [0, 0]);
+  }));
+});
+
+Deno.test("MemoryPool.onShortage() evicts a stalled holder of a larger account only", () => {
+  const pool = new MemoryPool(100, new SimClock()), evicted: string[] = [];
+  for (const [owner, bytes] of [["small", 5], ["large", 70]] as const) {
+    const holder = { stalledMs: () => Infinity, evict: () => void evicted.push(owner) };
+    pool.charge(bytes, { owner, holder });
+  }
+  pool.charge(10, { owner: "fast" });
+  pool.onShortage({ owner: "fast" });
+  assert.deepEqual([evicted, pool.shortages], [["large"], 1]);
 });

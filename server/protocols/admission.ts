@@ -1,20 +1,23 @@
 /**
  * Memory admission control for HTTP and Kafka requests. Sessions apply it to every request, so handlers need no
- * memory accounting of their own. docs/internals/memory.md defines the pools and rule Y2. A request passes these steps:
+ * memory accounting of their own. docs/internals/memory.md defines the pools and the rules. A request passes these steps:
  *
  * | step | memory pool | reserves |
  * | ---- | ----------- | -------- |
- * | its body is read (large_request.ts) | `largeRequests` | the body's size |
+ * | its body is read (large_request.ts) | `largeRequests` | the bytes that have arrived |
  * | {@link Admission.begin} | `requestState` | an estimate for each partition and item that it may touch |
+ * | its handler reads records (response_memory.ts) | `responses` | the read's size limit |
  * | its handler calls {@link Admission.broker} | `largeMessages` | a message above 1 MiB, decompressed |
- * | {@link Admission.respond} | `requestState` or `largeMessages` | the response's size, until the client has read it |
+ * | {@link Admission.suspend} | `connections` | what it retains while it waits, instead of all the above |
+ * | {@link Admission.respond} | the last pool that it used | the response's size, until the client has read it |
  *
- * ⛔ Y2: to prevent deadlock, a request reserves from the pools only in this order, and never waits for a pool in which
- * it already holds a reservation.
+ * ⛔ Y2: to prevent deadlock, a request waits for the pools only in this order. No request waits for `responses` or
+ * `connections`.
  *
  * @module
  */
 
+import { sleep } from "../../world/mod.ts";
 import type { Broker } from "../broker/mod.ts";
 import {
   type MemoryPool,
@@ -22,10 +25,13 @@ import {
   REQUEST_TIMEOUT_MS,
   type Reservation,
 } from "../common/mod.ts";
+import type { PollMemory } from "../partitions/mod.ts";
 import { largestDecompressedBytes } from "../records/mod.ts";
 import type { Taken, TakeRequest } from "../features/queues/mod.ts";
 import { sizeOf } from "../features/compaction/key_lookup/mod.ts";
 import { LargeMessages, type LargeRead } from "./large_messages.ts";
+import type { LargeRequest } from "./large_request.ts";
+import { ResponseMemory } from "./response_memory.ts";
 import type { AcceptedClient } from "./session.ts";
 
 /** Estimated request state per partition, in bytes. */
@@ -36,22 +42,51 @@ const UNRESERVED_BYTES_MAX = 64 * 1024;
 const ESTIMATE_FRACTION_MAX = 1 / 2;
 /** Maximum time that a request waits for memory, in milliseconds. It matches Kafka's default request timeout. */
 export const ADMISSION_TIMEOUT_MS = 30_000;
+/** Fraction of its estimate that a waiting request retains: its decoded form and its watches, but no results. */
+const RETAINED_FRACTION = 1 / 2;
+/** Fraction of `connections` that waiting requests leave free, because buffers grow without a reservation. */
+const BUFFER_HEADROOM_FRACTION = 1 / 4;
+/** Maximum delay of the next request after a long poll that had no memory to wait, in milliseconds. */
+const BACKOFF_MS_MAX = 500;
+
+/** The traffic classes of `requestState`. A request never queues behind those of another class. */
+export const REQUEST_CLASSES = {
+  /** Cluster metadata and health. */
+  metadata: 0,
+  /** Reads and group membership. */
+  consumer: 1,
+  /** Everything else. These requests may wait for replicas, Raft or a quota. */
+  other: 2,
+} as const;
 
 /** The memory estimate of a request before it is handled. */
 export interface Estimate {
   readonly bytes: number;
   /** Whether the response may far exceed the estimate. If so, the request also waits while its user is at the limit. */
   readonly mayGrow: boolean;
+  /** One of {@link REQUEST_CLASSES}. */
+  readonly trafficClass: number;
 }
 
+const NO_ESTIMATE: Estimate = { bytes: 0, mayGrow: false, trafficClass: REQUEST_CLASSES.other };
+
 /** Owns the memory reservations of one connection. Only one request at a time may use it. */
-export class Admission {
+export class Admission implements PollMemory {
+  /** The reservation of the current request's body. The session sets and releases it. */
+  body: LargeRequest | null = null;
+  readonly responses: ResponseMemory;
   /** Used directly by handlers that need one reservation per read. */
   readonly large: LargeMessages;
   readonly #client: Pick<AcceptedClient, "budgets" | "clock" | "connection">;
   readonly #statePool: MemoryPool;
   readonly #decompresses: boolean;
+  #estimate = NO_ESTIMATE;
   #state: Reservation | null = null;
+  /** What the request retains from its first wait until its response. */
+  #retained: Reservation | null = null;
+  /** Whether the request reads records or waits. If so, its unsent response never occupies `requestState`. */
+  #isConsuming = false;
+  #backoffMs = 0;
   /** Reservation for the request's largest message. Page and fetch limits bound the other messages. */
   #message: Reservation | null = null;
   /** Number of finished requests. ⛔ A read that outlives its request must not keep a reservation. */
@@ -66,7 +101,12 @@ export class Admission {
     this.#client = client;
     this.#statePool = client.budgets.memory.pool("requestState");
     this.#decompresses = decompresses;
-    this.large = new LargeMessages(client.budgets.largeMessages, client.connection);
+    this.responses = new ResponseMemory(client);
+    this.large = new LargeMessages(client.budgets.largeMessages, client.connection, () => {
+      // The holders of large messages may be slow clients. The request doesn't resume, because it responds next.
+      this.responses.shrink(0);
+      this.#tryRetain();
+    });
   }
 
   /**
@@ -74,17 +114,72 @@ export class Admission {
    *
    * @throws {UnavailableError} if the reservation times out.
    */
-  begin({ bytes: estimateBytes, mayGrow }: Estimate): Promise<void> | undefined {
-    const { connection } = this.#client, pool = this.#statePool;
-    const isSmall = estimateBytes <= UNRESERVED_BYTES_MAX;
-    if (isSmall && !(mayGrow && pool.isAtLimit(connection.user))) return undefined;
+  begin(estimate: Estimate): Promise<void> | undefined {
     this.releaseState();
-    const bytes = Math.min(estimateBytes, Math.floor(ESTIMATE_FRACTION_MAX * pool.capacityBytes));
-    this.#state = pool.tryReserve(bytes, connection.user, connection.holder());
+    this.#estimate = estimate;
+    const { connection } = this.#client, pool = this.#statePool;
+    const isSmall = estimate.bytes <= UNRESERVED_BYTES_MAX;
+    if (isSmall && !estimate.mayGrow) return undefined;
+    const claimant = connection.claimant(estimate.trafficClass, 0);
+    if (isSmall && !pool.isAtLimit(claimant)) return undefined;
+    const bytes = Math.min(estimate.bytes, Math.floor(ESTIMATE_FRACTION_MAX * pool.capacityBytes));
+    this.#state = pool.tryReserve(bytes, claimant);
     if (this.#state !== null) return undefined;
-    return connection.reserve(pool, bytes, ADMISSION_TIMEOUT_MS).then((state) => {
+    const wait = { signal: connection.closed, timeoutMs: ADMISSION_TIMEOUT_MS };
+    return pool.reserve(bytes, { ...claimant, ...wait }).then((state) => {
       this.#state = state;
     });
+  }
+
+  /**
+   * ⛔ Y6: call this before the request waits for messages. It releases all memory that other requests wait for.
+   *
+   * @param waitMs The intended wait, in milliseconds.
+   * @returns false if there is no room for what the request retains. It must then respond without waiting.
+   */
+  suspend(waitMs: number): boolean {
+    if (!this.#tryRetain()) {
+      this.#backoffMs = Math.min(waitMs, BACKOFF_MS_MAX);
+      return false;
+    }
+    this.responses.shrink(0);
+    this.releaseMessage();
+    return true;
+  }
+
+  /** Reserves the request's state again after {@link suspend}. Returns and throws as {@link begin}. */
+  resume(): Promise<void> | undefined {
+    return this.begin(this.#estimate);
+  }
+
+  /** ⛔ Y6: releases the body and the state of a request that waits. The caller has charged what the request retains. */
+  onCharged(): void {
+    this.#isConsuming = true;
+    this.body?.detachReservation()?.();
+    this.releaseState();
+  }
+
+  #tryRetain(): boolean {
+    const stateBytes = this.#state === null ? 0 : RETAINED_FRACTION * this.#estimate.bytes;
+    const bytes = Math.ceil(stateBytes) + (this.body?.bytes ?? 0);
+    if (bytes > 0 && this.#retained === null) {
+      const { budgets, connection } = this.#client;
+      const pool = budgets.memory.pool("connections"), claimant = { owner: connection.user };
+      if (bytes > pool.availableBytes(claimant) - BUFFER_HEADROOM_FRACTION * pool.capacityBytes) {
+        pool.onShortage(claimant);
+        return false;
+      }
+      this.#retained = pool.charge(bytes, claimant);
+    }
+    this.onCharged();
+    return true;
+  }
+
+  /** Returns the delay before the connection's next request, if any. It keeps a refused long poll from spinning. */
+  backoff(): Promise<void> | undefined {
+    const delayMs = this.#backoffMs;
+    this.#backoffMs = 0;
+    return delayMs > 0 ? sleep(this.#client.clock, delayMs) : undefined;
   }
 
   /** Wraps `inner` so that memory is reserved for the large messages that it returns. */
@@ -93,30 +188,45 @@ export class Admission {
     return this.#admitted.broker;
   }
 
-  /** Replaces the estimates with the response size. Returns a function to call once the client has read the response. */
-  respond(lengthBytes: number): () => void {
+  /**
+   * Replaces the estimates with the response size. Returns the reservation to release once the client has read the
+   * response. Bytes that it doesn't cover count as the connection's buffers.
+   *
+   * @param options `isFetch`: the handler has read without {@link broker}, and has sized {@link responses} itself.
+   */
+  respond(lengthBytes: number, { isFetch = false } = {}): Reservation | null {
     const { budgets, connection } = this.#client, pool = this.#statePool;
-    const isLarge = this.#message !== null && lengthBytes > READ_BYTES_MAX;
-    let held = isLarge ? this.#message : null;
-    if (isLarge) this.#message = null;
-    else if (lengthBytes > UNRESERVED_BYTES_MAX) {
-      held = pool.charge(lengthBytes, connection.user, connection.holder());
+    let held: Reservation | null = null;
+    if (this.#message !== null && lengthBytes > READ_BYTES_MAX) {
+      held = this.#message;
+      this.#message = null;
+      held.resize(lengthBytes);
+    } else if (this.#isConsuming || isFetch) {
+      if (!isFetch) this.responses.shrink(this.responses.reserve(lengthBytes));
+      this.responses.countSent(lengthBytes);
+      held = this.responses.detach();
+    } else if (lengthBytes > UNRESERVED_BYTES_MAX) {
+      held = pool.charge(lengthBytes, connection.claimant(this.#estimate.trafficClass));
     }
-    held?.resize(lengthBytes);
     this.end();
-    if (held !== null && pool.usedBytes > pool.capacityBytes) budgets.onOverBudget();
-    return held?.release ?? doNothing;
+    if (lengthBytes > UNRESERVED_BYTES_MAX) {
+      const isOverBudget = pool.usedBytes > pool.capacityBytes;
+      budgets.onUnreserved(
+        isOverBudget ? lengthBytes : Math.max(0, lengthBytes - (held?.bytes ?? 0)),
+      );
+    }
+    return held;
   }
 
-  /** Transfers ownership of the state reservation to the caller. Returns the function that releases it. */
-  detachState(): () => void {
+  /** Transfers the state reservation to the caller. */
+  detachState(): Reservation | null {
     const state = this.#state;
     this.#state = null;
-    return state?.release ?? doNothing;
+    return state;
   }
 
   releaseState(): void {
-    this.detachState()();
+    this.detachState()?.release();
   }
 
   /** Releases the message reservation. A streaming response calls it once the client has read all messages so far. */
@@ -128,6 +238,11 @@ export class Admission {
   /** Releases all reservations of the request. */
   end(): void {
     this.#ended++;
+    this.#estimate = NO_ESTIMATE;
+    this.#isConsuming = false;
+    this.#retained?.release();
+    this.#retained = null;
+    this.responses.shrink(0);
     this.releaseState();
     this.releaseMessage();
   }
@@ -168,8 +283,10 @@ export class Admission {
 
   /** Acquires queue messages. If memory is unavailable, releases them without counting a delivery attempt. */
   #take({ queues }: Broker, request: TakeRequest): Promise<Taken[]> {
-    return this.#read({
-      read: (isRetry) => queues.take(isRetry ? { ...request, waitMs: 0 } : request),
+    // The request doesn't resume, because its results are bounded by the response size and not by its partitions.
+    const mayWait = request.waitMs > 0 && this.suspend(request.waitMs);
+    const taking = this.#read({
+      read: (isRetry) => queues.take(mayWait && !isRetry ? request : { ...request, waitMs: 0 }),
       bytesOf: (acquired) =>
         acquired.reduce(
           (sum, { bytes, lent }) => sum + this.#recordsBytes(bytes) + (lent?.bytes.length ?? 0),
@@ -178,6 +295,10 @@ export class Admission {
       // This is denied if the user's ACLs were revoked in the meantime. The leases then expire.
       discard: (acquired) => void queues.giveBack(request, acquired).catch(() => {}),
       timeoutMs: Math.max(request.waitMs, REQUEST_TIMEOUT_MS),
+    });
+    return mayWait ? taking : taking.then((acquired) => {
+      if (acquired.length > 0) this.#backoffMs = 0;
+      return acquired;
     });
   }
 
@@ -189,6 +310,7 @@ export class Admission {
     options: Pick<LargeRead<Result>, "bytesOf" | "read"> & Partial<LargeRead<Result>>,
   ): Promise<Result> {
     const ended = this.#ended;
+    this.#isConsuming = true;
     // Not an async function, which would retain the discarded result during the wait.
     return options.read(false).then((result) => {
       if (ended !== this.#ended) return result;

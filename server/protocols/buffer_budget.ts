@@ -1,6 +1,5 @@
 /**
- * Node-wide memory budgets for client connections. One bounds the read buffers that are retained for the next large
- * frame, so that idle connections stay cheap. Another bounds large responses, which a client may never read.
+ * The node-wide budget for read buffers that are retained for the next large frame. It keeps idle connections cheap.
  *
  * @module
  */
@@ -10,26 +9,16 @@ const RETAINED_BYTES_MAX = 512 * 1024;
 
 /** A non-blocking byte budget. */
 export class BufferBudget {
-  readonly #totalBytes: number;
   #leftBytes: number;
 
   constructor(totalBytes: number) {
-    this.#totalBytes = this.#leftBytes = totalBytes;
-  }
-
-  get usedBytes(): number {
-    return this.#totalBytes - this.#leftBytes;
+    this.#leftBytes = totalBytes;
   }
 
   take(bytes: number): boolean {
     if (bytes > this.#leftBytes) return false;
     this.#leftBytes -= bytes;
     return true;
-  }
-
-  /** Whether {@link take} would succeed. */
-  has(bytes: number): boolean {
-    return bytes <= this.#leftBytes;
   }
 
   give(bytes: number): void {

@@ -19,7 +19,7 @@ import {
   joinBytes,
   NetworkError,
 } from "../../world/mod.ts";
-import { type Holder, type MemoryPool, type Reservation, UnavailableError } from "../common/mod.ts";
+import { type Claimant, type Holder, UnavailableError } from "../common/mod.ts";
 import type { UserQuotas } from "../quotas/mod.ts";
 
 /** Maximum size of one socket write, in bytes. A client must complete one write between two stall checks. */
@@ -51,10 +51,12 @@ export class ClientConnection implements Connection {
   readonly remote: string;
   /** Number of completed writes. */
   writes = 0;
-  /** Bytes reserved for this client across all pools. */
+  /** Bytes of the session's buffers that reservations cover, across all pools. */
   reservedBytes = 0;
   /** Whether the session calls {@link awaitQuota} before each request. If so, reads after a response aren't throttled. */
   isThrottledBySession = false;
+  /** Whether the node has stopped reading a request, because it has no memory for the remainder. */
+  isAwaitingMemory = false;
   readonly #connection: Connection;
   readonly #quota: ConnectionQuota | null;
   /** Bytes that were pushed back by {@link unread}. */
@@ -76,7 +78,8 @@ export class ClientConnection implements Connection {
   #writeSinceMs = 0;
   /** Time since which the next request chunk is expected, or `null` if none is expected. */
   #readSinceMs: number | null = null;
-  /** Aborts pending memory reservations when the connection closes. */
+  /** Time at which the node last stopped expecting a chunk. */
+  #readUntilMs = -Infinity;
   #closing: AbortController | null = null;
 
   constructor(connection: Connection, quota: ConnectionQuota | null = null) {
@@ -150,35 +153,41 @@ export class ClientConnection implements Connection {
     return this.#quota?.user() ?? null;
   }
 
-  /**
-   * Waits for memory on behalf of this client.
-   *
-   * @throws {UnavailableError} after `timeoutMs`, or when the connection is closed.
-   */
-  reserve(pool: MemoryPool, bytes: number, timeoutMs: number): Promise<Reservation> {
-    if (this.#isClosed) return Promise.reject(CLOSED);
-    const { signal } = this.#closing ??= new AbortController();
-    return pool.reserve(bytes, { owner: this.user, holder: this.holder(), signal, timeoutMs });
+  /** Aborts with an `UnavailableError` when the connection closes. Every wait for memory uses it. */
+  get closed(): AbortSignal {
+    this.#closing ??= new AbortController();
+    if (this.#isClosed) this.#closing.abort(CLOSED);
+    return this.#closing.signal;
   }
 
-  /** Returns a `Holder` for one reservation, through which the pool detects stalls and evicts this client. */
-  holder(): Holder {
+  /** Returns this client as the requester of one reservation. For `copies`, see {@link holder}. */
+  claimant(trafficClass: number, copies = 1): Claimant {
+    return { owner: this.user, trafficClass, holder: this.holder(copies) };
+  }
+
+  /**
+   * Returns a `Holder`, through which a pool detects stalls and evicts this client.
+   *
+   * @param copies How many times the session's buffers contain the reserved bytes.
+   */
+  holder(copies = 1): Holder {
     return {
       stalledMs: (heldMs) => {
         const sinceMs = this.isWriting ? this.#writeSinceMs : this.#readSinceMs;
-        if (sinceMs === null) return heldMs - HANDLING_MS_MAX;
-        return this.#nowMs() - sinceMs;
+        if (sinceMs !== null) return this.#nowMs() - sinceMs;
+        return Math.min(heldMs, this.#nowMs() - this.#readUntilMs) - HANDLING_MS_MAX;
       },
       evict: () => {
         if (!this.#isClosed) this.#quota?.onEvicted?.();
         this.close();
       },
-      onResized: (changeBytes) => this.reservedBytes += changeBytes,
+      onResized: (changeBytes) => this.reservedBytes += copies * changeBytes,
     };
   }
 
   /** Starts or stops the stall timer for the next chunk of a request that has reserved memory. */
   expectChunk(isExpected: boolean): void {
+    if (!isExpected && this.#readSinceMs !== null) this.#readUntilMs = this.#nowMs();
     this.#readSinceMs = isExpected ? this.#nowMs() : null;
   }
 
@@ -186,9 +195,9 @@ export class ClientConnection implements Connection {
     return this.#quota?.clock.nowMs() ?? 0;
   }
 
-  /** Whether the client is being throttled. */
+  /** Whether the node is delaying the client, for its quota or for memory. */
   get isDelayed(): boolean {
-    return this.#wake !== null;
+    return this.#wake !== null || this.isAwaitingMemory;
   }
 
   /** Returns the throttle time of the next request after a response of `responseBytes`, in milliseconds. */

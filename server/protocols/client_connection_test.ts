@@ -85,7 +85,7 @@ Deno.test("ClientConnection is evicted for another user if a throttled lookup ho
   quotas.lookupWaitMs = () => 60_000;
   const socket = { ...connectedEnds()[0], close: () => {} };
   const connection = new ClientConnection(socket, { clock, quotas, user: () => "in debt" });
-  const { release } = await connection.reserve(pool, 80, 1000);
+  const { release } = pool.charge(80, connection.claimant(0));
   connection.awaitLookup(80)!.then(release);
   await clock.runFor(30_000);
   assert.equal(pool.usedBytes, 80);
@@ -105,7 +105,7 @@ Deno.test("ClientConnection is evicted for another user if it stops reading, but
       user: () => "slow",
       onEvicted: () => wasEvicted = true,
     });
-    await connection.reserve(pool, 80, 1000);
+    pool.charge(80, connection.claimant(0));
     connection.write(new Uint8Array(8 * WRITE_CHUNK_BYTES));
     await clock.settle(assert.rejects(pool.reserve(70, { owner: "other", timeoutMs: 5000 })));
     return wasEvicted;

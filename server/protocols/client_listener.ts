@@ -25,6 +25,7 @@ import {
   isBug,
   type MemoryBudget,
   type RequestBugs,
+  type Reservation,
   UnavailableError,
   wireMessage,
   withLimit,
@@ -57,6 +58,10 @@ export const LOGIN_TIMEOUT_MS = 10_000;
 const UNAUTHENTICATED_MAX = 1024;
 /** Interval of the check for revoked logins and excess buffer memory, in milliseconds. */
 export const CHECK_MS = 250;
+/** Fraction of the `connections` budget that new responses may add before buffer memory is checked early. */
+const UNCHECKED_FRACTION_MAX = 1 / 8;
+/** The account of all session buffers in the `connections` pool. Waiting requests use traffic class 0. */
+const BUFFERS = { owner: null, trafficClass: 1 };
 /** Minimum interval between identical log lines about one host, in milliseconds. */
 const REPEATED_LINE_MS = 60_000;
 /** Maximum number of such lines per interval, across all hosts. */
@@ -64,6 +69,9 @@ const REPEATED_LINES_MAX = 20;
 
 const EVICTED = "the client stalled while holding request memory that other clients needed: " +
   "check the client's network, or raise --memory";
+const BUFFERS_FULL =
+  "incomplete requests and unread responses fill this node's connection buffers: " +
+  "retry later, or raise --memory";
 
 /** Dependencies of {@link ClientListener}. */
 export interface ClientListenerDeps {
@@ -107,6 +115,10 @@ export class ClientListener {
   readonly #connectionsMax: number;
   readonly #sessions: Map<DetectedSession, ServedSession> = new Map();
   readonly #unauthenticated = new PendingConnections(UNAUTHENTICATED_MAX);
+  /** The session buffers that no other pool covers, as of the last check. */
+  readonly #buffers: Reservation;
+  /** Unreserved response bytes since the last check. */
+  #uncheckedBytes = 0;
   #sweepTimer: Timer | null = null;
   #checkTimer: Timer | null = null;
   #isClosed = false;
@@ -122,16 +134,18 @@ export class ClientListener {
     const { memory } = deps, bufferBytes = memory.bytesOf("connections");
     const budgetedMax = Math.floor(IDLE_FRACTION_MAX * bufferBytes / IDLE_SESSION_BYTES_MAX);
     this.#connectionsMax = Math.min(CLIENT_CONNECTIONS_MAX, budgetedMax);
-    memory.observe("connections", () => this.#unreservedBytes());
-    memory.observe("responses", () => this.#budgets.responses.usedBytes);
+    this.#buffers = memory.pool("connections").charge(0, BUFFERS);
     this.#budgets = {
       memory,
       reads: new BufferBudget(bufferBytes - this.#connectionsMax * IDLE_SESSION_BYTES_MAX),
-      responses: new BufferBudget(memory.bytesOf("responses")),
+      responses: memory.pool("responses"),
       largeMessages: memory.pool("largeMessages"),
       largeRequests: memory.pool("largeRequests"),
       partitionCount: deps.partitionCount,
-      onOverBudget: () => this.#limitBuffers(),
+      onUnreserved: (bytes) => {
+        this.#uncheckedBytes += bytes;
+        if (this.#uncheckedBytes > UNCHECKED_FRACTION_MAX * bufferBytes) this.#limitBuffers();
+      },
       scheduler: deps.clock.scheduler,
       reports: new SharedReports(deps.clock),
       startGate: this.startGate,
@@ -392,37 +406,43 @@ export class ClientListener {
           { isTimeout: true },
         );
       }
-      served.progress = progress;
+      // After a delay by the node, the client gets a full interval.
+      served.progress = isDelayed ? -1 : progress;
     });
   }
 
-  /** Returns the bytes in session buffers that no other memory pool accounts for. */
-  #unreservedBytes(): number {
-    const { memory, responses } = this.#budgets, state = memory.pool("requestState");
-    let bytes = Math.max(0, state.usedBytes - state.capacityBytes);
-    // A reservation covers only its own client. A request counts twice: in the read buffer and in the pending append.
-    for (const [{ bufferedBytes }, { connection }] of this.#sessions) {
-      bytes += Math.max(0, bufferedBytes - 2 * connection.reservedBytes);
-    }
-    return Math.max(0, bytes - responses.usedBytes);
-  }
-
-  /** Enforces the buffer limit as a last resort, by closing the largest sessions of the users that hold the most. */
+  /** Measures the buffers. As a last resort, closes the largest sessions of the users that hold the most. */
   #limitBuffers(): void {
-    let excessBytes = this.#unreservedBytes() - this.#deps.memory.bytesOf("connections");
+    const { memory } = this.#deps, state = memory.pool("requestState");
+    const overdraftBytes = Math.max(0, state.usedBytes - state.capacityBytes);
+    let bytes = overdraftBytes;
+    for (const [session, served] of this.#sessions) bytes += unreservedBytesOf(session, served);
+    this.#uncheckedBytes = 0;
+    this.#buffers.resize(bytes);
+    let excessBytes = bytes - memory.bytesOf("connections");
     if (excessBytes <= 0) return;
+    // Spare the sessions whose buffers are reserved, unless those reservations are the main cause.
+    const sizeOf = (session: DetectedSession, served: ServedSession) =>
+      2 * overdraftBytes > bytes ? session.bufferedBytes : unreservedBytesOf(session, served);
     const byUser = new Map<string | null, number>();
-    for (const [{ bufferedBytes }, { connection: { user } }] of this.#sessions) {
-      byUser.set(user, (byUser.get(user) ?? 0) + bufferedBytes);
+    for (const [session, served] of this.#sessions) {
+      const { user } = served.connection;
+      byUser.set(user, (byUser.get(user) ?? 0) + sizeOf(session, served));
     }
     const userBytes = ({ connection }: ServedSession) => byUser.get(connection.user)!;
-    const largest = [...this.#sessions].sort(([a, servedA], [b, servedB]) =>
-      userBytes(servedB) - userBytes(servedA) || b.bufferedBytes - a.bufferedBytes
+    const largest = [...this.#sessions].sort((a, b) =>
+      userBytes(b[1]) - userBytes(a[1]) || sizeOf(...b) - sizeOf(...a)
     );
-    this.#forEachSession((session) => {
+    this.#forEachSession((session, served) => {
       if (excessBytes <= 0) return;
-      excessBytes -= session.bufferedBytes;
-      session.end("too many bytes of incomplete frames are buffered on this node: retry later");
+      excessBytes -= sizeOf(session, served);
+      this.#onBroken(served.connection, new DisconnectError(BUFFERS_FULL));
+      session.end(BUFFERS_FULL);
     }, largest);
   }
+}
+
+/** Returns the bytes in a session's buffers that its own reservations don't cover. */
+function unreservedBytesOf(session: DetectedSession, { connection }: ServedSession): number {
+  return Math.max(0, session.bufferedBytes - connection.reservedBytes);
 }

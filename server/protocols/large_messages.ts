@@ -10,6 +10,7 @@ import {
   READ_BYTES_MAX,
   REQUEST_TIMEOUT_MS,
   type Reservation,
+  sizeClassOf,
 } from "../common/mod.ts";
 import type { Entries } from "../replication/mod.ts";
 import type { ClientConnection } from "./client_connection.ts";
@@ -30,10 +31,13 @@ export interface LargeRead<Result> {
 export class LargeMessages {
   readonly #pool: MemoryPool;
   readonly #connection: ClientConnection;
+  readonly #onWait: () => void;
   /** Size of the last result if it was large, else 0. It is the estimate for the next result. */
   #lastBytes = 0;
 
-  constructor(pool: MemoryPool, connection: ClientConnection) {
+  /** @param onWait Called before each wait for memory. */
+  constructor(pool: MemoryPool, connection: ClientConnection, onWait: () => void = () => {}) {
+    this.#onWait = onWait;
     this.#pool = pool;
     this.#connection = connection;
   }
@@ -71,7 +75,7 @@ export class LargeMessages {
 
   /** Returns `null` if the caller would have to wait. */
   tryReserve(bytes: number): Reservation | null {
-    return this.#pool.tryReserve(bytes, this.#connection.user, this.#connection.holder());
+    return this.#pool.tryReserve(bytes, this.#connection.claimant(sizeClassOf(bytes)));
   }
 
   /**
@@ -84,12 +88,18 @@ export class LargeMessages {
     bytes: number,
   ): Promise<{ result: Result; reservation: Reservation | null }> {
     for (let neededBytes = bytes;;) {
-      const held = await this.#connection.reserve(this.#pool, neededBytes, large.timeoutMs);
+      const held = this.tryReserve(neededBytes) ?? await this.#wait(neededBytes, large.timeoutMs);
       // A separate function, so that a discarded result isn't retained during the next wait.
       const outcome = await this.#readWith(large, held);
       if (typeof outcome !== "number") return outcome;
       neededBytes = outcome;
     }
+  }
+
+  #wait(bytes: number, timeoutMs: number): Promise<Reservation> {
+    this.#onWait();
+    const claimant = this.#connection.claimant(sizeClassOf(bytes));
+    return this.#pool.reserve(bytes, { ...claimant, signal: this.#connection.closed, timeoutMs });
   }
 
   /** Reads with a reservation. If the result doesn't fit, discards it and returns its size. */

@@ -54,7 +54,7 @@ Deno.test("LargeMessages.read() times out waiting for memory and unblocks the ne
   const pool = new MemoryPool(2 * LONG_BYTES, clock);
   const read = (lengthBytes: number) => (): Promise<Entries> =>
     Promise.resolve({ bytes: new Uint8Array(lengthBytes), count: 1 });
-  const other = pool.charge(1.6 * LONG_BYTES, "other");
+  const other = pool.charge(1.6 * LONG_BYTES, { owner: "other" });
   const session = new LargeMessages(pool, idleConnection());
   const failed = assert.rejects(session.read(read(2 * LONG_BYTES)), UnavailableError);
   await clock.runFor(REQUEST_TIMEOUT_MS / 2);

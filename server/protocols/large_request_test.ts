@@ -9,7 +9,14 @@ const POOL_BYTES = 1e8;
 // With a real clock, a slow host would exhaust the scheduler's time slice, and `begin()` would yield.
 const clientWith = (largeRequests: MemoryPool, connection = idleConnection()) => ({
   budgets: testBudgets(new SimClock(), { largeRequests }),
+  clock: new SimClock(),
   connection,
+});
+/** A request whose next read may complete it. */
+const whole = (bytes: number) => ({
+  pendingBytes: bytes,
+  bufferedBytes: 0,
+  nextBufferBytes: bytes,
 });
 
 Deno.test("LargeRequest waits until other large requests are handled, but doesn't block small ones", async () => {
@@ -18,12 +25,12 @@ Deno.test("LargeRequest waits until other large requests are handled, but doesn'
     new LargeRequest(clientWith(pool)),
     new LargeRequest(clientWith(pool)),
   ];
-  await first.begin(2 * POOL_BYTES, 0);
-  assert.equal(first.begin(2 * POOL_BYTES, 0), undefined, "its memory is already reserved");
-  assert.equal(second.begin(1000, 0), undefined);
+  await first.begin(whole(2 * POOL_BYTES));
+  assert.equal(first.begin(whole(2 * POOL_BYTES)), undefined, "its memory is already reserved");
+  assert.equal(second.begin(whole(1000)), undefined);
   assert.equal(second.detachReservation(), null);
   let isIn = false;
-  const waiting = second.begin(2e6, 0)!.then(() => isIn = true);
+  const waiting = second.begin(whole(2e6))!.then(() => isIn = true);
   const onHandled = first.detachReservation()!;
   await new Promise((resolve) => setTimeout(resolve));
   assert.ok(!isIn, "the first one has arrived, and isn't handled yet");
@@ -38,9 +45,9 @@ Deno.test("LargeRequest reserves no memory while its user is over quota", async 
   const quota = Promise.withResolvers<void>();
   const throttled = Object.assign(idleConnection(), { awaitQuota: () => quota.promise });
   const limited = new LargeRequest(clientWith(pool, throttled));
-  const begun = limited.begin(POOL_BYTES, 0);
+  const begun = limited.begin(whole(POOL_BYTES));
   const other = new LargeRequest(clientWith(pool));
-  await other.begin(POOL_BYTES, 0);
+  await other.begin(whole(POOL_BYTES));
   quota.resolve();
   other.detachReservation()!();
   await begun;
@@ -49,9 +56,13 @@ Deno.test("LargeRequest reserves no memory while its user is over quota", async 
 
 Deno.test("LargeRequest limits the number of reads per event loop turn", async () => {
   const clock = new SimClock();
-  const request = new LargeRequest({ budgets: testBudgets(clock), connection: idleConnection() });
-  await request.begin(2e6, 0);
-  const reads = Array.from({ length: 10 }, () => request.begin(2e6, 0));
+  const request = new LargeRequest({
+    budgets: testBudgets(clock),
+    clock,
+    connection: idleConnection(),
+  });
+  await request.begin(whole(2e6));
+  const reads = Array.from({ length: 10 }, () => request.begin(whole(2e6)));
   assert.equal(reads.filter((read) => read === undefined).length, 3);
   await clock.settle(Promise.all(reads));
 });

@@ -14,5 +14,6 @@ export * from "./client_listener.ts";
 export * from "./connection_guard.ts";
 export * from "./large_messages.ts";
 export * from "./large_request.ts";
+export * from "./response_memory.ts";
 export * from "./session.ts";
 export * from "./start_gate.ts";

@@ -63,13 +63,13 @@ export interface Session {
 export interface SessionBudgets {
   memory: MemoryBudget;
   reads: BufferBudget;
-  responses: BufferBudget;
+  responses: MemoryPool;
   largeMessages: MemoryPool;
   largeRequests: MemoryPool;
   /** Returns the number of partitions in a topic, or in the cluster if `topic` is `null`. */
   partitionCount: (topic: string | null) => number;
-  /** Call it when unsent responses exceed their memory budget. The listener may then disconnect clients. */
-  onOverBudget: () => void;
+  /** Reports response bytes that no pool had room for. The listener may then disconnect clients that don't read. */
+  onUnreserved: (bytes: number) => void;
   scheduler: Scheduler;
   /** Serializes status reports to JSON, once for all concurrent requests. */
   reports: SharedReports;

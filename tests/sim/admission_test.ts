@@ -91,7 +91,7 @@ Deno.test("A large queue message stays leased if the attempt to return it is rej
     return Promise.reject(new UnavailableError("refused"));
   };
   const broker = overlay(node.broker, { queues: overlay(node.broker.queues, { giveBack }) });
-  const other = pool.charge(pool.capacityBytes, "other");
+  const other = pool.charge(pool.capacityBytes, { owner: "other" });
   const taken = admission.broker(broker).queues.take({
     queue: "q",
     topics: [{ topic: "busy", partitions: null }],
@@ -134,7 +134,7 @@ Deno.test("A node rejects queues whose partitions exceed its memory, even if the
 Deno.test("Memory reservations of some clients do not mask the buffers of other clients", async () => {
   const small = await SmallNode.start(1), { clock, node } = small;
   const { memory } = node.inspect(), frameBytes = 120_000;
-  const other = memory.pool("largeRequests").charge(16e6, "other");
+  const other = memory.pool("largeRequests").charge(16e6, { owner: "other" });
   // An incomplete frame of the text protocol, too small to need a reservation.
   const frame = new Uint8Array(frameBytes);
   new DataView(frame.buffer).setUint32(0, frameBytes, true);

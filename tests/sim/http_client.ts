@@ -48,9 +48,16 @@ export async function sendHttp(
   cluster: Cluster,
   request: HttpRequest,
   host = "n1",
+): ReturnType<typeof sendHttpOn> {
+  return await sendHttpOn(await connectTo(cluster, host), request);
+}
+
+/** Like {@link sendHttp}, on a connection that it then closes. */
+export async function sendHttpOn(
+  connection: Connection,
+  request: HttpRequest,
   // deno-lint-ignore no-explicit-any -- as from JSON.parse(); the tests assert its shape
 ): Promise<{ status: number; json: any; head: string }> {
-  const connection = await connectTo(cluster, host);
   const headers = { ...request.headers, connection: "close" };
   await connection.write(encodeHttpRequest({ ...request, headers }));
   const into = new Uint8Array(4096), decoder = new TextDecoder();

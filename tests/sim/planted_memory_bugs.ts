@@ -8,6 +8,7 @@ import type { Edit, PlantedBug } from "./planted_bugs.ts";
 
 const ADMISSION = "server/protocols/admission.ts";
 const ADMISSION_TEST = "tests/sim/admission_test.ts";
+const TIGHT_TEST = "tests/sim/tight_memory_test.ts";
 const HANG_UP_TEST: [string, string] = ["tests/sim/storage_quota_test.ts", "client disconnects"];
 
 function tested(rule: string, [file, filter]: [string, string], edit: Edit): PlantedBug {
@@ -33,6 +34,34 @@ export const PLANTED_MEMORY_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "void queues.giveBack(request, acquired)",
     to: "void acquired",
   }),
+  joinKeepsEstimate: tested(
+    "Y6: a waiting JoinGroup holds nothing that the other members need",
+    [TIGHT_TEST, "Every request"],
+    {
+      file: "server/protocols/kafka/kafka_session.ts",
+      from: "onCharged: () => memory.onCharged()",
+      to: "onCharged: () => {}",
+    },
+  ),
+  longPollKeepsEstimate: tested(
+    "Y6: a long poll holds no working memory",
+    [TIGHT_TEST, "Idle long polls"],
+    { file: ADMISSION, from: "    this.onCharged();\n", to: "" },
+  ),
+  uploadReservesAhead: tested(
+    "Y7: a request reserves memory as its bytes arrive",
+    [TIGHT_TEST, "Slow uploads"],
+    {
+      file: "server/protocols/large_request.ts",
+      from: "Math.min(claimBytes, aheadBytes)",
+      to: "claimBytes",
+    },
+  ),
+  slowReaderGetsFullResponse: tested(
+    "Y7: a slow client gets small responses",
+    [TIGHT_TEST, "Slow consumers"],
+    { file: "server/protocols/response_memory.ts", from: ", this.#window.bytes)", to: ")" },
+  ),
   hangUpFreesBody: tested(
     "Y5: a disconnect doesn't free a running request's memory",
     HANG_UP_TEST,

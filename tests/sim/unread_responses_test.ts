@@ -126,7 +126,7 @@ function* requestsOf(
  */
 async function waitsForState(small: SmallNode, { name, requests }: Requests): Promise<boolean> {
   const { clock, node } = small, { memory } = node.inspect(), pool = memory.pool("requestState");
-  const others = pool.charge(pool.capacityBytes, "others");
+  const others = pool.charge(pool.capacityBytes, { owner: "others" });
   const client = await clock.settle(connectTo(small, "n1"));
   send(client, [requests[0]!]).catch(() => {});
   await clock.runFor(100);

@@ -42,7 +42,7 @@ export async function withDeadLetterMemory<T>(
       const neededBytes = COPIES_PER_MESSAGE * readBytes;
       if (neededBytes <= reservation.bytes) return;
       if (pool.usedBytes > reservation.bytes || pool.waiting > 0) {
-        const more = pool.tryReserve(neededBytes - reservation.bytes, quotaOwner);
+        const more = pool.tryReserve(neededBytes - reservation.bytes, { owner: quotaOwner });
         if (more === null) throw new StepTooLargeError(neededBytes);
         reservation.resize(neededBytes);
         more.release();

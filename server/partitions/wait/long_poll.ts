@@ -44,9 +44,18 @@ export interface PollResult {
   readonly release?: (() => void) | undefined;
 }
 
+/** The memory of a request that alternates between reading and waiting. */
+export interface PollMemory {
+  /** Releases the working memory before a wait of `waitMs`. Returns false if the request must not wait. */
+  suspend(waitMs: number): boolean;
+  /** Reserves the working memory again. Returns `undefined` if that needs no wait. */
+  resume(): Promise<void> | undefined;
+}
+
 /** Options for {@link longPoll}. */
 export interface PollOptions {
   readonly clock: Clock;
+  readonly memory: PollMemory;
   /** Maximum total wait, in milliseconds. */
   readonly waitMs: number;
   /** Starts a wait for new data. */
@@ -57,10 +66,10 @@ export interface PollOptions {
   readonly shouldStop: () => boolean;
 }
 
-/** Polls until satisfied or timed out, and returns the last result. No memory is reserved while it waits. */
+/** Polls until satisfied or timed out, and returns the last result. It holds no working memory while it waits. */
 export async function longPoll<Result extends PollResult>(
   poll: () => Promise<Result>,
-  { clock, startWait, shouldStop, wait, waitMs }: PollOptions,
+  { clock, memory, startWait, shouldStop, wait, waitMs }: PollOptions,
 ): Promise<Result> {
   let deadlineMs = clock.nowMs() + waitMs;
   /** Time at which data was first found. */
@@ -69,6 +78,7 @@ export async function longPoll<Result extends PollResult>(
     const result = await poll();
     const nowMs = clock.nowMs();
     if (result.isSatisfied || nowMs >= deadlineMs || shouldStop()) return result;
+    if (!memory.suspend(deadlineMs - nowMs)) return result;
     result.release?.();
     // A wait may end without new data, for example on a leader change.
     if (result.hasData || rounds > 0) {
@@ -80,6 +90,8 @@ export async function longPoll<Result extends PollResult>(
     const next = startWait(result.targets, Math.max(0, deadlineMs - clock.nowMs()));
     await wait(next);
     if (next.isLast) deadlineMs = -Infinity;
+    const resuming = memory.resume();
+    if (resuming !== undefined) await resuming;
   }
 }
 

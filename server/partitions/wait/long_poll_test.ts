@@ -15,6 +15,7 @@ async function poll(found: number[], { overAfter = Infinity } = {}) {
   };
   const polled = longPoll(look, {
     clock,
+    memory: { suspend: () => true, resume: () => undefined },
     waitMs: 100,
     startWait: () => ({ done: Promise.resolve(), cancel: () => {} }),
     wait: (dataWait) => {

@@ -20,7 +20,6 @@ import { longPoll } from "../../partitions/mod.ts";
 import { DELIVER_AFTER } from "../../features/queues/mod.ts";
 import { checkBatchSize, validateHeaders } from "./appends.ts";
 import type { HttpDeps } from "./open_http.ts";
-import { ReadReservation } from "./read_reservation.ts";
 import { BYTES_TYPE } from "./request_body.ts";
 import { BINARY_CONTENT, jsonOf, type Route, route } from "./routes.ts";
 import {
@@ -105,11 +104,10 @@ export const BATCH_ROUTES: readonly Route[] = [
     const partition = await broker.partitions.onlyOf(partitionIn(topic, query.partition));
     const { offset, waitMs } = query;
     let { topicId = null } = query;
-    const reservation = new ReadReservation(client, closed);
+    const { responses } = session.admission;
     const poll = async () => {
-      const maxBytes = reservation.reserve(query.maxBytes);
+      const maxBytes = responses.reserve(query.maxBytes);
       const found = await readBatches(broker, { ...deps, maxBytes, offset, partition, topicId });
-      reservation.shrink(found.bytes.length);
       // ⛔ Pin the topic id, so that after a wait the offset doesn't apply to a recreated topic of the same name.
       ({ topicId } = found);
       const isSatisfied = found.nextOffset > offset;
@@ -117,6 +115,7 @@ export const BATCH_ROUTES: readonly Route[] = [
     };
     const { bytes, nextOffset } = await longPoll(poll, {
       clock,
+      memory: session.admission,
       waitMs,
       startWait: (targets, leftMs) => broker.growth(targets, leftMs),
       wait: (dataWait) => untilAborted(stopSignals, dataWait.done).then(() => dataWait.cancel()),

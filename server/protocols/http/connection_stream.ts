@@ -9,9 +9,9 @@ import { hostOf, joinBytes, type Scheduler } from "../../../world/mod.ts";
 import type { AcceptedClient, ClientConnection, ConnectionGuard } from "../mod.ts";
 
 /** Initial read size, in bytes. An idle connection holds one such buffer. */
-const READ_BYTES_MIN = 4 * 1024;
+const CHUNK_BYTES_MIN = 4 * 1024;
 /** Maximum read size, in bytes. The size doubles while reads fill the buffer. */
-const READ_BYTES_MAX = 64 * 1024;
+export const CHUNK_BYTES_MAX: number = 64 * 1024;
 
 /** Maximum size of a response whose chunks are copied into one write, in bytes. */
 const JOINED_BYTES_MAX = 128 * 1024;
@@ -35,10 +35,10 @@ export class ConnectionStream extends Duplex {
   readonly #connection: ClientConnection;
   readonly #guard: ConnectionGuard;
   readonly #scheduler: Scheduler;
-  #readBytes = READ_BYTES_MIN;
+  #readBytes = CHUNK_BYTES_MIN;
 
   constructor({ budgets, connection, guard }: AcceptedClient) {
-    super({ allowHalfOpen: true, highWaterMark: READ_BYTES_MAX });
+    super({ allowHalfOpen: true, highWaterMark: CHUNK_BYTES_MAX });
     this.#connection = connection;
     this.#guard = guard;
     this.#scheduler = budgets.scheduler;
@@ -57,13 +57,13 @@ export class ConnectionStream extends Duplex {
     this.#connection.read(into).then(async (count) => {
       // One read can contain many requests, so yield if this turn's time is used up.
       if (this.#scheduler.isTimeUp) {
-        await this.#scheduler.next((count ?? 0) < READ_BYTES_MIN ? "short" : "request");
+        await this.#scheduler.next((count ?? 0) < CHUNK_BYTES_MIN ? "short" : "request");
       }
       this.isReading = false;
       this.reads++;
       if (count === null) return this.push(null);
       const isFull = count === into.length;
-      this.#readBytes = isFull ? Math.min(2 * into.length, READ_BYTES_MAX) : READ_BYTES_MIN;
+      this.#readBytes = isFull ? Math.min(2 * into.length, CHUNK_BYTES_MAX) : CHUNK_BYTES_MIN;
       this.push(into.subarray(0, count));
     }).catch((error) => {
       this.#guard.reportIfBug(error);

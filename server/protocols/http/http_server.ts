@@ -132,7 +132,8 @@ export class HttpServer implements SessionServer {
     const bytes = await response.bytes();
     const chunks = largeValues.isEmpty ? [bytes] : await largeValues.expand(bytes);
     const lengthBytes = chunks.reduce((sum, { length }) => sum + length, 0);
-    guard.detach(closed.then(session.admission.respond(lengthBytes)));
+    const reservation = session.admission.respond(lengthBytes);
+    if (reservation !== null) guard.detach(closed.then(reservation.release));
     // A trailing newline makes the output readable in a terminal.
     const end = response.headers.get("content-type") === "application/json" ? "\n" : "";
     outgoing.setHeader("content-length", lengthBytes + end.length);
@@ -160,6 +161,7 @@ async function sendEvents(
   for await (const event of events) {
     const chunks = largeValues.isEmpty ? [event] : await largeValues.expand(event);
     if (outgoing.destroyed) return;
+    admission.responses.countSent(event.length);
     const hasCapacity = chunks.map((chunk) => outgoing.write(chunk)).at(-1);
     if (!hasCapacity) await new Promise<void>((resolve) => onDrained = resolve);
     admission.releaseMessage();

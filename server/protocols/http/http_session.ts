@@ -169,6 +169,8 @@ export class HttpSession implements Session {
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#responded = promise;
     await previousResponse;
+    const backoff = this.admission.backoff();
+    if (backoff !== undefined) await backoff;
     const { scheduler } = this.client.budgets;
     // Don't schedule the requests of a closed connection. Thousands could wait in a scheduler lane and hold memory.
     if (!this.stream.destroyed && scheduler.isTimeUp) await scheduler.nextAfter(this.#open.size);

@@ -19,11 +19,10 @@ import { producedBatch } from "../../../tests/helpers/records/mod.ts";
 import { type DataWait, WatermarkWait } from "../../partitions/mod.ts";
 import { MemoryBroker } from "../../../tests/helpers/kafka/mod.ts";
 import type { Access } from "../../auth/mod.ts";
-import { BufferBudget, ClientConnection, type OpenSession, type Session } from "../mod.ts";
+import { ClientConnection, type OpenSession, type Session } from "../mod.ts";
 import { testAccess, testBudgets, testGuard } from "../../../tests/helpers/protocols/mod.ts";
 import { PIPELINED_MAX } from "./http_session.ts";
 import { openHttp } from "./mod.ts";
-import { UNRESERVED_READ_BYTES } from "./read_reservation.ts";
 
 const ENCODER = new TextEncoder();
 const FRAME_BYTES_MAX = 100_000;
@@ -42,7 +41,7 @@ class TestClient {
   /** One user's fair share fits three messages of 2 MB. */
   readonly #largeMessages: MemoryPool;
   /** The node's response budget. It is exhausted unless a test adds to it. */
-  readonly responses: BufferBudget;
+  readonly responses: MemoryPool;
   #received = "";
 
   /**
@@ -61,7 +60,7 @@ class TestClient {
     this.served = served;
     const { clock } = this;
     this.#largeMessages = other === undefined ? new MemoryPool(9e6, clock) : other.#largeMessages;
-    this.responses = other?.responses ?? new BufferBudget(0);
+    this.responses = other?.responses ?? new MemoryPool(6 * READ_BYTES_MAX, clock);
     const memory = this.memory = other?.memory ?? new MemoryBroker();
     const broker = fake<Broker>(Object.assign(memory, {
       partitions: {
@@ -384,7 +383,7 @@ Deno.test("HttpSession reserves memory before reading a large body, and releases
   const pool = new MemoryPool(5e6, new RealClock());
   const connect = () => new TestClient({}, undefined, pool);
   const [first, second, leaving] = [connect(), connect(), connect()];
-  const text = "x".repeat(2e6);
+  const text = "x".repeat(2.2e6); // in the size class of a chunked body
   await first.send(`${POST}Content-Length: ${text.length + 1}\n\n${text}`);
   await until(() => first.session.bufferedBytes > text.length);
   const chunk = `${text.length.toString(16)}\n${text}\n`;
@@ -627,8 +626,7 @@ for (const route of ["batches?offset=0&waitMs=60000", "messages/live?offset=0"])
   Deno.test(`Concurrent tails of ${route} stay within the response budget, and reserve nothing while idle`, async () => {
     const first = new TestClient(), { memory, responses } = first;
     const others = Array.from({ length: 4 }, () => new TestClient({}, undefined, undefined, first));
-    const clients = [first, ...others], budgetBytes = 2 * READ_BYTES_MAX;
-    responses.give(budgetBytes);
+    const clients = [first, ...others];
     await memory.describeTopic("logs", { create: true });
     const fetch = memory.fetch.bind(memory), growth = memory.growth.bind(memory);
     const limits: number[] = [], disk = Promise.withResolvers<void>();
@@ -643,18 +641,17 @@ for (const route of ["batches?offset=0&waitMs=60000", "messages/live?offset=0"])
       await client.send(`GET /v1/topics/logs/${route} HTTP/1.1\nHost: localhost\n\n`);
     }
     await until(() => limits.length === clients.length);
-    assert.equal(limits.filter((bytes) => bytes > UNRESERVED_READ_BYTES).length, 2);
+    assert.equal(limits.filter((bytes) => bytes === READ_BYTES_MAX).length, 2);
     disk.resolve();
     await until(() => waits === clients.length);
-    assert.ok(responses.has(budgetBytes), "a waiting tail holds no reservation");
+    assert.equal(responses.usedBytes, 0, "a waiting tail holds no reservation");
     await memory.openAppends().append("logs", producedBatch({ values: ["hello"] }));
     for (const client of clients) {
       await client.until(/hello/);
       client.close();
       await client.ended;
     }
-    await until(() => responses.has(budgetBytes));
-    assert.ok(!responses.has(budgetBytes + 1), "each reservation is released once");
+    await until(() => responses.usedBytes === 0);
   });
 }
 

@@ -7,7 +7,7 @@
 import { z } from "@hono/zod-openapi";
 import type { KeyLookupResult, TableRow } from "../../features/compaction/key_lookup/mod.ts";
 import { Message, messageJson } from "./message_json.ts";
-import { reservePageBytes } from "./messages.ts";
+import { PAGE_BYTES_MAX } from "./messages.ts";
 import { HttpError, invalidRequest } from "./problems.ts";
 import { jsonOf, type Route, route } from "./routes.ts";
 import { count, integer, TopicPath } from "./schemas.ts";
@@ -55,12 +55,12 @@ export const KEY_ROUTES: readonly Route[] = [
       search: z.string().max(200).default("").describe("A substring of the key"),
     }),
     response: jsonOf(KeyPage, "Messages sorted by key bytes"),
-  }, async ({ broker, closed, largeValues, params, query: { after, limit, search }, session }) => {
+  }, async ({ broker, largeValues, params, query: { after, limit, search }, session }) => {
     const page = await broker.tables.page(params.topic, {
       search: ENCODER.encode(search),
       after: after === undefined ? null : decode("after", after),
       count: limit,
-      bytesMax: reservePageBytes(session.client, closed),
+      bytesMax: session.admission.responses.reserve(PAGE_BYTES_MAX),
     });
     const messages = page.rows.map((row) => messageJson(row.partition, row.message, largeValues));
     const next = page.next?.toBase64({ alphabet: "base64url" }) ?? null;

@@ -8,7 +8,6 @@ import { z } from "@hono/zod-openapi";
 import type { TopicDescription } from "../../broker/mod.ts";
 import type { Clock } from "../../../world/mod.ts";
 import { READ_BYTES_MAX } from "../../common/mod.ts";
-import type { AcceptedClient, BufferBudget } from "../mod.ts";
 import { appendDepsOf, appendLines, appendMessages } from "./appends.ts";
 import { liveEvents } from "./live.ts";
 import { MergedReader } from "./merged_reader.ts";
@@ -16,7 +15,6 @@ import { CONDITION, filterOf, type FilterQuery } from "./message_filter.ts";
 import { bytesOf, Message, messageOf, NewMessage } from "./message_json.ts";
 import { formatPageCursor, type Selection, startOf, type StartQuery } from "./page_cursor.ts";
 import { invalidRequest } from "./problems.ts";
-import { ReadReservation, UNRESERVED_READ_BYTES } from "./read_reservation.ts";
 import { JSON_TYPE, LINES_TYPE, mediaTypeOf } from "./request_body.ts";
 import { jsonOf, type Route, route, type RouteCall } from "./routes.ts";
 import { requireTopic } from "./topics.ts";
@@ -32,7 +30,7 @@ import {
 } from "./schemas.ts";
 
 /** Maximum size of a page's messages, in bytes. A single large message may exceed it. */
-const PAGE_BYTES_MAX = 4 * READ_BYTES_MAX;
+export const PAGE_BYTES_MAX: number = 4 * READ_BYTES_MAX;
 /** Maximum time that a request scans for messages that match its filter, in milliseconds. */
 const SCAN_MS_MAX = 1000;
 
@@ -124,8 +122,8 @@ export const MESSAGE_ROUTES: readonly Route[] = [
     query: MessagesQuery,
     response: jsonOf(MessagePage, "Messages in timestamp order"),
   }, async (call) => {
-    const { closed, query, session: { client } } = call;
-    const bytesMax = reservePageBytes(client, closed);
+    const { query, session: { admission, client } } = call;
+    const bytesMax = admission.responses.reserve(PAGE_BYTES_MAX);
     const { after, offset, time } = query;
     const isBackward = after === undefined && offset === undefined && time === undefined;
     const reading = await beginReading(call, { query, isBackward, aheadBytesMax: () => bytesMax });
@@ -147,15 +145,15 @@ export const MESSAGE_ROUTES: readonly Route[] = [
     },
   }, async (call) => {
     const { broker, closed, context, headers: { "last-event-id": lastId }, session } = call;
-    const reservation = new ReadReservation(session.client, closed);
+    const { responses } = session.admission;
     const { reader, selection: { isAllPartitions }, topic } = await beginReading(call, {
       query: { ...call.query, ...(lastId && { after: lastId }) },
       isBackward: false,
-      aheadBytesMax: () => reservation.reserve(READ_BYTES_MAX),
+      aheadBytesMax: () => responses.reserve(READ_BYTES_MAX),
     });
     const ended = AbortSignal.any([session.finishing, closed]);
     const { clock } = session.client;
-    const onIdle = () => reservation.shrink(0);
+    const onIdle = () => responses.shrink(0);
     const body = liveEvents({ broker, clock, ended, isAllPartitions, onIdle, reader, topic });
     // Disable nginx's response buffering, which would delay the events.
     const headers = { "content-type": "text/event-stream", "x-accel-buffering": "no" };
@@ -277,14 +275,4 @@ async function readPage(
     isEnd,
     scanned,
   };
-}
-
-/** Returns the current page size limit, in bytes. */
-export function pageBytes(budget: BufferBudget): number {
-  return budget.has(PAGE_BYTES_MAX) ? PAGE_BYTES_MAX : UNRESERVED_READ_BYTES;
-}
-
-/** Reserves memory for a page until the response is sent. Returns the page size limit, which is small if that fails. */
-export function reservePageBytes(client: AcceptedClient, closed: AbortSignal): number {
-  return new ReadReservation(client, closed).reserve(PAGE_BYTES_MAX);
 }

@@ -23,7 +23,7 @@ import {
   unknownQueue,
 } from "../../features/queues/mod.ts";
 import { type LargeValueSink, Message, messageJson, timeText } from "./message_json.ts";
-import { pageBytes, reservePageBytes } from "./messages.ts";
+import { PAGE_BYTES_MAX } from "./messages.ts";
 import { HttpError, invalidRequest, problemOf } from "./problems.ts";
 import { jsonOf, noContent, type Route, route } from "./routes.ts";
 import {
@@ -247,10 +247,9 @@ export const QUEUE_ROUTES: readonly Route[] = [
       waitMs,
       worker: worker ?? client.connection.remote,
       // Reserve nothing during the wait, because thousands of workers may be waiting.
-      bytesMax: () => pageBytes(client.budgets.responses),
+      bytesMax: () => session.admission.responses.limitOf(PAGE_BYTES_MAX),
       signals: [closed, session.finishing],
     });
-    if (acquired.length > 0) reservePageBytes(client, closed);
     const jobs = acquired.flatMap((messages) => jobsOf(messages, { holder, largeValues }));
     const { attemptsMax, leaseMs: defaultMs } = queues.settings(name, HTTP_QUEUE);
     const isolated = acquired.some(({ deliveryMax }) => deliveryMax === 1);

@@ -7,6 +7,7 @@
 
 import type { IncomingMessage } from "node:http";
 import { LARGE_REQUEST_BYTES_MIN, LargeRequest } from "../mod.ts";
+import { CHUNK_BYTES_MAX } from "./connection_stream.ts";
 import type { HttpSession } from "./http_session.ts";
 import { HttpError, invalidRequest } from "./problems.ts";
 
@@ -36,7 +37,7 @@ export class RequestBody {
 
   constructor(incoming: IncomingMessage, session: HttpSession, bytesMax: number) {
     const { guard } = session.client;
-    this.#largeRequest = new LargeRequest(session.client);
+    this.#largeRequest = session.admission.body = new LargeRequest(session.client);
     const { "content-length": length, "content-type": type } = incoming.headers;
     const isLineStream = this.isLineStream = mediaTypeOf(type) === LINES_TYPE;
     /** Size of a line stream's incomplete line. A large line needs a reservation, like a large request. */
@@ -81,9 +82,12 @@ export class RequestBody {
       pull: async () => {
         // Release the state reservation. A line stream can last for days and has no per-partition state.
         if (isLineStream) session.admission.releaseState();
-        const reserving = this.#isReleased
-          ? undefined
-          : this.#largeRequest.begin(expectedBytes(), session.bodyBytes);
+        const bufferedBytes = isLineStream ? lineBytes : session.bodyBytes;
+        const reserving = this.#isReleased ? undefined : this.#largeRequest.begin({
+          pendingBytes: expectedBytes(),
+          bufferedBytes,
+          nextBufferBytes: bufferedBytes + CHUNK_BYTES_MAX,
+        });
         if (reserving !== undefined) await this.#awaitReservation(reserving);
         session.mayPause = isLineStream;
         incoming.resume();

@@ -5,7 +5,7 @@
  */
 
 import type { Context } from "hono";
-import { overlay, PARTITION_STATE_BYTES } from "../mod.ts";
+import { overlay, PARTITION_STATE_BYTES, REQUEST_CLASSES } from "../mod.ts";
 import { JSON_TYPE, LINES_TYPE, mediaTypeOf } from "./request_body.ts";
 import type { AppEnv } from "./routes.ts";
 
@@ -15,6 +15,8 @@ const TOPIC_PATH = /^\/v1\/topics\/([^/]+)/;
 const WORKER_PATH = /^\/v1\/topics\/[^/]+\/queues\/[^/]+\/(take|accept|release|reject|extend)$/;
 /** Batch requests address one partition, but their bodies and responses may be large. */
 const BATCH_PATH = /^\/v1\/topics\/[^/]+\/(batches|producers)$/;
+/** Reads of these paths report health or metadata. */
+const METADATA_PATH = /^\/(metrics|v1\/(metrics|cluster|nodes?|topics(\/[^/]+)?))$/;
 
 /**
  * Reserves memory for the request, and gives its route a broker that reserves memory for large messages.
@@ -33,5 +35,11 @@ export async function admitMemory(context: Context<AppEnv>): Promise<void> {
   await admission.begin({
     bytes: PARTITION_STATE_BYTES * partitions,
     mayGrow: req.raw.body === null,
+    trafficClass: trafficClassOf(req),
   });
+}
+
+function trafficClassOf({ method, path }: { method: string; path: string }): number {
+  if (method !== "GET") return REQUEST_CLASSES.other;
+  return METADATA_PATH.test(path) ? REQUEST_CLASSES.metadata : REQUEST_CLASSES.consumer;
 }

@@ -51,6 +51,7 @@ import {
 } from "./frames.ts";
 import { shortenProduce } from "./oversized_produce.ts";
 import { apiOf, estimateOf } from "./request_memory.ts";
+import { ResponseBuffers } from "./response_buffers.ts";
 import { type Respond, ResponseSender } from "./response_sender.ts";
 import { SingleProduce, type SingleProduceDeps, SingleProduceReader } from "./single_produce.ts";
 
@@ -132,8 +133,8 @@ export class KafkaSession implements Session {
     this.#client = client;
     this.#deps = deps;
     const retained = this.#retained = new RetainedBuffer(client.budgets.reads);
-    const { large } = this.#admission = new Admission(client, { decompresses: false });
-    this.#largeRequest = new LargeRequest(client);
+    const memory = this.#admission = new Admission(client, { decompresses: false });
+    this.#largeRequest = memory.body = new LargeRequest(client);
     this.#reader = new FrameReader({
       maxFrameBytes: deps.maxFrameBytes,
       isBigEndian: true,
@@ -150,7 +151,7 @@ export class KafkaSession implements Session {
       listener,
       clock,
       budgets,
-      large,
+      memory,
       delayMs,
       supportedApis: SUPPORTED_APIS,
       supportsVectoredWrites: () => client.connection.direct?.sendParts !== undefined,
@@ -159,14 +160,7 @@ export class KafkaSession implements Session {
       shareSessions: () => this.#shareSessions ??= new ShareSessions(allSessions),
       blockNextRequest: (until) => this.#appendsStarted = until,
       isFinishing: () => this.#isFinishing || this.#isInputClosed,
-      // ⛔ Don't retain the name. Any client could send a very long one on each of its connections.
-      held: () => ({
-        bytes: this.#reader.bytes.length,
-        onCharged: () => {
-          this.#largeRequest.detachReservation()?.();
-          this.#admission.releaseState();
-        },
-      }),
+      held: () => ({ bytes: this.#reader.bytes.length, onCharged: () => memory.onCharged() }),
       wait: (dataWait) => this.#waitFor(dataWait),
     };
     this.#singleDeps = {
@@ -293,10 +287,7 @@ export class KafkaSession implements Session {
   async #serveReads(): Promise<void> {
     const { scheduler } = this.#client.budgets;
     for (let status: FrameStatus = "more"; !this.#isFinishing;) {
-      const reserving = this.#largeRequest.begin(
-        this.#reader.pendingBytes,
-        this.#reader.bufferedBytes,
-      );
+      const reserving = this.#largeRequest.begin(this.#reader);
       if (reserving !== undefined) await reserving;
       const count = await (this.#pendingRead ?? this.#client.connection.read(this.#reader.space()));
       if (count === null) return;
@@ -314,6 +305,8 @@ export class KafkaSession implements Session {
           await busy;
           this.#updateFrameLimit();
           this.#largeRequest.detachReservation()?.();
+          const backoff = this.#admission.backoff();
+          if (backoff !== undefined) await backoff;
         }
         if (this.#reader.isMidFrame && scheduler.isTimeUp) await scheduler.next("request");
       }
@@ -336,13 +329,17 @@ export class KafkaSession implements Session {
     }
     await connection.endExemption();
     connection.unread(this.#reader.takeRemainder().subarray(LENGTH_BYTES));
-    await this.#largeRequest.begin(maxFrameBytes, 0);
-    let receivedBytes = 0;
+    const partial = {
+      pendingBytes: maxFrameBytes,
+      bufferedBytes: 0,
+      nextBufferBytes: maxFrameBytes,
+    };
+    await this.#largeRequest.begin(partial);
     const read = async (into: Uint8Array) => {
       this.#reads++;
-      await this.#largeRequest.begin(maxFrameBytes, receivedBytes);
+      await this.#largeRequest.begin(partial);
       const count = await connection.read(into);
-      receivedBytes += count ?? 0;
+      partial.bufferedBytes += count ?? 0;
       return count;
     };
     this.#isReadingOversized = true;
@@ -530,26 +527,28 @@ export class KafkaSession implements Session {
     const isProduce = request.api === "Produce";
     const expectsResponse = !isProduce || request.body.acks !== 0;
     const respond: Respond | null = expectsResponse ? this.#responses.reserve(isPrompt) : null;
+    const buffers = new ResponseBuffers();
     // Produce requests run concurrently, so each one owns its state reservation.
-    const releases = isProduce ? [this.#admission.detachState()] : [];
-    const release = () => releases.forEach((each) => each());
+    if (isProduce) buffers.reservation = this.#admission.detachState();
     try {
-      const response = await handle(body, this.#callOf(request, releases));
-      if (response === null || respond === null) return release();
+      const response = await handle(body, this.#callOf(request, buffers));
+      if (response === null || respond === null) return buffers.release();
       if (this.#isLoggedOut && !(isProduce && isAllAppended(response as ResponseOf<"Produce">))) {
-        release();
+        buffers.release();
         return this.finish();
       }
       const encoded = this.#runSteps(this.#encode({ api, version, correlationId }, response));
       const slices = encoded instanceof Promise ? await encoded : encoded;
-      if (api === "Fetch") releases.push(this.#admission.detachState());
-      else if (!isProduce) releases.push(this.#admission.respond(lengthOf(slices)));
+      if (!isProduce) {
+        const isFetch = api === "Fetch";
+        buffers.reservation = this.#admission.respond(lengthOf(slices), { isFetch });
+      }
       if (isLookup) this.#client.connection.countLookup(lengthOf(slices));
-      respond(slices, release);
+      respond(slices, buffers);
       if (isQuotaExempt) this.#client.connection.beginExemption();
       if (this.#login.hasFailed) this.#isFinishing = true;
     } catch (error) {
-      release();
+      buffers.release();
       if (this.#isLoggedOut && !isBug(error)) return this.finish();
       throw error;
     } finally {
@@ -569,7 +568,7 @@ export class KafkaSession implements Session {
     return yield* encodeInSteps(header, { ...response, throttleTimeMs });
   }
 
-  #callOf({ api, clientId, version }: Request, releases: (() => void)[]): Call {
+  #callOf({ api, clientId, version }: Request, buffers: ResponseBuffers): Call {
     const { access } = this.#client;
     return {
       ...this.#shared,
@@ -578,7 +577,7 @@ export class KafkaSession implements Session {
       mustLogIn: access.mustLogIn,
       version,
       client: { id: clientId ?? "", host: this.#host },
-      onSent: (release) => releases.push(release),
+      onSent: buffers.add,
     };
   }
 

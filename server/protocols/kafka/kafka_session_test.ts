@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { producedBatch } from "../../../tests/helpers/records/mod.ts";
 import { RealClock } from "../../../world/real/mod.ts";
 import { MemoryPool, UnavailableError } from "../../common/mod.ts";
-import { BufferBudget, DisconnectError, LARGE_REQUEST_BYTES_MIN } from "../mod.ts";
+import { DisconnectError, LARGE_REQUEST_BYTES_MIN } from "../mod.ts";
 import type { HeldRequest } from "../../features/groups/mod.ts";
 import { ELEMENTS_PER_STEP, ERROR_CODES } from "./codec/mod.ts";
 import { decodeResponse } from "./client/mod.ts";
@@ -216,7 +216,7 @@ Deno.test("KafkaSession holds large batches only while memory is available", asy
   };
   assert.deepEqual(await fetchBoth(), [true, false]);
   assert.equal(largeMessages.usedBytes, 0, "all room was given back");
-  const other = largeMessages.charge(3e6, "other");
+  const other = largeMessages.charge(3e6, { owner: "other" });
   let expectsResponse = false;
   const waiting = fetchBoth().finally(() => expectsResponse = true);
   await new Promise((resolve) => setTimeout(resolve));
@@ -394,14 +394,15 @@ Deno.test("KafkaSession rejects DeleteRecords with an invalid offset", async () 
 });
 
 Deno.test("KafkaSession releases the response memory if a Fetch fails", async () => {
-  const responses = new BufferBudget(1e6);
+  const responses = new MemoryPool(1e7, new RealClock());
   const topicName = () => Promise.reject(new UnavailableError("this node is starting"));
-  const client = new TestClient(Object.assign(new MemoryBroker(), { topicName }), { responses });
+  const broker = Object.assign(new MemoryBroker(), { topicName, emptyFetchFrom: () => null });
+  const client = new TestClient(broker, { responses });
   const topic = "0b5a3c1e-0000-5000-8000-000000000001";
-  const topics = [{ ...fetchFrom(0), topic }];
+  const topics = [fetchFrom(0), { ...fetchFrom(0), topic }];
   await assert.rejects(client.ask("Fetch", 11, { maxBytes: 1e6, minBytes: 1, topics }));
   await assert.rejects(client.ended, UnavailableError);
-  assert.ok(responses.take(1e6));
+  assert.equal(responses.usedBytes, 0);
 });
 
 Deno.test("KafkaSession reports the throttle time to clients", async () => {

@@ -5,7 +5,7 @@
  */
 
 import { getInt16 } from "../../../world/mod.ts";
-import { type Estimate, PARTITION_STATE_BYTES } from "../mod.ts";
+import { type Estimate, PARTITION_STATE_BYTES, REQUEST_CLASSES } from "../mod.ts";
 import type { ApiSchema } from "./codec/mod.ts";
 import { type ApiName, APIS } from "./frames.ts";
 
@@ -44,6 +44,28 @@ const PROPORTIONAL: ReadonlySet<ApiSchema | undefined> = new Set(
   PROPORTIONAL_APIS.map((name) => APIS[name]),
 );
 
+/** APIs that a consumer needs to get and read its partitions. */
+const CONSUMER_APIS: readonly ApiName[] = [
+  "ConsumerGroupHeartbeat",
+  "Fetch",
+  "JoinGroup",
+  "ListOffsets",
+  "OffsetFetch",
+  "OffsetForLeaderEpoch",
+  "ShareFetch",
+  "ShareGroupHeartbeat",
+  "SyncGroup",
+];
+const METADATA_APIS: readonly ApiName[] = [
+  "DescribeCluster",
+  "DescribeTopicPartitions",
+  "Metadata",
+];
+const TRAFFIC_CLASSES: ReadonlyMap<ApiSchema | undefined, number> = new Map<ApiSchema, number>([
+  ...METADATA_APIS.map((name) => [APIS[name], REQUEST_CLASSES.metadata] as const),
+  ...CONSUMER_APIS.map((name) => [APIS[name], REQUEST_CLASSES.consumer] as const),
+]);
+
 const API_BY_KEY: ReadonlyMap<number, ApiSchema> = new Map(
   Object.values(APIS).map((api) => [api.key, api]),
 );
@@ -59,7 +81,8 @@ export function apiOf(bytes: Uint8Array, start = 0): ApiSchema | undefined {
  * @param partitions Number of partitions in the cluster.
  */
 export function estimateOf(frame: Uint8Array, partitions: number): Estimate {
-  const mayGrow = !PROPORTIONAL.has(apiOf(frame));
+  const api = apiOf(frame), mayGrow = !PROPORTIONAL.has(api);
+  const trafficClass = TRAFFIC_CLASSES.get(api) ?? REQUEST_CLASSES.other;
   const clusterBytes = mayGrow ? PARTITION_STATE_BYTES * partitions : 0;
-  return { bytes: STATE_BYTES_PER_BYTE * frame.length + clusterBytes, mayGrow };
+  return { bytes: STATE_BYTES_PER_BYTE * frame.length + clusterBytes, mayGrow, trafficClass };
 }

@@ -7,9 +7,12 @@
 import { type Clock, joinBytes, nextTurn } from "../../../world/mod.ts";
 import type { ClientConnection } from "../mod.ts";
 import { lengthOf, WireWriter } from "./codec/mod.ts";
+import { type ResponseBuffers, sizeOfBuffers } from "./response_buffers.ts";
 
 /** Target size of one write, in bytes. Smaller responses and slices are coalesced. */
 const WRITE_BYTES = 64 * 1024;
+/** Minimum progress between two releases of a large response's sent buffers, in bytes. */
+const RELEASE_BYTES = 512 * 1024;
 
 const DONE = Promise.resolve();
 
@@ -19,33 +22,38 @@ export abstract class ReservedResponse {
   /** The encoded size. Valid only once the response is ready. */
   abstract readonly lengthBytes: number;
   abstract writeTo(writer: WireWriter): void;
+  /** Called when only these buffers of the write remain to be sent. */
+  keepOnly(_unsent: ReadonlySet<ArrayBufferLike>): void {}
   /** Called when the response is sent or dropped. */
   release(): void {}
 }
 
-/** Fills a reserved slot. Call it once. `release` is called when the slices are no longer needed. */
-export type Respond = (slices: readonly Uint8Array[], release?: () => void) => void;
+/** Fills a reserved slot. Call it once. `buffers` are released as the slices are sent. */
+export type Respond = (slices: readonly Uint8Array[], buffers?: ResponseBuffers) => void;
 
 /** A response that is already encoded. */
 class EncodedResponse extends ReservedResponse {
+  lengthBytes = 0;
   #slices: readonly Uint8Array[] = [];
-  #release: (() => void) | undefined;
+  #buffers: ResponseBuffers | undefined;
 
-  get lengthBytes(): number {
-    return lengthOf(this.#slices);
-  }
-
-  set(slices: readonly Uint8Array[], release: (() => void) | undefined): void {
+  set(slices: readonly Uint8Array[], buffers: ResponseBuffers | undefined): void {
+    this.lengthBytes = lengthOf(slices);
     this.#slices = slices;
-    this.#release = release;
+    this.#buffers = buffers;
   }
 
   writeTo(writer: WireWriter): void {
     for (const slice of this.#slices) writer.raw(slice);
+    this.#slices = [];
+  }
+
+  override keepOnly(unsent: ReadonlySet<ArrayBufferLike>): void {
+    this.#buffers?.keepOnly(unsent);
   }
 
   override release(): void {
-    this.#release?.();
+    this.#buffers?.release();
   }
 }
 
@@ -58,6 +66,8 @@ export class ResponseSender {
   /** The responses in the current write. */
   readonly #written: ReservedResponse[] = [];
   #readyBytes = 0;
+  /** The part of the current write whose memory is already released, in bytes. */
+  #releasedBytes = 0;
   #sending: Promise<void> | null = null;
   #isDiscarded = false;
   /** The write error that closed the connection, or `null`. */
@@ -70,15 +80,15 @@ export class ResponseSender {
 
   /** Total size of the responses that are ready but not yet sent, in bytes. */
   get bufferedBytes(): number {
-    return this.#readyBytes;
+    return this.#readyBytes - this.#releasedBytes;
   }
 
   /** Reserves the next slot and returns the function that fills it. For `isPrompt`, see {@link ready}. */
   reserve(isPrompt = false): Respond {
     const response = new EncodedResponse();
     this.add(response);
-    return (slices, release) => {
-      response.set(slices, release);
+    return (slices, buffers) => {
+      response.set(slices, buffers);
       this.ready(response, isPrompt);
     };
   }
@@ -142,23 +152,35 @@ export class ResponseSender {
     }
     const slices = writer.parts();
     const isShort = slices.length === 1 && slices[0]!.length <= WRITE_BYTES;
-    return isShort ? this.#connection.write(slices[0]!) : this.#sendLarge(slices);
+    if (isShort) return this.#connection.write(slices[0]!);
+    // Drop the writer's references to the slices. It isn't used again until they are sent.
+    const unsent = [...slices];
+    writer.clear();
+    return this.#sendLarge(unsent);
   }
 
-  async #sendLarge(slices: readonly Uint8Array[]): Promise<void> {
-    const connection = this.#connection;
-    for (let rest = slices; rest.length > 0;) {
-      rest = skipBytes(rest, connection.sendParts(rest));
-      if (rest.length === 0) return;
+  /** Removes the slices from `unsent` as they are sent. */
+  async #sendLarge(unsent: Uint8Array[]): Promise<void> {
+    const connection = this.#connection, totalBytes = lengthOf(unsent);
+    for (let newBytes = 0; unsent.length > 0;) {
+      newBytes += dropBytes(unsent, connection.sendParts(unsent));
+      if (unsent.length === 0) return;
+      if (newBytes >= RELEASE_BYTES) {
+        newBytes = 0;
+        const buffers = new Set(unsent.map(({ buffer }) => buffer));
+        this.#releasedBytes = Math.max(0, totalBytes - sizeOfBuffers(buffers));
+        for (const response of this.#written) response.keepOnly(buffers);
+      }
       // `sendParts` doesn't block, so use `write` to wait for space in the socket buffer.
-      const chunk = firstChunk(rest);
+      const chunk = firstChunk(unsent);
       await connection.write(chunk);
-      rest = skipBytes(rest, chunk.length);
+      newBytes += dropBytes(unsent, chunk.length);
     }
   }
 
   #releaseWritten(): void {
     this.#writer.clear();
+    this.#releasedBytes = 0;
     for (const response of this.#written) {
       this.#readyBytes -= response.lengthBytes;
       response.release();
@@ -173,13 +195,13 @@ export class ResponseSender {
   }
 }
 
-/** Returns the slices that remain after skipping `bytes` bytes. */
-function skipBytes(slices: readonly Uint8Array[], bytes: number): Uint8Array[] {
-  let index = 0;
+/** Removes the first `countBytes` from the slices, and returns that number. */
+function dropBytes(slices: Uint8Array[], countBytes: number): number {
+  let index = 0, bytes = countBytes;
   while (index < slices.length && bytes >= slices[index]!.length) bytes -= slices[index++]!.length;
-  const rest = slices.slice(index);
-  if (bytes > 0) rest[0] = rest[0]!.subarray(bytes);
-  return rest;
+  slices.splice(0, index);
+  if (bytes > 0) slices[0] = slices[0]!.subarray(bytes);
+  return countBytes;
 }
 
 /** Returns the first slice, joined with the following ones up to `WRITE_BYTES` to reduce the number of writes. */

@@ -2,8 +2,10 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { concatBytes } from "../../../world/mod.ts";
 import { RealClock } from "../../../world/real/mod.ts";
+import { MemoryPool } from "../../common/mod.ts";
 import { ClientConnection } from "../mod.ts";
 import { lengthOf } from "./codec/mod.ts";
+import { ResponseBuffers } from "./response_buffers.ts";
 import { ResponseSender } from "./response_sender.ts";
 
 /** Records all writes. */
@@ -58,7 +60,9 @@ Deno.test("ResponseSender sends a response that becomes ready while the previous
     const { connection, written } = fakeConnection();
     const sender = new ResponseSender(connection, new RealClock());
     const [first, second] = [sender.reserve(), sender.reserve()];
-    first(bytesOf("a"), async () => {
+    const buffers = new ResponseBuffers();
+    first(bytesOf("a"), buffers);
+    buffers.add(async () => {
       for (let i = 0; i < delay; i++) await undefined;
       second(bytesOf("b"));
     });
@@ -92,4 +96,22 @@ Deno.test("ResponseSender retries the vectored send when the socket buffer has s
   sender.reserve()(["a", "b", "c"].flatMap((letter) => bytesOf(letter.repeat(60_000))));
   await sender.send();
   assert.equal(written.length, 1);
+});
+
+Deno.test("ResponseSender releases each buffer of a large response as soon as it is sent, and no earlier", async () => {
+  const { connection } = fakeConnection(),
+    clock = new RealClock(),
+    pool = new MemoryPool(1e7, clock);
+  const sender = new ResponseSender(connection, clock), buffers = new ResponseBuffers();
+  const slices = [1, 2, 3].map((value) => new Uint8Array(1e6).fill(value)), seen: number[][] = [];
+  for (const slice of slices) buffers.add(() => slice.fill(0), slice.buffer);
+  buffers.reservation = pool.charge(3e6, { owner: null });
+  connection.write = () => {
+    seen.push([pool.usedBytes, sender.bufferedBytes, ...slices.map(([first]) => first!)]);
+    return Promise.resolve();
+  };
+  sender.reserve()(slices, buffers);
+  await sender.send();
+  assert.deepEqual(seen, [[3e6, 3e6, 1, 2, 3], [2e6, 2e6, 0, 2, 3], [1e6, 1e6, 0, 0, 3]]);
+  assert.deepEqual([pool.usedBytes, sender.bufferedBytes], [0, 0]);
 });

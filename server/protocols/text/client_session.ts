@@ -28,9 +28,9 @@ import { partitionName } from "../../metadata/mod.ts";
 import type { SharedReports } from "../../reports/mod.ts";
 import {
   type AcceptedClient,
-  type BufferBudget,
   type ClientConnection,
   LargeRequest,
+  ResponseMemory,
   RetainedBuffer,
   type Session,
   type StartGate,
@@ -74,7 +74,7 @@ export class ClientSession implements Session {
   readonly #access: Access;
   readonly #reader: FrameReader;
   readonly #retained: RetainedBuffer;
-  readonly #responseBudget: BufferBudget;
+  readonly #responses: ResponseMemory;
   readonly #largeRequest: LargeRequest;
   readonly #clock: Clock;
   readonly #scheduler: Scheduler;
@@ -112,8 +112,8 @@ export class ClientSession implements Session {
     this.#reports = budgets.reports;
     this.#startGate = budgets.startGate;
     this.#topics = options.topics;
-    this.#responseBudget = budgets.responses;
-    this.#largeRequest = new LargeRequest({ budgets, connection });
+    this.#responses = new ResponseMemory({ ...options, connection });
+    this.#largeRequest = new LargeRequest({ ...options, connection });
     const retained = this.#retained = new RetainedBuffer(budgets.reads);
     const mayRetain = (bytes: number) => retained.mayRetain(bytes);
     this.#reader = new FrameReader({ maxFrameBytes, mayRetain });
@@ -189,10 +189,7 @@ export class ClientSession implements Session {
    */
   async #serveReads(): Promise<void> {
     while (!this.#isFinishing) {
-      const reserving = this.#largeRequest.begin(
-        this.#reader.pendingBytes,
-        this.#reader.bufferedBytes,
-      );
+      const reserving = this.#largeRequest.begin(this.#reader);
       const rejection = reserving === undefined ? undefined : await reserving.catch(errorText);
       if (rejection !== undefined) return await this.#endStream(rejection);
       const count = await this.#read();
@@ -424,8 +421,10 @@ export class ClientSession implements Session {
   }
 
   async #handleGets(topic: string, count: number): Promise<void> {
-    const budget = this.#responseBudget;
-    const isGranted = count > SMALL_GETS_MAX && budget.take(CONSUME_BYTES);
+    const responses = this.#responses;
+    // `consume` has no size limit, so a smaller reservation is of no use.
+    const isGranted = count > SMALL_GETS_MAX && responses.limitOf(CONSUME_BYTES) === CONSUME_BYTES;
+    if (isGranted) responses.reserve(CONSUME_BYTES);
     const countMax = isGranted ? count : SMALL_GETS_MAX;
     try {
       for (let left = count; left > 0;) {
@@ -434,7 +433,7 @@ export class ClientSession implements Session {
       }
       if (isGranted) await this.#send();
     } finally {
-      if (isGranted) budget.give(CONSUME_BYTES);
+      responses.shrink(0);
     }
   }
 
@@ -448,6 +447,7 @@ export class ClientSession implements Session {
   ): Promise<number> {
     try {
       const consumed = await this.#broker().consume(topic, count);
+      this.#responses.countSent(consumed.bytes.length);
       const writer = this.#writer;
       const entries = new RecordReader(consumed.bytes);
       while (entries.next()) writer.okPayload(entries.bytes, entries.start, entries.end);

@@ -76,7 +76,7 @@ class FakeBroker implements Partial<Broker> {
 async function serve(
   act: (connection: FakeConnection) => void,
   broker = new FakeBroker(),
-  responses = new BufferBudget(10 * 1024 * 1024),
+  responses = new MemoryPool(1e7, broker.clock),
 ) {
   const connection = new FakeConnection();
   const session = new ClientSession(
@@ -232,7 +232,7 @@ Deno.test("ClientSession.isMidRequest is false while requests wait for the node"
 
 Deno.test("ClientSession releases the budget of messages that are read after the connection closed", async () => {
   const broker = new FakeBroker(), consume = broker.consume.bind(broker);
-  const responses = new BufferBudget(2 ** 26), arrived = Promise.withResolvers<void>();
+  const responses = new MemoryPool(1e7, broker.clock), arrived = Promise.withResolvers<void>();
   broker.topics_.set("a", Array.from({ length: 200 }, () => "x".repeat(1000)));
   broker.consume = (topic, count) => arrived.promise.then(() => consume(topic, count));
   const gets = Array.from({ length: 200 }, () => "GET a");
@@ -241,11 +241,11 @@ Deno.test("ClientSession releases the budget of messages that are read after the
     broker,
     responses,
   );
-  assert.equal(responses.take(2 ** 26), false);
+  assert.ok(responses.usedBytes > 0);
   connection.break();
   arrived.resolve();
   await ended;
-  assert.ok(responses.take(2 ** 26));
+  assert.equal(responses.usedBytes, 0);
 });
 
 Deno.test("ClientSession serves many GETs in small batches while the response budget is exhausted", async () => {
@@ -255,7 +255,7 @@ Deno.test("ClientSession serves many GETs in small batches while the response bu
   const { connection } = await serve(
     (connection) => connection.requests(...gets),
     broker,
-    new BufferBudget(0),
+    new MemoryPool(0, broker.clock),
   );
   assert.deepEqual(broker.calls, ["take a 16", "take a 16", "take a 16", "take a 12"]);
   assert.deepEqual(connection.responses, [

@@ -8,12 +8,9 @@ import { crc32cByTables } from "../../../storage/mod.ts";
 import type { Connection } from "../../../world/mod.ts";
 import { RealClock } from "../../../world/real/mod.ts";
 import { connectedEnds } from "../world/mod.ts";
+import { MemoryPool } from "../../../server/common/mod.ts";
 import type { Access } from "../../../server/auth/mod.ts";
-import {
-  BufferBudget,
-  ClientConnection,
-  type SessionBudgets,
-} from "../../../server/protocols/mod.ts";
+import { ClientConnection, type SessionBudgets } from "../../../server/protocols/mod.ts";
 import { testAccess, testBudgets, testGuard } from "../protocols/mod.ts";
 import type { Broker } from "../../../server/broker/mod.ts";
 import { KafkaConnection } from "../../../server/protocols/kafka/client/mod.ts";
@@ -53,7 +50,7 @@ export class TestClient extends KafkaConnection {
       guard: testGuard(clock),
       acceptedMs: clock.nowMs(),
       clock,
-      budgets: testBudgets(clock, { responses: new BufferBudget(1e7), ...budgets }),
+      budgets: testBudgets(clock, { responses: new MemoryPool(1e8, clock), ...budgets }),
       access,
       openAccess: () => access,
     }, {

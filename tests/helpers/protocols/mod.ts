@@ -23,11 +23,11 @@ export function testBudgets(clock: Clock, budgets: Partial<SessionBudgets> = {})
   return {
     memory: new MemoryBudget(clock),
     reads: new BufferBudget(0),
-    responses: new BufferBudget(0),
+    responses: new MemoryPool(0, clock),
     largeMessages: new MemoryPool(1e8, clock),
     largeRequests: new MemoryPool(1e8, clock),
     partitionCount: () => 1,
-    onOverBudget: () => {},
+    onUnreserved: () => {},
     scheduler: clock.scheduler,
     reports: new SharedReports(clock),
     startGate: new StartGate(clock),

@@ -12,7 +12,7 @@ import type { Broker, OrderedAppends } from "../../../broker/mod.ts";
 import type { HeldRequest } from "../../../features/groups/mod.ts";
 import type { DataWait } from "../../../partitions/mod.ts";
 import type { Access } from "../../../auth/mod.ts";
-import type { LargeMessages, SessionBudgets } from "../../mod.ts";
+import type { Admission, SessionBudgets } from "../../mod.ts";
 import { type ApiSchema, type Decoded, ELEMENTS_PER_STEP, type Encodable } from "../codec/mod.ts";
 import type { SaslLogin } from "./sasl_login.ts";
 import type { ShareSessions } from "./share_sessions.ts";
@@ -66,8 +66,8 @@ export interface Call {
   readonly client: { readonly id: string; readonly host: string };
   readonly clock: Clock;
   readonly budgets: SessionBudgets;
-  /** Reserves memory for this connection's reads of large batches. */
-  readonly large: LargeMessages;
+  /** The memory of this request's reads and waits. */
+  readonly memory: Pick<Admission, "large" | "responses" | "resume" | "suspend">;
   /** Returns the throttle time of the next request after a response of `responseBytes`, in milliseconds. */
   delayMs(responseBytes: number): number;
   /** Whether the connection supports vectored writes, so that a response in many slices costs no extra copy. */
@@ -80,8 +80,8 @@ export interface Call {
   held(): HeldRequest;
   /** Whether the node is shutting down. If so, requests don't wait. */
   isFinishing(): boolean;
-  /** Calls `release` when the response is sent or dropped. */
-  onSent(release: () => void): void;
+  /** Calls `release` when the response is sent or dropped, or as soon as `buffer` is sent. */
+  onSent(release: () => void, buffer?: ArrayBufferLike): void;
 }
 
 /** The decoded request of an API. */

@@ -15,6 +15,7 @@ import {
   type LeadershipCheck,
   WouldBlockError,
 } from "../../../replication/mod.ts";
+import { UNRESERVED_READ_BYTES } from "../../mod.ts";
 import { type ApiSchema, lengthOf } from "../codec/mod.ts";
 import {
   api,
@@ -42,8 +43,6 @@ import { isKafkaTopicName, nameOfId, readablePartitionOf } from "./names.ts";
 
 /** Maximum response size across all partitions, in bytes. A single large batch may exceed it. */
 const RESPONSE_BYTES_MAX = 4 * READ_BYTES_MAX;
-/** Maximum response size while the budget for large responses is exhausted, in bytes. */
-const SMALL_RESPONSE_BYTES = 16 * 1024;
 /**
  * Maximum throttle time that one response may cause, in milliseconds. The response is shrunk to fit. ⛔ Some clients,
  * such as KafkaJS and Sarama, send group heartbeats on the same connection.
@@ -149,13 +148,14 @@ export const Fetch = api(FETCH, async (request, call) => {
   let last: FetchRound;
   const round = await longPoll(async () => last = await FetchRound.read(request, call, shared), {
     clock: call.clock,
+    memory: call.memory,
     waitMs: Math.min(request.maxWaitMs, WAIT_MS_MAX),
     startWait: (targets, waitMs) =>
       endOnArrival(call.broker.growth(targets, waitMs, { followsLeaders: true }), last.arrivals),
     wait: call.wait,
     shouldStop: call.isFinishing,
   });
-  call.onSent(() => round.release());
+  for (const { buffer, release } of round.borrowed) call.onSent(release, buffer);
   if (round.hasUnconfirmedWatermarks) await round.confirmHighWatermarks();
   zone?.countSent(round.bytes);
   return { errorCode: ERROR_CODES.NONE, responses: round.responses };
@@ -202,13 +202,15 @@ class FetchRound implements PollResult {
   readonly targets: DataWaitTarget[] = [];
   /** In-flight reads from the bucket or the leader. They run concurrently. */
   readonly arrivals: Set<Promise<void>> = new Set();
+  /** The read buffers and large message reservations that the records need. */
+  readonly borrowed: { release: () => void; buffer: ArrayBufferLike | undefined }[] = [];
   readonly #isolation: Isolation;
   readonly #request: FetchRequest;
   readonly #call: Call;
-  readonly #limitBytes: number;
-  /** Bytes of the response budget that remain reserved for read buffers. */
-  #reservedBytes = 0;
-  readonly #releases: (() => void)[] = [];
+  /** The size limit of the response if memory is plentiful. */
+  readonly #wantedBytes: number;
+  /** Total size of the buffers that the records refer to, excluding large messages. */
+  #retainedBytes = 0;
   readonly #leadershipCheck: () => LeadershipCheck;
   readonly #zone: ZoneFetch | null;
   readonly #unconfirmed: UnconfirmedEnd[] = [];
@@ -223,7 +225,7 @@ class FetchRound implements PollResult {
     this.#request = request;
     this.#isolation = { isUncommitted: request.isolationLevel !== READ_COMMITTED };
     this.#call = call;
-    this.#limitBytes = this.#reserveResponse();
+    this.#wantedBytes = this.#bytesWithinQuota();
   }
 
   static async read(
@@ -234,6 +236,7 @@ class FetchRound implements PollResult {
     const round = new FetchRound(request, call, shared);
     try {
       await round.#read();
+      call.memory.responses.shrink(round.#retainedBytes);
     } catch (error) {
       round.release();
       throw error;
@@ -286,23 +289,18 @@ class FetchRound implements PollResult {
     return current !== "cutOff" && current?.segment === empty.segment ? current : null;
   }
 
-  /** Reserves memory for the response and returns its size limit, which is small if the reservation fails. */
-  #reserveResponse(): number {
-    const { responses } = this.#call.budgets;
+  #bytesWithinQuota(): number {
     let bytes = Math.min(this.#request.maxBytes, RESPONSE_BYTES_MAX);
-    while (bytes > SMALL_RESPONSE_BYTES && this.#call.delayMs(bytes) > DELAY_MS_MAX) {
+    while (bytes > UNRESERVED_READ_BYTES && this.#call.delayMs(bytes) > DELAY_MS_MAX) {
       bytes = Math.floor(bytes / 2);
     }
-    if (bytes <= SMALL_RESPONSE_BYTES) return bytes;
-    if (!responses.take(bytes)) return SMALL_RESPONSE_BYTES;
-    this.#releases.push(() => responses.give(bytes));
-    this.#reservedBytes = bytes;
     return bytes;
   }
 
-  /** Releases all read buffers and reservations. */
+  /** Drops the results. Only the targets and arrivals remain, for the wait that follows. */
   release(): void {
-    for (const release of this.#releases.splice(0)) release();
+    for (const { release } of this.borrowed.splice(0)) release();
+    this.responses.length = this.#unconfirmed.length = 0;
   }
 
   /** Reads the partitions in request order, so that the first ones can use the entire limit, as clients expect. */
@@ -401,7 +399,7 @@ class FetchRound implements PollResult {
   async #readBatches(
     read: () => Promise<FetchedMessages>,
   ): Promise<FetchedMessages | "notYet" | null> {
-    const { large } = this.#call;
+    const { large } = this.#call.memory;
     try {
       // ⛔ Don't wait for memory while holding batches, because two clients could deadlock.
       return this.bytes === 0 ? await large.read(read) : large.tryAdmit(await read());
@@ -419,8 +417,8 @@ class FetchRound implements PollResult {
     { requestedOffset, abortedReads } = { requestedOffset: request.fetchOffset, abortedReads: 0 },
   ): Promise<Omit<PartitionResult, "partitionIndex">> {
     const { currentLeaderEpoch, fetchOffset: offset, partitionMaxBytes } = request;
-    const { broker } = this.#call;
-    const leftBytes = this.#limitBytes - this.bytes;
+    const { broker, memory: { responses } } = this.#call;
+    const leftBytes = responses.reserve(this.#wantedBytes) - this.bytes;
     // The first batch of the response may exceed the limit, but later partitions get no such exception.
     const isFull = leftBytes <= 0 && this.bytes > 0;
     const isOffsets = partition === INTERNAL_OFFSETS_TOPIC;
@@ -474,16 +472,16 @@ class FetchRound implements PollResult {
     if (records[0]?.buffer === buffer) {
       const isLarge = length >= OWN_BUFFER_BYTES_MIN;
       const mayRetain = (isLarge || release === undefined) &&
-        mayKeepBuffer({ buffer, length }, this.#reservedBytes);
-      if (mayRetain) this.#reservedBytes -= buffer.byteLength;
-      else records = [concatBytes(records)];
+        mayKeepBuffer({ buffer, length }, responses.bytes - this.#retainedBytes);
+      if (!mayRetain) records = [concatBytes(records)];
     }
+    const isBorrowed = records[0]?.buffer === buffer;
+    const isLargeMessage = found.bytes.length > READ_BYTES_MAX;
+    if (!isLargeMessage) this.#retainedBytes += isBorrowed ? buffer.byteLength : length;
     // ⛔ Release the buffer of copied records now, because the client may stall. A large message keeps its reservation.
-    if (release !== undefined) {
-      const isHeld = records[0]?.buffer === buffer || found.bytes.length > READ_BYTES_MAX;
-      if (isHeld) this.#releases.push(release);
-      else release();
-    }
+    if (release !== undefined && (isBorrowed || isLargeMessage)) {
+      this.borrowed.push({ release, buffer: isBorrowed ? buffer : undefined });
+    } else release?.();
     this.bytes += length;
     this.hasMore ||= batches === null || (found.count > 0 && next < visibleEnd);
     if (batches !== "notYet") this.targets.push({ partition, offset: next, isUncommitted });

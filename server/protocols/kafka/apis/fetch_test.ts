@@ -4,7 +4,8 @@ import { crc32cByTables, RecordBatchBuilder } from "../../../../storage/mod.ts";
 import { RealClock } from "../../../../world/real/mod.ts";
 import { addValues, producedBatch } from "../../../../tests/helpers/records/mod.ts";
 import type { FetchedMessages } from "../../../partitions/mod.ts";
-import { BufferBudget, LargeMessages } from "../../mod.ts";
+import { MemoryPool } from "../../../common/mod.ts";
+import { Admission } from "../../mod.ts";
 import { idleConnection, testBudgets } from "../../../../tests/helpers/protocols/mod.ts";
 import type { RequestOf } from "../frames.ts";
 import type { Call } from "./api.ts";
@@ -34,7 +35,7 @@ async function response(
   { maxBytes = 50_000, supportsVectoredWrites = false } = {},
 ) {
   const clock = new RealClock();
-  const budgets = testBudgets(clock, { responses: new BufferBudget(maxBytes) });
+  const budgets = testBudgets(clock, { responses: new MemoryPool(1e8, clock) });
   const releases: (() => void)[] = [];
   const fetch = () => Promise.resolve({ ...found, firstOffset: 0, highWatermark: found.count });
   const call = fake<Call>({
@@ -45,7 +46,9 @@ async function response(
     delayMs: () => 0,
     isFinishing: () => false,
     supportsVectoredWrites: () => supportsVectoredWrites,
-    large: new LargeMessages(budgets.largeMessages, idleConnection()),
+    memory: new Admission({ budgets, clock, connection: idleConnection() }, {
+      decompresses: false,
+    }),
     onSent: (release: () => void) => releases.push(release),
   });
   const place = { partition: 0, fetchOffset: 0, currentLeaderEpoch: -1 };
@@ -73,7 +76,7 @@ Deno.test("Fetch doesn't pin a large buffer for a few messages that the client m
       if (isPooled) assert.equal(held, 0, `${kind}: the read buffer is held`);
       send();
       assert.equal(held, isPooled ? 0 : 1, "it is given back once");
-      assert.ok(budgets.responses.take(50_000));
+      assert.equal(budgets.responses.usedBytes, 50_000);
     }
   }
 });

@@ -28,8 +28,6 @@ const ACTIONS = ["accept", "accept", "release", "reject", "extend"] as const;
 const WAIT_MS_MAX = 60_000;
 /** Maximum delay of a throttled member's empty response, in milliseconds. It also delays the next acknowledgements. */
 const THROTTLED_WAIT_MS = 500;
-/** Maximum response size while the response budget is exhausted, in bytes. */
-const SMALL_RESPONSE_BYTES = 16 * 1024;
 const SHARE_GROUP = { isShareGroup: true };
 
 const TEXT = { type: "string", nullable: 0, default: null } as const;
@@ -284,7 +282,6 @@ async function take(
   if (delayMs > 0) return await delay(call, Math.min(delayMs, THROTTLED_WAIT_MS));
   // Call `take` even if no topic remains, because it long-polls. Otherwise the member would fetch in a tight loop.
   const topics = existing.filter((topic) => mayTakeFrom(topic, context));
-  const { responses } = call.budgets;
   const disconnected = new AbortController();
   const taking = call.broker.queues.take({
     queue: session.groupId,
@@ -296,8 +293,7 @@ async function take(
     leaseMs: null,
     waitMs: Math.min(maxWaitMs, WAIT_MS_MAX),
     worker: `${call.client.id} at ${call.client.host}`.slice(-100),
-    bytesMax: () =>
-      Math.min(maxBytes, responses.has(READ_BYTES_MAX) ? maxBytes : SMALL_RESPONSE_BYTES),
+    bytesMax: () => call.memory.responses.limitOf(Math.min(maxBytes, READ_BYTES_MAX)),
     signals: [disconnected.signal],
     onBorrowed: call.onSent,
   });
@@ -310,13 +306,11 @@ async function take(
       return await call.broker.queues.giveBack(taker, await taking);
     }
     for (const acquired of await taking) {
-      const { bytes, lent, partition, topic } = acquired;
-      const length = bytes.length + (lent?.bytes.length ?? 0);
+      const { partition, topic } = acquired;
       session.recordHeld(topic, partition);
       results.of(topics.find((each) => each.topic === topic)!.topicId, partition).acquired.push(
         acquired,
       );
-      if (responses.take(length)) call.onSent(() => responses.give(length));
     }
   } catch (error) {
     // A failover is in progress. A later fetch will reach the new leader.
