@@ -37,6 +37,7 @@ Deno.test("planServe() applies the documented defaults", () => {
     isAutoCreateForText: false,
     groupInitialDelayMs: 3000,
     transactionTimeoutMsMax: 900_000,
+    transactionalIdExpiryMs: 604_800_000,
     join: null,
     bootstrapWaitMs: 500,
     replicationFactor: 3,

@@ -276,15 +276,15 @@ groups:
           description: "`walrus cli check` shows the error, its impact, and the recommended action."
           runbook: docs/operating/runbooks/background-job-failing.md
 
-      - alert: WalrusTransactionalIdsEvicted
-        expr: increase(walrus_transactional_id_evictions_total[1h]) > 0
+      - alert: WalrusCoordinatorLimitReached
+        expr: >-
+          increase(walrus_group_limit_rejections_total[10m])
+          + increase(walrus_transaction_limit_rejections_total[10m]) > 0
         labels: { severity: warning }
         annotations:
-          summary: "Node {{ $labels.instance }} evicts idle transactional ids"
-          description: >-
-            A user has more than about 100,000 transactional ids. A producer whose id is evicted must be restarted. The
-            node's log identifies the user.
-          runbook: docs/operating/runbooks/transactional-ids-evicted.md
+          summary: "Node {{ $labels.instance }} rejects new groups, members or transactional ids"
+          description: "The node's log names the user, the limit and the remedy. Search it for `request at a limit`."
+          runbook: docs/operating/runbooks/coordinator-limit-reached.md
 
       - alert: WalrusInternalErrors
         expr: increase(walrus_request_internal_errors_total[10m]) > 0
@@ -306,15 +306,14 @@ groups:
 
       - alert: WalrusMemoryShareAlmostFull
         expr: >-
-          walrus_memory_share_used_bytes{share=~"producers|groups|transactional_ids"}
+          walrus_memory_share_used_bytes{share="producers"}
           > 0.8 * walrus_memory_share_limit_bytes
         for: 30m
         labels: { severity: warning }
         annotations:
           summary: "The memory share {{ $labels.share }} is almost full on node {{ $labels.instance }}"
           description: >-
-            When it is full, producer state is reloaded from disk, and idle groups and transactional ids are evicted.
-            Reuse producers, groups and ids, or increase --memory.
+            When it is full, producer state is reloaded from disk. Reuse producers, or increase --memory.
           runbook: docs/operating/runbooks/memory-share-almost-full.md
 
       - alert: WalrusMemoryAlmostFull

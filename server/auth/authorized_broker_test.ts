@@ -70,7 +70,7 @@ const STATUS = {
   openTransactions: PARTITIONS,
   compaction: { waiting: PARTITIONS, keyless: PARTITIONS },
   queues: ROWS,
-  limits: ROWS.map((by) => ({ by })),
+  limits: [...ROWS, { user: "secret" }].map((by) => ({ by })),
 };
 
 const PRODUCER = { transactionalId: "app", producerId: 1n, epoch: 0 };

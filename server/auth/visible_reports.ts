@@ -54,12 +54,15 @@ export function visibleStatus(authorizer: Authorizer, status: NodeStatus): NodeS
   const { compaction: { keyless, waiting }, jobs, limits, openTransactions, queues } = status;
   const canDescribePartition = ({ partition }: { partition: string }) =>
     authorizer.canDescribeTopic(partition);
+  // Only callers with wildcard ACLs receive the names of users, and job errors, which can name any topic or group.
+  const canDescribeAll = canDescribe(authorizer, { topic: "*", group: "*" });
   return {
     ...status,
-    // A background job's error can name any topic or group, so only callers with wildcard ACLs on both receive it.
-    jobs: canDescribe(authorizer, { topic: "*", group: "*" }) ? jobs : jobs.map(withoutErrors),
+    jobs: canDescribeAll ? jobs : jobs.map(withoutErrors),
     limits: limits.map((limit) =>
-      canDescribe(authorizer, limit.by ?? {}) ? limit : { ...limit, by: {} }
+      (limit.by?.user ? canDescribeAll : canDescribe(authorizer, limit.by ?? {}))
+        ? limit
+        : { ...limit, by: {} }
     ),
     compaction: {
       waiting: waiting.filter(canDescribePartition),

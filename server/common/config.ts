@@ -313,6 +313,12 @@ export const NODE_SETTINGS = defineSettings("node", {
     default: 900_000,
     description: "Maximum transaction timeout that a producer may request.",
   },
+  transactionalIdExpiryMs: {
+    name: "transactional.id.expiration.ms",
+    type: milliseconds(900_000, INT_MAX),
+    default: 604_800_000,
+    description: "Time after which an idle transactional id expires.",
+  },
   monitorCheckMs: {
     name: "monitor.check.ms",
     type: milliseconds(1),

@@ -52,10 +52,10 @@ export const MEMORY_SHARES = {
   deadLetters: { percent: 4, mibMax: 128 },
   /** Producer tables of the partitions that the node leads. */
   producers: { percent: 3, mibMax: 512 },
-  /** Groups and their committed offsets, at the coordinator. */
-  groups: { percent: 6, mibMax: 192 },
+  /** Groups and their committed offsets. The cap bounds the time that a new coordinator needs to load them. */
+  groups: { percent: 6, mibMax: 512 },
   /** Transactional ids, at the coordinator. */
-  transactionalIds: { percent: 3, mibMax: 96 },
+  transactionalIds: { percent: 3, mibMax: 256 },
 } as const;
 
 /** A row of {@link MEMORY_SHARES}. */

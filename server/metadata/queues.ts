@@ -60,14 +60,18 @@ export class QueueTable {
   /** Partition count of each topic that has queues, as charged to `#partitionShares`. */
   readonly #partitionCounts: Map<string, number> = new Map();
 
-  /** Current usage of {@link CLUSTER_QUEUES_MAX}. */
-  get count(): number {
-    return this.#shares.total;
+  /** Current usage of {@link CLUSTER_QUEUES_MAX}, or of a user's share of it. */
+  get queueUse(): { used: number; max: number } {
+    return this.#shares.nearestLimit();
   }
 
-  /** Current usage of {@link QUEUE_PARTITIONS_MAX}. */
-  get partitionCount(): number {
-    return this.#partitionShares.total;
+  /** Current usage of the limit on queue partitions, which is `max` on this node, or of a user's share of it. */
+  partitionUse(max: number): { used: number; max: number } {
+    const shares = this.#partitionShares;
+    return shares.nearestLimit(
+      (owner) => shares.capacityFor(owner, null, owner === "" ? shares.max : max),
+      max,
+    );
   }
 
   /** The largest number of queues on any topic. */

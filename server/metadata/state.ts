@@ -273,9 +273,8 @@ export class MetadataState {
     count: number,
   ): string | null {
     if (isInternal(name)) return null;
-    const quota = owner === "" ? Infinity : this.users.byName.get(owner)?.quota.partitions ?? null;
     const { max, total } = this.shares;
-    if (count <= this.shares.capacityFor(owner, quota)) {
+    if (count <= this.shares.capacityFor(owner, this.#partitionQuotaOf(owner))) {
       return this.queues.problemWithPartitions(name, count);
     }
     const used = this.shares.usedBy(owner);
@@ -283,6 +282,19 @@ export class MetadataState {
     return `cannot add ${count} partitions to ${name}: the cluster has ${total} of at most ${max} partitions, ` +
       `${used} of them owned by ${ownerName}. Delete unused topics, or have a superuser raise the quota with ` +
       `walrus cli users quota <user> --partitions <n>`;
+  }
+
+  /** Current usage of the partition limit, which is `max` on this node, or of a user's quota or share of it. */
+  partitionUse(max: number): { used: number; max: number } {
+    const { shares } = this;
+    return shares.nearestLimit(
+      (owner) => shares.capacityFor(owner, this.#partitionQuotaOf(owner), max),
+      max,
+    );
+  }
+
+  #partitionQuotaOf(owner: string): number | null {
+    return owner === "" ? Infinity : this.users.byName.get(owner)?.quota.partitions ?? null;
   }
 
   /** ⛔ Each partition starts at the topic epoch, so it never reuses a segment number of a deleted partition. */

@@ -39,8 +39,10 @@ export interface ResourceLabels {
 /** The current usage of a limit, in the limit's unit. */
 export interface LimitUse {
   readonly used: number;
-  /** For a limit per partition, group or queue: the resource with the highest usage. */
-  readonly by?: ResourceLabels | undefined;
+  /** Replaces {@link Limit.max} if a lower limit applies, such as a user's quota or fair share. */
+  readonly max?: number;
+  /** For a limit per partition, group, queue or user: the one with the highest usage. */
+  readonly by?: ResourceLabels & { readonly user?: string } | undefined;
 }
 
 /** A limit that a growing cluster can reach. A test checks that each limit is documented. */

@@ -6,11 +6,13 @@
  * - `storage_quotas.ts` limits the rate at which a user's requests write internal state, such as committed offsets.
  *   The components that write the state charge the quota, and the broker throttles the user (`auth/call_costs.ts`).
  * - `shares.ts` divides a global limit, such as the partition limit, among users.
+ * - `state_shares.ts` divides the memory for groups and transactional ids, with headroom for those that exist.
  *
  * @module
  */
 
 export * from "./shares.ts";
+export * from "./state_shares.ts";
 export { OVERDRAFT_MS, type Priority } from "./storage_account.ts";
 export * from "./storage_quotas.ts";
 export * from "./user_quotas.ts";

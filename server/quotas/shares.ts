@@ -40,12 +40,31 @@ export class Shares {
     else this.#used.set(owner, used);
   }
 
-  /** Returns the owner's remaining capacity, which is negative if exceeded. A `quota` overrides the fair share. */
-  capacityFor(owner: string, quota: number | null = null): number {
-    const free = this.max - this.#total;
+  /**
+   * Returns the owner's remaining capacity, which is negative if exceeded. A `quota` overrides the fair share. `max`
+   * lowers the combined limit, as a node with little memory does.
+   */
+  capacityFor(owner: string, quota: number | null = null, max: number = this.max): number {
     const used = this.usedBy(owner);
-    if (quota !== null) return Math.min(free, quota - used);
-    return capacityIn({ max: this.max, total: this.#total, used });
+    if (quota !== null) return Math.min(max - this.#total, quota - used);
+    return capacityIn({ max, total: this.#total, used });
+  }
+
+  /**
+   * Returns the usage of the limit that is closest to rejecting requests: the combined limit `max`, or that of one owner.
+   * `capacityOf` must be the function that admits the requests.
+   */
+  nearestLimit(
+    capacityOf: (owner: string) => number = (owner) => this.capacityFor(owner),
+    max: number = this.max,
+  ): { used: number; max: number; by?: { user: string } } {
+    let nearest: ReturnType<Shares["nearestLimit"]> = { used: this.#total, max };
+    for (const [user, used] of this.#used) {
+      const ownMax = Math.max(1, used + capacityOf(user));
+      if (used / ownMax <= nearest.used / nearest.max) continue;
+      nearest = { used, max: ownMax, ...user !== "" && { by: { user } } };
+    }
+    return nearest;
   }
 }
 
@@ -66,6 +85,7 @@ export function fairCap(amounts: readonly number[], max: number): number {
 /** Returns the remaining fair share of an owner that uses `used`, when all owners use `total` of `max`. */
 export function capacityIn(
   { max, total, used }: { max: number; total: number; used: number },
+  ratioMax: number = USAGE_RATIO_MAX,
 ): number {
-  return Math.floor((USAGE_RATIO_MAX * (max - total) - used) / (USAGE_RATIO_MAX + 1));
+  return Math.floor((ratioMax * (max - total) - used) / (ratioMax + 1));
 }

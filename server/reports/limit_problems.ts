@@ -8,10 +8,7 @@
 import type { NodeStatus } from "./node_status.ts";
 import type { ClusterProblem } from "./problem.ts";
 
-/**
- * Fraction of a limit above which `check` and the alert warn. It is below two thirds, the usage at which a single
- * user's requests are rejected (quotas/shares.ts).
- */
+/** Fraction of a limit above which `check` and the alert warn. */
 export const LIMIT_WARNING_RATIO = 0.5;
 
 /** Reports the limits that are more than half used. A warning becomes an error when usage exceeds the limit. */

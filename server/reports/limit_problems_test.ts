@@ -76,8 +76,7 @@ Deno.test("limitProblems() lists a cluster-wide limit once", async () => {
   const state = new MetadataState();
   state.apply(registration(1), []);
   state.apply(creation([1]), []);
-  const partition = state.partitions.get("t")!;
-  for (let i = 1; i < 18_000; i++) state.partitions.set(`t${i}`, partition);
+  state.shares.add("", 18_000);
   assert.deepEqual(await problemsOf(metadataMetrics(() => state, 2 ** 32)), []);
   assert.deepEqual(
     await problemsOf(metadataMetrics(() => state, 2 ** 29), [2, 3]),
@@ -108,11 +107,21 @@ Deno.test("limitProblems() warns of the limits of queues, users and ACLs", async
   assert.deepEqual(
     problems.map((text) => text.replaceAll(/note: the cluster is at | of the limit on/g, "")),
     [
-      "60 % queues",
-      "80 % partitions of all queues",
+      "90 % queues",
+      "100 % partitions of all queues",
       "60 % queues per topic",
       "60 % users",
       "90 % ACLs",
     ],
   );
+});
+
+Deno.test("limitProblems() compares a user's partitions with its fair share or its quota", async () => {
+  const state = new MetadataState(), metrics = metadataMetrics(() => state, 2 ** 29);
+  state.shares.add("ann", 12_000);
+  assert.match((await problemsOf(metrics)).join(), /54 % of the limit on partitions, user ann$/);
+  const quota = { ...NO_QUOTA, partitions: 10 };
+  state.users.byName.set("bob", { name: "bob", credentials: [], quota, version: 1 });
+  state.shares.add("bob", 9);
+  assert.match((await problemsOf(metrics)).join(), /90 % of the limit on partitions, user bob$/);
 });

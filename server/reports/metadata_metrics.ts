@@ -27,13 +27,15 @@ export function metadataMetrics(state: () => MetadataState, memoryBytes: number)
   const sum = (of: (partition: PartitionInfo) => number) =>
     state().partitions.values().reduce((total, partition) => total + of(partition), 0);
   const affordable = partitionsMaxForMemory(memoryBytes);
+  const partitionsMax = Math.min(CLUSTER_PARTITIONS_MAX, affordable);
+  const queuePartitionsMax = Math.min(QUEUE_PARTITIONS_MAX, affordable);
   const limits: Limit[] = [{
     limit: "partitions",
     what: "partitions",
-    advice:
-      "At the limit, topic creation fails. Delete topics, increase --memory to 1 GiB, or use a second cluster",
-    max: Math.min(CLUSTER_PARTITIONS_MAX, affordable),
-    use: () => ({ used: state().partitions.size }),
+    advice: "At the limit, topic creation fails. Delete topics, raise the user's quota, " +
+      "increase --memory to 1 GiB, or use a second cluster",
+    max: partitionsMax,
+    use: () => state().partitionUse(partitionsMax),
   }, {
     limit: "metadata_bytes",
     what: "metadata size",
@@ -59,14 +61,14 @@ export function metadataMetrics(state: () => MetadataState, memoryBytes: number)
     what: "queues",
     advice: "At the limit, queue creation fails. Delete unused queues",
     max: CLUSTER_QUEUES_MAX,
-    use: () => ({ used: state().queues.count }),
+    use: () => state().queues.queueUse,
   }, {
     limit: "queue_partitions",
     what: "partitions of all queues",
     advice:
       "At the limit, queue creation fails. Delete unused queues, or increase --memory to 2 GiB",
-    max: Math.min(QUEUE_PARTITIONS_MAX, affordable),
-    use: () => ({ used: state().queues.partitionCount }),
+    max: queuePartitionsMax,
+    use: () => state().queues.partitionUse(queuePartitionsMax),
   }, {
     limit: "topic_queues",
     what: "queues per topic",

@@ -74,7 +74,8 @@ const LIMITS: Readonly<Record<string, string | number>> = {
   "Unauthenticated peer connections per node": "server/rpc/rpc_server.ts MAX_PENDING_CONNECTIONS",
   "Throttled logins per host and user": "server/common/login_throttle.ts WAITING_MAX",
   "Pending password checks per host": "server/auth/password_checks.ts WAITING_MAX",
-  "Member metadata and assignments per group": "server/features/groups/group.ts GROUP_BYTES_MAX",
+  "Member metadata per classic group": "server/features/groups/classic_group.ts METADATA_BYTES_MAX",
+  "Assignments per classic group": "server/features/groups/group.ts GROUP_BYTES_MAX",
   "Characters in a group or member id": "server/features/groups/coordinator.ts NAME_CHARS_MAX",
   "Characters in a subscription pattern":
     "server/features/groups/topic_catalog.ts PATTERN_SIZE_MAX",

@@ -8,6 +8,8 @@ import type { Edit, PlantedBug } from "./planted_bugs.ts";
 
 const ADMISSION = "server/protocols/admission.ts";
 const ADMISSION_TEST = "tests/sim/admission_test.ts";
+const GROUP_QUOTAS = "server/features/groups/group_quotas.ts";
+const GROUP_TEST = "tests/sim/group_memory_test.ts";
 const HANG_UP_TEST: [string, string] = ["tests/sim/storage_quota_test.ts", "client disconnects"];
 
 function tested(rule: string, [file, filter]: [string, string], edit: Edit): PlantedBug {
@@ -32,6 +34,22 @@ export const PLANTED_MEMORY_BUGS: Readonly<Record<string, PlantedBug>> = {
     file: ADMISSION,
     from: "void queues.giveBack(request, acquired)",
     to: "void acquired",
+  }),
+  noHeadroomForGroups: tested("Y4: existing groups continue when new ones are rejected", [
+    GROUP_TEST,
+    "idle group",
+  ], {
+    file: GROUP_QUOTAS,
+    from: "this.#shares.capacityTo(purpose, owner, quota)",
+    to: "this.#shares.capacityFor(owner, quota)",
+  }),
+  joinKeepsReservations: tested("Y2: a waiting JoinGroup holds no reservation", [
+    GROUP_TEST,
+    "finish a rebalance",
+  ], {
+    file: GROUP_QUOTAS,
+    from: "held.onCharged();",
+    to: "",
   }),
   hangUpFreesBody: tested(
     "Y5: a disconnect doesn't free a running request's memory",

@@ -16,7 +16,7 @@ import { SeededRandom, SimClock, SimDrive, SimNetwork } from "./world/mod.ts";
 
 const REQUEST_SHARES = ["large_requests", "request_state", "responses", "large_messages"];
 
-/** One simulated node with the smallest budget, and the topic `busy`. */
+/** One simulated node with the smallest budget by default, and the topic `busy`. */
 export class SmallNode {
   readonly clock = new SimClock();
   readonly network = new SimNetwork(this.clock, new SeededRandom("network"), {
@@ -27,7 +27,10 @@ export class SmallNode {
   node!: Node;
   topicId = "";
 
-  static async start(partitions: number): Promise<SmallNode> {
+  static async start(
+    partitions: number,
+    memoryBytes: number = MEMORY_BYTES_MIN,
+  ): Promise<SmallNode> {
     const small = new SmallNode(), { clock, network } = small;
     const random = new SeededRandom("node");
     small.node = await clock.settle(startNode({
@@ -45,7 +48,7 @@ export class SmallNode {
       repairAfterMs: 60_000,
       scrubBytesPerSecond: 0,
       maxFrameBytes: MAX_FRAME_BYTES_MAX,
-      memoryBytes: MEMORY_BYTES_MIN,
+      memoryBytes,
       version: "simulated",
     }, {
       clock,

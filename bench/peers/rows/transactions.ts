@@ -11,7 +11,7 @@ import { metered, named, type Row } from "../row.ts";
 import { leaderPort, withTopic } from "../topics.ts";
 import { coordinatorPort, runSmallLoad } from "./small_transactions.ts";
 
-const FEATURE = "walrus_transactional_id_evictions_total";
+const FEATURE = "walrus_transaction_limit_rejections_total";
 const PRODUCERS = 100;
 const RATES_PARTITIONS = 4;
 /** Message size at which the smallest segments roll over after 250 messages. */

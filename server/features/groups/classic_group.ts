@@ -41,6 +41,12 @@ import { GroupError, toPersistError } from "./group_error.ts";
 
 /** Maximum number of assignment protocols per member. Real clients list only a few. */
 const PROTOCOLS_MAX = 100;
+/** Maximum size of the metadata of all members, in bytes. The group leader receives it in one response. */
+export const METADATA_BYTES_MAX = 32 * 1024 * 1024;
+/** Memory that joins reserve for the assignments, relative to the members' own. A full group can then still sync. */
+const ASSIGNMENT_FRACTION = 1 / 8;
+/** Memory per decoded protocol or assignment, excluding its content, in bytes. */
+export const ELEMENT_BYTES = 200;
 /** Allowed range of a member's session timeout, in milliseconds. These are Kafka's defaults. */
 const SESSION_TIMEOUT_MS = { min: 6000, max: 1_800_000 };
 
@@ -53,7 +59,7 @@ export interface Protocol {
 /** The buffer that a request occupies until its response is sent. The group copies any data that it retains. */
 export interface HeldRequest {
   readonly bytes: number;
-  /** Called once the bytes are charged to the memory quota of the group's owner. */
+  /** Releases the session's reservations. The coordinator calls it before the request waits for other members. */
   readonly onCharged: () => void;
 }
 
@@ -111,6 +117,8 @@ export interface ClassicGroupDeps extends GroupDeps<SavedClassic> {
 interface Member extends MemberInfo {
   sessionTimeoutMs: number;
   protocols: readonly Protocol[];
+  /** Whether the member was restored without its metadata, and has not rejoined since. */
+  lacksMetadata: boolean;
   assignment: Uint8Array;
   /** Callback of the member's pending JoinGroup request. */
   joining: Reply<Joined> | null;
@@ -149,7 +157,7 @@ export class ClassicGroup implements Group {
     this.#current = { generation, protocolType: "", protocol: "", leader: "" };
   }
 
-  /** Restores the group from its persisted state. Members continue without a rebalance. */
+  /** Restores the group from its persisted state. Members continue without a rebalance if it has their metadata. */
   static restore(deps: ClassicGroupDeps, record: SavedClassic, nowMs: number): ClassicGroup {
     const group = new ClassicGroup(deps);
     const { generation, leader, members, protocol: name, protocolType } = record;
@@ -158,8 +166,10 @@ export class ClassicGroup implements Group {
     for (const { assignment, metadata, ...member } of members) {
       const protocols = [{ name, metadata: Uint8Array.fromBase64(metadata) }];
       const restored = memberFrom({ ...member, protocols }, { id: member.id, nowMs });
+      restored.lacksMetadata = record.isMetadataOmitted ?? false;
       group.#members.add({ ...restored, assignment: Uint8Array.fromBase64(assignment) });
     }
+    if (record.isMetadataOmitted) group.#rebalance(nowMs);
     return group;
   }
 
@@ -169,6 +179,11 @@ export class ClassicGroup implements Group {
 
   get generation(): number {
     return this.#current.generation;
+  }
+
+  /** The member id of the group leader. */
+  get leader(): string {
+    return this.#current.leader;
   }
 
   get protocolType(): string {
@@ -207,13 +222,17 @@ export class ClassicGroup implements Group {
 
   /** The state to persist. */
   get record(): SavedClassic {
+    const isMetadataOmitted =
+      this.#sum((member) => this.#metadataOf(member).length + member.assignment.length) >
+        GROUP_BYTES_MAX;
     return {
       kind: "classic",
+      ...isMetadataOmitted && { isMetadataOmitted },
       ...this.#current,
       members: [...this.#members.values()].map((member) => ({
         ...infoOf(member),
         sessionTimeoutMs: member.sessionTimeoutMs,
-        metadata: this.#metadataOf(member).toBase64(),
+        metadata: isMetadataOmitted ? "" : this.#metadataOf(member).toBase64(),
         assignment: member.assignment.toBase64(),
       })),
     };
@@ -232,6 +251,7 @@ export class ClassicGroup implements Group {
       throw new GroupError("invalidSessionTimeout", text);
     }
     this.#validateProtocols(request);
+    request = { ...request, protocols: copyProtocols(request.protocols) };
     const replaced = this.#members.withInstanceId(instanceId);
     if (memberId === "" && replaced !== undefined) {
       this.#replace(replaced, request, { reply, nowMs });
@@ -242,8 +262,9 @@ export class ClassicGroup implements Group {
       const text = "a member id is required: rejoin with the assigned id";
       throw new GroupError("memberIdRequired", text, { memberId: id });
     } else if (memberId === "" || this.#issuedMemberIds.has(memberId)) {
-      this.#requireCapacity(request);
+      // Delete the id first, so that the rebalance doesn't wait for a rejected member.
       this.#issuedMemberIds.delete(memberId);
+      this.#requireCapacity(request);
       const id = memberId === "" ? this.#newId(request) : memberId;
       this.#addMember(memberFrom(request, { id, nowMs }), reply, nowMs);
     } else {
@@ -381,7 +402,8 @@ export class ClassicGroup implements Group {
   ): void {
     this.#requireCapacity(request, member);
     const isSame = haveSameProtocols(member.protocols, request.protocols);
-    member.protocols = copyProtocols(request.protocols);
+    member.protocols = request.protocols;
+    member.lacksMetadata = false;
     member.sessionTimeoutMs = request.sessionTimeoutMs;
     member.rebalanceTimeoutMs = request.rebalanceTimeoutMs;
     member.expiresMs = nowMs + member.sessionTimeoutMs;
@@ -421,7 +443,9 @@ export class ClassicGroup implements Group {
     this.#initial = null;
     for (const member of [...this.#members.values()]) {
       // A static member may be restarting, so it stays in the group until its session expires.
-      if (member.joining === null && member.instanceId === null) this.#removeMember(member);
+      // The leader can assign partitions to it only with its metadata.
+      const mayBeAbsent = member.instanceId !== null && !member.lacksMetadata;
+      if (member.joining === null && !mayBeAbsent) this.#removeMember(member);
     }
     const joined = [...this.#members.values()].filter(({ joining }) => joining !== null);
     if (this.#members.size > 0 && joined.length === 0) {
@@ -455,12 +479,12 @@ export class ClassicGroup implements Group {
     const byId = new Map(assignments.map(({ memberId, assignment }) => [memberId, assignment]));
     const lengthBytes = assignments.reduce((sum, { assignment }) => sum + assignment.length, 0);
     try {
-      if (lengthBytes + this.#lengthBytes > GROUP_BYTES_MAX) {
-        const text = `the assignments (${lengthBytes} bytes) and member metadata of group ` +
+      if (lengthBytes > GROUP_BYTES_MAX) {
+        const text = `the assignments (${lengthBytes} bytes) of group ` +
           `${this.id} exceed the limit of ${GROUP_BYTES_MAX} bytes`;
         throw new GroupError("tooLarge", text);
       }
-      this.#deps.onResize(lengthBytes + this.#lengthBytes + this.#members.size * MEMBER_BYTES);
+      this.#resize(this.#lengthBytes + this.#members.size * MEMBER_BYTES, lengthBytes);
     } catch (error) {
       this.#members.get(this.#current.leader)!.syncing = null;
       throw error;
@@ -521,20 +545,28 @@ export class ClassicGroup implements Group {
       ? `${MEMBERS_MAX} members`
       : protocols.length > PROTOCOLS_MAX
       ? `${PROTOCOLS_MAX} assignment protocols per member`
-      : otherBytes + lengthOf(protocols) > GROUP_BYTES_MAX
-      ? `${GROUP_BYTES_MAX} bytes of member metadata`
+      : otherBytes + lengthOf(protocols) > METADATA_BYTES_MAX
+      ? `${METADATA_BYTES_MAX} bytes of member metadata`
       : null;
     if (limit !== null) {
       throw new GroupError("full", `group ${this.id} would exceed its limit of ${limit}`);
     }
-    const count = this.#members.size + this.#issuedMemberIds.size + 1;
-    this.#deps.onResize(otherBytes + lengthOf(protocols) + count * MEMBER_BYTES);
+    const count = this.#members.size + this.#issuedMemberIds.size + Number(member === undefined);
+    const assignmentBytes = this.#sum(({ assignment }) => assignment.length);
+    this.#resize(otherBytes + lengthOf(protocols) + count * MEMBER_BYTES, assignmentBytes);
+  }
+
+  #resize(memberBytes: number, assignmentBytes: number): void {
+    const reservedBytes = Math.ceil(ASSIGNMENT_FRACTION * memberBytes);
+    this.#deps.onResize(memberBytes + Math.max(assignmentBytes, reservedBytes));
   }
 
   get #lengthBytes(): number {
-    let lengthBytes = 0;
-    for (const { protocols } of this.#members.values()) lengthBytes += lengthOf(protocols);
-    return lengthBytes;
+    return this.#sum(({ protocols }) => lengthOf(protocols));
+  }
+
+  #sum(bytesOf: (member: Member) => number): number {
+    return this.#members.values().reduce((sum, member) => sum + bytesOf(member), 0);
   }
 
   /** Checks that the joining member has the group's protocol type and a protocol that all members support. */
@@ -615,7 +647,8 @@ function memberFrom(
   return {
     ...infoOf({ ...request, id }),
     sessionTimeoutMs,
-    protocols: copyProtocols(request.protocols),
+    protocols: request.protocols,
+    lacksMetadata: false,
     assignment: EMPTY,
     joining: null,
     syncing: null,
@@ -639,18 +672,30 @@ function rebalancing(): GroupError {
   return new GroupError("rebalancing", "the group is rebalancing: rejoin the group");
 }
 
+/** Copies protocols out of the request's buffer. Consecutive protocols with equal metadata share one copy. */
 function copyProtocols(protocols: readonly Protocol[]): Protocol[] {
-  return protocols.map(({ metadata, name }) => ({ name, metadata: metadata.slice() }));
+  let copy = EMPTY;
+  return protocols.map(({ metadata, name }) => {
+    if (!areEqual(metadata, copy)) copy = metadata.slice();
+    return { name, metadata: copy };
+  });
 }
 
+/** Returns the memory that a result of {@link copyProtocols} uses, in bytes. */
 function lengthOf(protocols: readonly Protocol[]): number {
-  return protocols.reduce((sum, { metadata, name }) => sum + name.length + metadata.length, 0);
+  return protocols.reduce((sum, { metadata, name }, i) => {
+    const isShared = i > 0 && metadata === protocols[i - 1]!.metadata;
+    return sum + ELEMENT_BYTES + name.length + (isShared ? 0 : metadata.length);
+  }, 0);
 }
 
 function haveSameProtocols(a: readonly Protocol[], b: readonly Protocol[]): boolean {
   return a.length === b.length &&
-    a.every(({ name, metadata }, i) =>
-      name === b[i]!.name && metadata.length === b[i]!.metadata.length &&
-      metadata.every((byte, at) => byte === b[i]!.metadata[at])
-    );
+    a.every(({ name, metadata }, i) => name === b[i]!.name && areEqual(metadata, b[i]!.metadata));
+}
+
+function areEqual(a: Uint8Array, b: Uint8Array): boolean {
+  if (a.length !== b.length) return false;
+  for (let at = 0; at < a.length; at++) if (a[at] !== b[at]) return false;
+  return true;
 }

@@ -1,5 +1,11 @@
 import assert from "node:assert/strict";
-import { ClassicGroup, type Joined, type JoinRequest, type Synced } from "./classic_group.ts";
+import {
+  ClassicGroup,
+  type Joined,
+  type JoinRequest,
+  METADATA_BYTES_MAX,
+  type Synced,
+} from "./classic_group.ts";
 import type { ClassicState, SavedClassic } from "./described_group.ts";
 import { GROUP_BYTES_MAX } from "./group.ts";
 import { GroupError } from "./group_error.ts";
@@ -410,15 +416,15 @@ Deno.test("ClassicGroup selects the most preferred protocol among those that all
   assert.equal(scene.responses.get("d"), "invalidSessionTimeout");
 });
 
-Deno.test("ClassicGroup rejects member metadata above the record size limit, also on a rejoin", () => {
+Deno.test("ClassicGroup rejects member metadata above its limit, also on a rejoin", () => {
   const { scene, a } = stableScene();
   const protocols = (bytes: number) => [{ name: "range", metadata: new Uint8Array(bytes) }];
-  scene.join("a", { memberId: a.memberId, protocols: protocols(GROUP_BYTES_MAX) });
+  scene.join("a", { memberId: a.memberId, protocols: protocols(METADATA_BYTES_MAX) });
   assert.deepEqual([scene.responses.get("a"), scene.state], ["full", "stable"]);
-  scene.join("s", { instanceId: "s", protocols: protocols(GROUP_BYTES_MAX / 2) });
-  scene.join("s", { instanceId: "s", protocols: protocols(GROUP_BYTES_MAX) });
+  scene.join("s", { instanceId: "s", protocols: protocols(METADATA_BYTES_MAX / 2) });
+  scene.join("s", { instanceId: "s", protocols: protocols(METADATA_BYTES_MAX) });
   assert.equal(scene.responses.get("s"), "full");
-  scene.join("s", { instanceId: "s", protocols: protocols(GROUP_BYTES_MAX / 2 + 1) });
+  scene.join("s", { instanceId: "s", protocols: protocols(METADATA_BYTES_MAX / 2 + 1) });
   assert.notEqual(scene.responses.get("s"), "full", "it replaces the last one");
 });
 
@@ -427,9 +433,26 @@ Deno.test("ClassicGroup rejects too many protocols and oversized protocol names"
   const metadata = new Uint8Array(0);
   const range = { name: "range", metadata };
   for (
-    const others of [Array(1e6).fill(range), [{ name: "x".repeat(GROUP_BYTES_MAX), metadata }]]
+    const others of [Array(1000).fill(range), [{ name: "x".repeat(METADATA_BYTES_MAX), metadata }]]
   ) {
     scene.join("b", { protocols: [range, ...others] });
     assert.equal(scene.responses.get("b"), "full");
   }
+});
+
+Deno.test("ClassicGroup persists no metadata above the record size limit, and rebalances after a failover", () => {
+  const scene = new Scene({ initialDelayMs: 1 });
+  const protocols = [{ name: "range", metadata: new Uint8Array(GROUP_BYTES_MAX / 2) }];
+  scene.join("a", { protocols });
+  scene.join("s", { protocols, instanceId: "s", sessionTimeoutMs: 2 * REBALANCE_MS });
+  scene.pass(2);
+  const a = scene.joined("a");
+  scene.sync("a", a);
+  assert.ok(scene.saved[0]!.record.length < 1000);
+  scene.moveTo(scene.store());
+  assert.deepEqual([scene.heartbeat(a), scene.commit(a)], ["rebalancing", ""]);
+  scene.join("a", { protocols, memberId: a.memberId });
+  scene.pass(REBALANCE_MS);
+  const lengths = scene.joined("a").members.map(({ metadata }) => metadata.length);
+  assert.deepEqual(lengths, [GROUP_BYTES_MAX / 2], "the absent static member is removed");
 });

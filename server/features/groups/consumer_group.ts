@@ -608,7 +608,8 @@ export class ConsumerGroup implements Group {
     if (members > MEMBERS_MAX || lengthChars > GROUP_BYTES_MAX / 4) {
       const text = members > MEMBERS_MAX
         ? `group ${this.id} has reached its limit of ${MEMBERS_MAX} members`
-        : `the subscriptions of group ${this.id} exceed ${GROUP_BYTES_MAX / 4} characters`;
+        : `the subscriptions of group ${this.id} exceed ${GROUP_BYTES_MAX / 4} characters: ` +
+          "subscribe with a pattern, or use fewer members";
       throw new GroupError("full", text);
     }
     this.#deps.onResize(lengthChars + members * MEMBER_BYTES);

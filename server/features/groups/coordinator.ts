@@ -16,6 +16,7 @@ import {
   type OffsetCommit,
   OffsetWriter,
   PREPAID,
+  type StoredOffset,
 } from "./offsets/mod.ts";
 import { type MetadataState, openSegmentOf, topicOfPartition } from "../../metadata/mod.ts";
 import { earliestWallMs } from "../../replication/mod.ts";
@@ -23,6 +24,7 @@ import type { Metrics } from "../../metrics/mod.ts";
 import type { PartitionId } from "./assignor.ts";
 import {
   ClassicGroup,
+  ELEMENT_BYTES,
   type HeldRequest,
   type Joined,
   type JoinRequest,
@@ -51,7 +53,7 @@ import {
   type SaveCallback,
 } from "./group.ts";
 import { errorOf, GroupError, groupNotFound } from "./group_error.ts";
-import { findUnused, GROUP_BYTES, GroupQuotas, type OffsetsToDelete } from "./group_shares.ts";
+import { type GroupCharge, GroupQuotas } from "./group_quotas.ts";
 import {
   type MembersReport,
   membersReport,
@@ -109,14 +111,10 @@ export interface ListedGroup extends Pick<Group, "kind" | "protocolType" | "stat
 type AnyGroup = ClassicGroup | ConsumerGroup | ShareGroup;
 type GroupOf<Kind extends GroupKind> = Extract<AnyGroup, { readonly kind: Kind }>;
 
-interface LoadedGroup {
+interface LoadedGroup extends GroupCharge {
   readonly group: AnyGroup;
-  /** The user whose memory quota the group is charged to. */
-  owner: string;
   /** The user whose storage quota pays for the group's state records: the sender of its last request. */
   quotaOwner: string;
-  /** The group's memory on the coordinator, in addition to what the offset table accounts for. */
-  bytes: number;
   /** Wall-clock time at which the group was created or last persisted. */
   savedMs: number;
   timer: Timer | null;
@@ -156,13 +154,15 @@ export class GroupCoordinator {
     this.#quotas = new GroupQuotas({
       ...deps,
       liveOwnerOf: (name) => this.#groups.get(name)?.owner,
-      hasMembers: (name) => this.#groups.get(name)?.group.isUnused === false,
-      deleteUnused: (groups, isIdle) => this.#expireUnused(groups, { isIdle }),
     });
   }
 
   get metrics(): Metrics {
-    return [...this.#topics.metrics, memberLimit(() => this.#groups.values())];
+    return [
+      ...this.#topics.metrics,
+      ...this.#quotas.metrics,
+      memberLimit(() => this.#groups.values()),
+    ];
   }
 
   /** Returns the id of the current coordinator node. */
@@ -214,16 +214,23 @@ export class GroupCoordinator {
     caller: string = "",
   ): Promise<ShareHeartbeatResult> {
     validateNames(groupId, [beat.memberId, beat.clientId, ...beat.topics ?? []]);
+    const { queues } = this.#deps.metadata.state;
+    const hasQueue = beat.topics?.some((topic) => queues.of(topic).has(groupId)) ?? false;
     return this.#dispatch<"share", ShareHeartbeatResult>(
-      { groupId, kind: "share", caller, mayCreate: beat.epoch === JOIN_EPOCH },
+      { groupId, kind: "share", caller, hasQueue, mayCreate: beat.epoch === JOIN_EPOCH },
       (group, reply, nowMs) => reply(group.heartbeat(beat, nowMs)),
     );
   }
 
   /** See {@link ClassicGroup.sync}. */
   sync(groupId: string, request: SyncRequest): Promise<Synced> {
+    const loaded = this.#groups.get(groupId)?.group;
+    // The leader's request waits for no member, so it keeps its reservations, and a full share can't reject its buffer.
+    const isLeader = loaded?.kind === "classic" && loaded.leader === request.memberId;
+    const held = isLeader ? undefined : request.held &&
+      { ...request.held, bytes: request.held.bytes + request.assignments.length * ELEMENT_BYTES };
     return this.#dispatch<"classic", Synced>(
-      { groupId, kind: "classic", held: request.held },
+      { groupId, kind: "classic", held },
       (group, reply, nowMs) => group.sync(request, reply, nowMs),
     );
   }
@@ -276,7 +283,7 @@ export class GroupCoordinator {
   ): Promise<{ found: (OffsetCommit | Error)[]; owner: string }> {
     const found = await this.#commitsOf(groupId, offsets);
     const commits = found.filter((each): each is OffsetCommit => !(each instanceof Error));
-    return await this.#serveWithEviction(groupId, caller, async (_, owner) => {
+    return await this.#serveGroup(groupId, caller, async (_, owner) => {
       await this.#quotas.write(owner, commits, () => Promise.resolve());
       return { found, owner };
     });
@@ -332,7 +339,7 @@ export class GroupCoordinator {
     },
     commits: readonly OffsetCommit[],
   ): Promise<(unknown | null)[]> {
-    return this.#serveWithEviction(groupId, caller, async (nowMs, owner) => {
+    return this.#serveGroup(groupId, caller, async (nowMs, owner) => {
       const errors = this.#commitErrorsOf({ groupId, member }, commits, nowMs);
       const allowed = commits.filter((_, i) => errors[i] === null);
       const countSkipped = this.skipped.prepare(allowed);
@@ -370,18 +377,18 @@ export class GroupCoordinator {
     return this.log.serve(() => this.#mustFind(groupId).group.mustBeMember(member));
   }
 
-  /** Like `SegmentOwner.serve()`, but if the owner has reached its memory quota, evicts groups and retries `task`. */
-  #serveWithEviction<T>(
-    name: string,
+  /** Like `SegmentOwner.serve()`, but passes the group's owner to `task`, and reports rejections at a limit. */
+  #serveGroup<T>(
+    groupId: string,
     caller: string,
     task: (nowMs: number, owner: string) => T | Promise<T>,
     segment: number | null = null,
   ): Promise<T> {
-    const owner = () => this.#quotas.ownerOf(name, caller);
-    return this.#quotas.withEviction(
-      owner,
-      () => this.log.serve((nowMs) => task(nowMs, owner()), segment),
-    );
+    return this.log.serve((nowMs) => task(nowMs, this.#quotas.ownerOf(groupId, caller)), segment)
+      .catch((error) => {
+        this.#quotas.onFailed(error, { caller, groupId });
+        throw error;
+      });
   }
 
   /**
@@ -503,15 +510,27 @@ export class GroupCoordinator {
    * offsets that Kafka clients committed. Offsets committed over HTTP don't expire. Called periodically.
    */
   async expire(): Promise<void> {
-    const { clock, committedOffsets, routes } = this.#deps;
+    const { clock, routes } = this.#deps;
     if (routes.segments.leaderSegment(INTERNAL_OFFSETS_TOPIC) === undefined) return;
     await this.log.serve(() => {}); // loads the table
     await this.#deleteOrphanedOffsets();
     if (clock.nowMs() - this.#lastExpiryMs < EXPIRY_CHECK_MS) return;
     this.#lastExpiryMs = clock.nowMs();
     const beforeMs = earliestWallMs(clock) - IDLE_EXPIRY_MS;
-    const isOld = (_: string, usedMs: number | null) => usedMs !== null && usedMs < beforeMs;
-    await this.#expireUnused(await findUnused(clock, committedOffsets.table, isOld), { beforeMs });
+    await this.#expireUnused(await this.#findUnused(beforeMs), beforeMs);
+  }
+
+  /** Finds expired offsets and states by group. ⛔ Later commits survive: see `OffsetAppend.delete()`. */
+  async #findUnused(beforeMs: number): Promise<Map<string, StoredOffset[]>> {
+    const { clock, committedOffsets: { table } } = this.#deps;
+    const found = new Map<string, StoredOffset[]>();
+    await clock.scheduler.forEach(table.entries(), (stored) => {
+      const { groupId, commitMetadata } = stored;
+      const savedMs = table.offsetOf(GROUP_STATE, groupId)?.commitMetadata?.committedMs ?? 0;
+      const usedMs = Math.max(commitMetadata?.committedMs ?? Infinity, savedMs);
+      if (usedMs < beforeMs) found.getOrInsert(groupId, []).push(stored);
+    });
+    return found;
   }
 
   /** Deletes the offsets of deleted topics. ⛔ A topic that is only missing from local metadata may be new. */
@@ -530,17 +549,14 @@ export class GroupCoordinator {
     if (loaded === undefined) return;
     loaded.timer?.cancel();
     this.#groups.delete(groupId);
-    this.#quotas.add(loaded.owner, -loaded.bytes);
+    this.#quotas.release(loaded);
   }
 
   /**
    * Deletes the groups that are still empty, in batches. ⛔ Skips a group that was persisted since `beforeMs`, because
    * its last member has just left and that record may still be in flight.
    */
-  #expireUnused(
-    groups: OffsetsToDelete,
-    { beforeMs = Infinity, isIdle = (_name: string): boolean => true },
-  ): Promise<void> {
+  #expireUnused(groups: ReadonlyMap<string, StoredOffset[]>, beforeMs: number): Promise<void> {
     const chunks = groups.entries().flatMap(function* ([name, all]) {
       let start = 0;
       do yield [name, all.slice(start, start += APPEND_BATCH_MESSAGES)] as const; while (
@@ -550,7 +566,6 @@ export class GroupCoordinator {
     return this.writer.appendEach(chunks, (append, [name, committed]) => {
       const loaded = this.#groups.get(name);
       if (loaded !== undefined && !(loaded.group.isUnused && loaded.savedMs < beforeMs)) return;
-      if (!isIdle(name)) return;
       this.#removeGroup(name);
       for (const stored of committed) append.delete(stored);
     });
@@ -577,24 +592,30 @@ export class GroupCoordinator {
 
   /** Passes a request to its group and resolves with the response. `mayCreate` allows creating a missing group. */
   #dispatch<Kind extends GroupKind, T>(
-    { caller = "", groupId, held, kind, mayCreate = false }: {
+    { caller = "", groupId, hasQueue = false, held, kind, mayCreate = false }: {
       groupId: string;
       kind: Kind;
       caller?: string;
+      hasQueue?: boolean;
       mayCreate?: boolean;
       held?: HeldRequest | undefined;
     },
     request: (group: GroupOf<Kind>, reply: Reply<T>, nowMs: number) => void,
   ): Promise<T> {
-    return this.#serveWithEviction(
+    return this.#serveGroup(
       groupId,
       caller,
       (nowMs, owner) =>
         this.#quotas.withRequestMemory(owner, held, () => {
+          if (mayCreate && !this.#groups.has(groupId)) {
+            this.#quotas.admit(groupId, { hasQueue, owner });
+          }
           const entry = mayCreate
             ? this.#findOrCreate(groupId, kind, owner)
             : this.#mustFind(groupId);
-          if (caller !== "") entry.quotaOwner = caller;
+          if (caller !== "") {
+            entry.quotaOwner = caller;
+          }
           const response = new Promise<T>((resolve, reject) => {
             const reply = (result: T | Error) =>
               result instanceof Error ? reject(result) : resolve(result);
@@ -619,7 +640,6 @@ export class GroupCoordinator {
     // A share group has no persisted state, so it can't replace a group that has persisted state.
     const keepsKind = loaded?.group.kind === kind || !loaded?.group.isUnused || kind === "share";
     if (loaded !== undefined && keepsKind) return loaded;
-    if (loaded === undefined) this.#quotas.requireCapacity(owner, GROUP_BYTES);
     const generation = loaded?.group.generation ?? 0;
     const deps = this.#groupDepsOf(groupId);
     const group = kind === "share"
@@ -627,29 +647,25 @@ export class GroupCoordinator {
       : kind === "consumer"
       ? new ConsumerGroup(deps, generation)
       : new ClassicGroup(deps, generation);
-    return this.#addGroup(group, { owner, bytes: GROUP_BYTES, savedMs: this.#wallMs });
+    return this.#addGroup(group, { owner, memberBytes: 0, savedMs: this.#wallMs });
   }
 
   #addGroup(
     group: AnyGroup,
-    options: Pick<LoadedGroup, "bytes" | "owner" | "savedMs">,
+    options: Pick<LoadedGroup, "memberBytes" | "owner" | "savedMs">,
   ): LoadedGroup {
     this.#removeGroup(group.id);
-    this.#quotas.add(options.owner, options.bytes);
+    this.#quotas.charge(options);
     const quotaOwner = options.owner;
     const entry = { group, ...options, quotaOwner, timer: null, timerMs: Infinity };
     this.#groups.set(group.id, entry);
     return entry;
   }
 
-  /** Updates the memory charged for the group's members. @throws {GroupQuotaError} */
+  /** Updates the memory charged for the group's members. @throws {GroupError} */
   #resize(groupId: string, memberBytes: number): void {
     const loaded = this.#groups.get(groupId);
-    const bytes = GROUP_BYTES + memberBytes;
-    if (loaded === undefined || loaded.bytes === bytes) return;
-    this.#quotas.requireCapacity(loaded.owner, bytes - loaded.bytes);
-    this.#quotas.add(loaded.owner, bytes - loaded.bytes);
-    loaded.bytes = bytes;
+    if (loaded !== undefined) this.#quotas.resize(loaded, memberBytes);
   }
 
   /** Returns the dependencies for a group of any kind. */
@@ -732,9 +748,9 @@ export class GroupCoordinator {
         ? ConsumerGroup.restore(deps, state, clock.nowMs())
         : ClassicGroup.restore(deps, state, clock.nowMs());
       const owner = table.groups.get(groupId)?.owner ?? "";
-      const bytes = GROUP_BYTES + commitMetadata.metadata.length;
+      const memberBytes = commitMetadata.metadata.length;
       const savedMs = commitMetadata.committedMs;
-      this.#scheduleTick(this.#addGroup(group, { owner, bytes, savedMs }));
+      this.#scheduleTick(this.#addGroup(group, { owner, memberBytes, savedMs }));
     }
   }
 }

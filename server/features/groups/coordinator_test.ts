@@ -31,7 +31,7 @@ import type { JoinRequest } from "./classic_group.ts";
 import { GroupCoordinator, NAME_CHARS_MAX, NON_MEMBER } from "./coordinator.ts";
 import { GroupCalls, serveGroups } from "./group_calls.ts";
 import type { GroupProblem } from "./group_error.ts";
-import { GROUP_BYTES } from "./group_shares.ts";
+import { GROUP_BYTES } from "./group_quotas.ts";
 
 const DAY_MS = 24 * 3600 * 1000;
 const JOIN: JoinRequest = {
@@ -493,22 +493,17 @@ Deno.test("GroupCoordinator treats a negative offset as a deletion, for KafkaJS"
 
 const OFFSET = { partition: "t", offset: 1, leaderEpoch: -1, metadata: "" };
 
-Deno.test("GroupCoordinator evicts only the oldest groups of the user whose share is full", async () => {
+Deno.test("GroupCoordinator rejects only the new groups of the user whose share is full", async () => {
   const pair = new Pair({ groupBytes: { mallory: 50 * OFFSET_BYTES, alice: null } });
   const [{ coordinator, table }] = pair.nodes as [Pair["nodes"][number]];
   const commit = (group: string, caller: string) =>
     pair.clock.settle(coordinator.commit(group, NON_MEMBER, [OFFSET], caller));
   assert.deepEqual(await commit("alice", "alice"), [null]);
-  for (let i = 0; i < 200; i++) {
-    assert.deepEqual(await commit(`m${i}`, "mallory"), [null]);
-    // This group is used repeatedly, so it is never the oldest.
-    assert.deepEqual(await commit("used", "mallory"), [null]);
-  }
-  await pair.clock.settle(pair.committed(1));
-  const left = [...table.groups.keys()];
-  assert.ok(left.length > 20 && left.length <= 50, `${left.length}`);
-  for (const name of ["alice", "used", "m199", "m198"]) assert.ok(left.includes(name), name);
-  assert.ok(!left.includes("m0"));
+  for (let i = 0; i < 37; i++) await commit(`m${i}`, "mallory");
+  await assert.rejects(commit("new", "mallory"), /memory limit for new groups/);
+  assert.deepEqual(await commit("m0", "mallory"), [null]);
+  assert.deepEqual(await commit("new", "alice"), [null]);
+  assert.equal(table.groups.size, 39);
   // The next coordinator restores the ownership.
   pair.moveTo(2);
   await pair.clock.settle(
@@ -534,9 +529,10 @@ Deno.test("GroupCoordinator rejects new groups when the share is full of active 
   const [{ generation, memberId }] = members as [typeof members[number]];
   const member = { memberId, generation, instanceId: null };
   await pair.clock.settle(coordinator.heartbeat("m1", member));
-  // An unused group is evicted to free memory.
   await pair.clock.settle(coordinator.leave("m1", [member]));
   await pair.clock.runFor(2000);
+  await assert.rejects(join("m3", "mallory"), refused("full"));
+  await pair.clock.settle(coordinator.delete(null, "m1"));
   await join("m3", "mallory");
 });
 
@@ -553,10 +549,7 @@ Deno.test("GroupCoordinator transfers a removed user's groups to the next user t
   pair.metadata.state.users.byName.delete("old");
   await commit("g1", "alice");
   assert.equal(table.groups.get("g1")!.owner, "alice");
-  // The other group is unused, so it is evicted when memory is needed.
-  for (let i = 0; i < 10; i++) await commit(`a${i}`, "alice");
-  assert.ok(!table.groups.has("g2"));
-  assert.ok(table.groups.has("g1") || table.groups.has("a9"));
+  assert.equal(table.groups.get("g2")!.owner, "old");
 });
 
 Deno.test("GroupCoordinator charges a group to the user that joins it after its owner was removed", async () => {

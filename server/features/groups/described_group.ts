@@ -95,6 +95,8 @@ export interface SavedMember extends Readonly<MemberInfo> {
 /** The state of a classic group, which the coordinator persists after each rebalance. */
 export interface SavedClassic extends Readonly<RebalanceResult> {
   readonly kind: "classic";
+  /** Set if the member metadata is too large for the record. It is then empty for all members. */
+  readonly isMetadataOmitted?: boolean;
   readonly members: readonly SavedMember[];
 }
 

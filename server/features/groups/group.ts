@@ -11,7 +11,7 @@ import { GroupError } from "./group_error.ts";
 
 /** Maximum number of members in a group. */
 export const MEMBERS_MAX = 10_000;
-/** Maximum total size of a group's subscriptions and assignments, in bytes. They are written as one record. */
+/** Maximum size of the subscriptions and assignments in a group's record, in bytes. */
 export const GROUP_BYTES_MAX = 4 * 1024 * 1024;
 /** Coordinator memory per member, excluding member metadata, in bytes. */
 export const MEMBER_BYTES = 500;

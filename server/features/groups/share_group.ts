@@ -164,8 +164,11 @@ export class ShareGroup implements Group {
   }
 
   #resize(moreBytes: number): void {
-    if (moreBytes > 0 && this.#bytes + moreBytes > GROUP_BYTES_MAX + MEMBERS_MAX * MEMBER_BYTES) {
-      throw new GroupError("full", `the members of group ${this.id} subscribe to too many topics`);
+    const bytesMax = GROUP_BYTES_MAX + MEMBERS_MAX * MEMBER_BYTES;
+    if (moreBytes > 0 && this.#bytes + moreBytes > bytesMax) {
+      const text =
+        `the subscriptions of group ${this.id} exceed ${bytesMax} bytes: use fewer members or topics`;
+      throw new GroupError("full", text);
     }
     this.#deps.onResize(this.#bytes + moreBytes);
     this.#bytes += moreBytes;

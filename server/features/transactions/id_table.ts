@@ -1,18 +1,15 @@
 /**
  * The coordinator's in-memory table of transactional ids, which reflects committed records only. Each owner has a fair
- * share of the memory. When an owner has used up its share, its idle ids are evicted.
- *
- * Some applications, such as Flink's sink, create an id per checkpoint, and must not evict the ids of others. So idle
- * ids are classified by their number of transactions: none, one, or more. Eviction removes the longest-idle id of the
- * class with the most ids. It must not prefer ids without transactions, because every new id starts in that class.
+ * share of the memory. ⛔ An id is never evicted, because it fences earlier producers and has the outcome of its last
+ * transaction. When an owner has used up its share, its new ids are rejected.
  *
  * @module
  */
 
-import { Shares } from "../../quotas/mod.ts";
+import { StateShares } from "../../quotas/mod.ts";
 import { shareBytes } from "../../common/mod.ts";
 import { OpenTransactionShares } from "./open_transaction_shares.ts";
-import { type TransactionalId, USES_MAX } from "./transactional_id.ts";
+import type { TransactionalId } from "./transactional_id.ts";
 
 /** The limits of an {@link IdTable}. */
 export interface IdLimits {
@@ -24,17 +21,18 @@ export interface IdLimits {
 
 /** Holds the transactional ids and their memory accounting. The transaction coordinator owns and calls it. */
 export class IdTable {
-  readonly shares: Shares;
+  readonly shares: StateShares;
   readonly openShares: OpenTransactionShares;
   /** All ids by name, each with the memory that is charged to its owner. */
-  readonly #ids: Map<string, { id: TransactionalId; bytes: number }> = new Map();
+  readonly #ids: Map<string, { id: TransactionalId; bytes: number; activeBytes: number }> =
+    new Map();
   /** The ids with an open or completing transaction. */
   readonly #unfinished: Set<TransactionalId> = new Set();
-  /** The idle ids by fair share and class, longest idle first. */
-  readonly #idle: Map<string, readonly Set<TransactionalId>[]> = new Map();
+  /** The idle ids by fair share, longest idle first. */
+  readonly #idle: Map<string, Set<TransactionalId>> = new Map();
 
   constructor({ memoryBytesMax = shareBytes("transactionalIds"), openTransactionsMax }: IdLimits) {
-    this.shares = new Shares(memoryBytesMax);
+    this.shares = new StateShares(memoryBytesMax);
     this.openShares = new OpenTransactionShares(openTransactionsMax);
   }
 
@@ -53,30 +51,23 @@ export class IdTable {
 
   /** The idle ids, in sets that are ordered longest idle first. */
   get idle(): Iterable<ReadonlySet<TransactionalId>> {
-    return this.#idle.values().flatMap((classes) => classes);
+    return this.#idle.values();
   }
 
-  /** Yields the idle ids of a fair share in eviction order. The caller may remove each id during the iteration. */
-  *evictable(share: string): Iterable<TransactionalId> {
-    const cursors = (this.#idle.get(share) ?? []).map((ids) => ({ ids, oldest: ids.values() }));
-    while (cursors.length > 0) {
-      const largest = cursors.reduce((a, b) => b.ids.size > a.ids.size ? b : a);
-      const { done, value } = largest.oldest.next();
-      if (done) cursors.splice(cursors.indexOf(largest), 1);
-      else yield value;
-    }
+  /** Returns the idle ids of a fair share, longest idle first. The caller may remove each id during the iteration. */
+  idleOf(share: string): Iterable<TransactionalId> {
+    return this.#idle.get(share) ?? [];
   }
 
   /** Inserts or replaces an id. Call it again when the id becomes idle. */
   put(id: TransactionalId): void {
-    const { share } = id;
+    const { share, sizeBytes: bytes, transactionBytes: activeBytes } = id;
     this.remove(id.name);
-    this.#ids.set(id.name, { id, bytes: id.sizeBytes });
-    this.shares.add(share, id.sizeBytes);
+    this.#ids.set(id.name, { id, bytes, activeBytes });
+    this.shares.add(share, bytes - activeBytes);
+    this.shares.addActive(share, activeBytes);
     if (!id.isIdle) return void this.#unfinished.add(id);
-    const classes = this.#idle.get(share) ?? Array.from({ length: USES_MAX + 1 }, () => new Set());
-    classes[id.saved.uses]!.add(id);
-    this.#idle.set(share, classes);
+    this.#idle.getOrInsertComputed(share, () => new Set()).add(id);
     this.openShares.release(id.name);
   }
 
@@ -85,11 +76,19 @@ export class IdTable {
     if (entry === undefined) return;
     const { share } = entry.id;
     this.#ids.delete(name);
-    this.shares.add(share, -entry.bytes);
+    this.shares.add(share, entry.activeBytes - entry.bytes);
+    this.shares.addActive(share, -entry.activeBytes);
     this.#unfinished.delete(entry.id);
-    const classes = this.#idle.get(share);
-    classes?.[entry.id.saved.uses]?.delete(entry.id);
-    if (classes?.every(({ size }) => size === 0)) this.#idle.delete(share);
+    const idle = this.#idle.get(share);
+    idle?.delete(entry.id);
+    if (idle?.size === 0) this.#idle.delete(share);
+  }
+
+  /** Whether the owner's share has capacity for a new or changed id. A transaction can always complete. */
+  hasCapacityFor(id: TransactionalId): boolean {
+    const { name, saved: { state }, share } = id, bytes = this.growthBy(id);
+    if (bytes <= 0 || (state !== "empty" && state !== "open")) return true;
+    return this.shares.capacityTo(this.#ids.has(name) ? "activate" : "create", share) >= bytes;
   }
 
   /** Returns the additional memory that {@link put} would charge to the id's owner, in bytes. */

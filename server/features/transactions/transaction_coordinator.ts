@@ -46,9 +46,10 @@ import {
 } from "../groups/mod.ts";
 import type { Routes } from "../../partitions/mod.ts";
 import { ENTRY_OVERHEAD_BYTES, type StorageQuotas } from "../../quotas/mod.ts";
-import { earliestWallMs, OPEN_TRANSACTIONS_MAX } from "../../replication/mod.ts";
-import { counter, defineMetrics, type Metrics } from "../../metrics/mod.ts";
+import { earliestWallMs } from "../../replication/mod.ts";
+import type { Metrics } from "../../metrics/mod.ts";
 import { type IdLimits, IdTable } from "./id_table.ts";
+import { transactionMetrics } from "./transaction_metrics.ts";
 import {
   type CurrentTime,
   type Decision,
@@ -59,10 +60,10 @@ import {
   type TransactionState,
 } from "./transactional_id.ts";
 
-/** An idle transactional id expires after seven days, as in Kafka. */
-const IDLE_EXPIRY_MS = 7 * 24 * 3600 * 1000;
+/** Minimum time to retain the id of an HTTP request, with its idempotency key, in milliseconds. */
+const RESERVED_RETENTION_MS_MIN = 5 * 60_000;
 /** Maximum number of expired ids per append. This many ids fit into an append even with maximum-length names. */
-const EVICTION_BATCH_SIZE = 4000;
+const EXPIRY_BATCH_SIZE = 4000;
 /** Maximum wait for the id's previous transaction to complete, in milliseconds. Waiting saves the client a retry. */
 const ENDING_WAIT_MS = 2000;
 /** Interval for checking timeouts and retrying failed transaction markers, in milliseconds. */
@@ -71,7 +72,7 @@ const TICK_MS = 1000;
 const APPEND_BYTES = 256 * 1024;
 /** Bytes that a partition stores per transaction besides its batches: the begin and end records, and the marker. */
 const MARKER_BYTES = 200;
-/** Minimum interval between log lines about evictions, in milliseconds. */
+/** Minimum interval between log lines about rejections, in milliseconds. */
 const LOG_INTERVAL_MS = 60_000;
 /** Maximum size of the result that is stored with a commit, in bytes of UTF-8. */
 export const RESULT_BYTES_MAX = 64 * 1024;
@@ -125,6 +126,8 @@ export interface TransactionCoordinatorDeps extends IdLimits {
   readonly producerIds: Pick<CurrentTime, "isOwnProducerId" | "newProducerId">;
   /** Returns the maximum transaction timeout that a producer may request. */
   readonly timeoutMsMax: () => number;
+  /** Returns the time after which an idle id expires. */
+  readonly idExpiryMs: () => number;
   readonly storageQuotas: Pick<StorageQuotas, "charge">;
 }
 
@@ -177,8 +180,6 @@ class Term {
  * with {@link NotLeaderError} on other nodes.
  */
 export class TransactionCoordinator {
-  /** Number of idle ids that this node has evicted because their owner reached its memory quota. */
-  evictedIds = 0;
   readonly #deps: TransactionCoordinatorDeps;
   readonly #log: SegmentOwner;
   readonly #writer: OffsetWriter;
@@ -188,25 +189,10 @@ export class TransactionCoordinator {
   /** Queued requests, by transactional id. */
   readonly #requests: Map<string, QueuedRequest[]> = new Map();
   #isScheduled = false;
-  readonly #evictionLog = new LogLimiter({ intervalMs: LOG_INTERVAL_MS });
+  readonly #rejectionLog = new LogLimiter({ intervalMs: LOG_INTERVAL_MS });
   #timer: Timer | null = null;
   #isStopped = false;
-  readonly metrics: Metrics = [
-    defineMetrics({
-      walrus_transactional_id_evictions_total: counter(
-        "Idle transactional IDs evicted because the user reached its memory quota.",
-        () => this.evictedIds,
-      ),
-    }),
-    {
-      limit: "open_transactions",
-      what: "open transactions per partition",
-      advice:
-        "At the limit, producers wait to begin a transaction. Add partitions, or use shorter transactions",
-      max: OPEN_TRANSACTIONS_MAX,
-      use: () => this.#term.ids.openShares.highestUse,
-    },
-  ];
+  #rejections = 0;
 
   constructor(deps: TransactionCoordinatorDeps) {
     this.#deps = deps;
@@ -225,6 +211,15 @@ export class TransactionCoordinator {
     this.#log = deps.groups.log;
     this.#writer = deps.groups.writer;
     this.#log.addState({ load: () => this.#load(), release: () => this.#release() });
+  }
+
+  get metrics(): Metrics {
+    return transactionMetrics({ ids: () => this.#term.ids, rejections: () => this.#rejections });
+  }
+
+  /** The memory that all ids use, in bytes. */
+  get usedBytes(): number {
+    return this.#term.ids.shares.total;
   }
 
   /** See {@link TransactionalId.start}. @throws {InvalidTimeoutError | RejectedError | ShareFullError} */
@@ -537,12 +532,13 @@ export class TransactionCoordinator {
         continue;
       }
       const growthBytes = term.ids.growthBy(id);
-      if (!this.#freeCapacity(id, growthBytes, append)) {
+      if (isReservedId(name)) this.#expireReserved(id, append);
+      if (!term.ids.hasCapacityFor(id)) {
         term.onDiscarded(name);
-        for (const { reject } of requests) reject(this.#shareFullError(id));
+        for (const { reject } of requests) reject(this.#recordRejection(id));
         continue;
       }
-      term.ids.shares.add(id.share, growthBytes);
+      term.ids.shares.addActive(id.share, growthBytes);
       term.writing.set(name, id);
       writes.push({ id, growthBytes, requests, responses });
       // ⛔ The decision and its offsets must be one append. A crash between them would make the group reprocess input.
@@ -582,7 +578,7 @@ export class TransactionCoordinator {
     if (!isCertain && term === this.#term) this.#log.release();
     for (const { responses, requests, growthBytes, id } of writes) {
       term.writing.delete(id.name);
-      term.ids.shares.add(id.share, -growthBytes);
+      term.ids.shares.addActive(id.share, -growthBytes);
       if (failure !== null) {
         term.onDiscarded(id.name);
         for (const { reject } of requests) reject(failure.error);
@@ -594,30 +590,19 @@ export class TransactionCoordinator {
     this.#schedule();
   }
 
-  /** Evicts the owner's idle ids, with tombstones in `append`, until `id` fits. Returns whether it may be written. */
-  #freeCapacity(id: TransactionalId, growthBytes: number, append: OffsetAppend): boolean {
-    const { ids, writing } = this.#term;
-    const { saved: { state }, share } = id;
-    const hasCapacity = () => growthBytes <= 0 || ids.shares.capacityFor(share) >= growthBytes;
-    if (hasCapacity()) return true;
+  /**
+   * Expires the ids of HTTP requests after their minimum retention, while they use over a third of their limit. Each
+   * idempotency key has its own id, so any steady load would otherwise fill the share.
+   */
+  #expireReserved({ name: current, share }: TransactionalId, append: OffsetAppend): void {
+    const { ids, ids: { shares }, writing } = this.#term;
+    const beforeMs = earliestWallMs(this.#deps.clock) - RESERVED_RETENTION_MS_MIN;
     append.quotaOwner = PREPAID;
-    for (const { name } of ids.evictable(share)) {
-      if (name === id.name || writing.has(name)) continue;
-      this.#deleteId(name, append);
-      // Don't report evictions of the ids of HTTP requests. They are expected, and those ids have a separate quota.
-      if (!isReservedId(name)) this.#recordEviction(name, id.saved.owner);
-      if (hasCapacity()) return true;
+    for (const { name, saved } of ids.idleOf(share)) {
+      if (saved.usedMs >= beforeMs || append.entries.bytes.length >= APPEND_BYTES) break;
+      if (shares.capacityFor(share) >= 2 * shares.usedBy(share)) break;
+      if (name !== current && !writing.has(name)) this.#deleteId(name, append);
     }
-    // A transaction that has begun can always complete, even above the limit.
-    return state !== "empty" && state !== "open";
-  }
-
-  #recordEviction(name: string, user: string): void {
-    const { clock, logger } = this.#deps;
-    this.evictedIds++;
-    if (!this.#evictionLog.admit(clock.nowMs())) return;
-    const fields = { user, id: name, total: this.evictedIds };
-    logger.log("warn", "evicted idle transactional ids; the user reached its memory quota", fields);
   }
 
   /** Deletes an id. If the tombstone is lost, the next coordinator merely loads one extra idle id. */
@@ -627,15 +612,22 @@ export class TransactionCoordinator {
     append.saveId(name, null);
   }
 
-  #shareFullError({ saved: { owner }, share }: TransactionalId): ShareFullError {
-    const { shares } = this.#term.ids;
-    return new ShareFullError(
-      `user ${owner} has reached its memory limit for transactions ` +
-        `(${
-          shares.usedBy(share)
-        } bytes used; all users: ${shares.total} of ${shares.max} bytes): ` +
-        `commit or abort open transactions`,
-    );
+  /** Returns the error for an id that doesn't fit. Logs it too, because Kafka's responses carry only an error code. */
+  #recordRejection({ name: id, saved: { owner: user }, share }: TransactionalId): ShareFullError {
+    const { clock, logger } = this.#deps, { ids, ids: { shares } } = this.#term;
+    const remedy = ids.get(id) !== undefined
+      ? "complete open transactions"
+      : isReservedId(id)
+      ? "send fewer transactions per minute"
+      : "reuse ids, lower transactional.id.expiration.ms";
+    const reason = `user ${user} has reached its memory limit for transactional ids ` +
+      `(transactional_id_bytes: ${shares.usedBy(share)} used; ` +
+      `all users: ${shares.total} of ${shares.max}): ${remedy}, or increase --memory`;
+    this.#rejections++;
+    if (this.#rejectionLog.admit(clock.nowMs())) {
+      logger.log("warn", "rejected a transaction request at a limit", { user, id, reason });
+    }
+    return new ShareFullError(reason);
   }
 
   /** Installs an id whose record is committed. `openMs` is the age of a transaction that was loaded from the log. */
@@ -717,16 +709,16 @@ export class TransactionCoordinator {
     this.#log.serve(() => {}).catch(() => this.#scheduleTick());
   }
 
-  /** Deletes ids that have been idle for {@link IDLE_EXPIRY_MS}. Called periodically. */
+  /** Deletes ids that have been idle for `transactional.id.expiration.ms`. Called periodically. */
   async expire(): Promise<void> {
     if (!this.#log.isLocal) return;
     await this.#log.serve(() => {
       const { ids, writing } = this.#term;
-      const beforeMs = earliestWallMs(this.#deps.clock) - IDLE_EXPIRY_MS;
+      const beforeMs = earliestWallMs(this.#deps.clock) - this.#deps.idExpiryMs();
       const append = this.#writer.begin(PREPAID);
       for (const idle of ids.idle) {
         for (const { name, saved } of idle) {
-          if (saved.usedMs >= beforeMs || append.entries.count === EVICTION_BATCH_SIZE) break;
+          if (saved.usedMs >= beforeMs || append.entries.count === EXPIRY_BATCH_SIZE) break;
           if (!writing.has(name)) this.#deleteId(name, append);
         }
       }

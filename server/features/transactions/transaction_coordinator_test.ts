@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { partValue } from "../../../tests/helpers/metric_value.ts";
 import { fake } from "../../../tests/helpers/fake.ts";
 import { DiskFullError } from "../../../storage/mod.ts";
 import { silentJobs } from "../../../tests/helpers/silent_jobs.ts";
@@ -120,6 +121,7 @@ class World {
       partitions: { end },
       producerIds: { newProducerId: () => ++this.#producers, isOwnProducerId: () => true },
       timeoutMsMax: () => TIMEOUT_MS,
+      idExpiryMs: () => 7 * DAY_MS,
       memoryBytesMax: this.#memoryBytesMax,
       openTransactionsMax: OPEN_MAX,
     });
@@ -434,20 +436,20 @@ Deno.test("A stale TransactionCoordinator serves no request from memory", async 
   await assert.rejects(world.clock.settle(world.coordinator.pendingOf("g")), NotLeaderError);
 });
 
-Deno.test("TransactionCoordinator evicts only the oldest idle ids of the owner whose share is full", async () => {
-  const world = new World({ memoryBytesMax: 5000 });
-  await world.init("bob's", "bob");
-  await world.init("$ann's key");
-  await world.open("open");
-  for (let i = 0; i < 10; i++) await world.init(`idle${i}`);
-  const kept = ["$ann's key", "bob's", "idle7", "idle8", "idle9", "open"];
-  assert.deepEqual(await world.names(), kept);
+Deno.test("TransactionCoordinator rejects new ids when the share is full, and serves the existing ones", async () => {
+  const world = new World({ memoryBytesMax: 4600 });
+  const idle = await world.init("idle");
+  for (const name of "abcd") await world.init(name);
+  await assert.rejects(world.init("new"), ShareFullError);
+  assert.equal(await partValue(world.coordinator, "walrus_transaction_limit_rejections_total"), 1);
+  const limit = world.coordinator.metrics.findLast((entry) => "limit" in entry)!;
+  assert.deepEqual(await limit.use(), { used: 3008, max: 3066, by: { user: "ann" } });
+  await world.init("other", "bob");
   world.restart();
-  assert.deepEqual(await world.names(), kept);
-  await assert.rejects(async () => {
-    for (let i = 0; i < 10; i++) await world.open(`open${i}`);
-  }, ShareFullError);
-  await world.open("another", "bob");
+  assert.deepEqual(await world.names(), [..."abcd", "idle", "other"]);
+  await world.clock.settle(world.join(idle));
+  await world.end(idle);
+  await world.open("a");
 });
 
 Deno.test("TransactionCoordinator.expire() deletes ids that were idle for a week", async () => {
@@ -482,26 +484,14 @@ Deno.test("TransactionCoordinator uses the lower bound of the current time for a
   assert.equal(await world.stateOf(), "open");
 });
 
-Deno.test("TransactionCoordinator evicts single-use ids before reused ones, and counts evictions", async () => {
-  for (const transactions of [0, 1]) {
-    const world = new World({ memoryBytesMax: 10_000 });
-    const use = async (name: string, count: number) => {
-      let producer = await world.init(name);
-      for (let i = 0; i < count; i++) {
-        await world.clock.settle(world.join(producer));
-        producer = await world.end(producer);
-      }
-      return producer;
-    };
-    const billing = await use("billing", transactions + 1);
-    const fresh = await world.init("fresh");
-    for (let i = 0; i < 15; i++) await use(`flink${i}`, transactions);
-    assert.ok(world.coordinator.evictedIds > 0);
-    world.restart();
-    for (let i = 15; i < 30; i++) await use(`flink${i}`, transactions);
-    await assert.doesNotReject(world.clock.settle(world.join(billing)));
-    if (transactions > 0) await world.clock.settle(world.join(fresh));
-  }
+Deno.test("TransactionCoordinator retains the ids of HTTP requests for five minutes when their share is full", async () => {
+  const world = new World({ memoryBytesMax: 4600 });
+  for (const key of "abcde") await world.init(`$${key}`);
+  await world.pass(290_000);
+  await assert.rejects(world.init("$f"), ShareFullError);
+  await world.pass(20_000);
+  await world.init("$f");
+  assert.deepEqual(await world.names(), ["$e", "$f"]);
 });
 
 Deno.test("TransactionCoordinator limits a user to a fair share of a partition's open transactions", async () => {

@@ -32,7 +32,6 @@ import {
   struct,
   u32,
   u64,
-  u8,
 } from "../../../world/mod.ts";
 import {
   InvalidTransactionStateError,
@@ -59,8 +58,6 @@ const ENTRY_BYTES = 100;
 const FULL_STATE_BYTES_MAX = 512;
 /** Log overhead of a change, excluding the id's name, in bytes. */
 const CHANGE_OVERHEAD_BYTES = 100;
-/** The count of an id's transactions saturates at this value. See `IdTable`. */
-export const USES_MAX = 2;
 
 /** All transaction states. Records store a state as its index in this list. */
 export const TRANSACTION_STATES = [
@@ -135,8 +132,6 @@ interface Saved {
   transaction: TransactionNumber;
   /** Wall-clock time at which the transaction began. The timeout counts from it, even after a coordinator failover. */
   startedMs: number;
-  /** Number of transactions begun, up to {@link USES_MAX}. */
-  uses: number;
   /** The producer id and epoch for the markers, while the transaction is completing. */
   marker: ProducerEpoch | null;
   result: string | null;
@@ -208,7 +203,6 @@ const SAVED = struct<Saved>({
   state: oneOf(TRANSACTION_STATES),
   transaction: bigU64,
   startedMs: u64,
-  uses: u8,
   marker: orNull(PRODUCER),
   result: orNull(string),
   partitions: keyedMap(PARTITIONS, ({ partition }) => partition),
@@ -247,7 +241,6 @@ export class TransactionalId {
       state: "empty",
       transaction: 0n,
       startedMs: 0,
-      uses: 0,
       marker: null,
       result: null,
       partitions: new Map(),
@@ -339,7 +332,7 @@ export class TransactionalId {
     return this.#saved.state !== "open" && !this.isEnding;
   }
 
-  /** The key of the id's memory quota. Reserved ids have a separate quota, so they never evict a client's own ids. */
+  /** The key of the id's memory quota. Reserved ids have a separate quota, so they never block a client's own ids. */
   get share(): string {
     return isReservedId(this.name) ? `$${this.#saved.owner}` : this.#saved.owner;
   }
@@ -347,6 +340,11 @@ export class TransactionalId {
   /** The memory that is charged for the id, in bytes. */
   get sizeBytes(): number {
     return ID_BYTES + this.name.length + (this.#saved.result?.length ?? 0) + this.#entriesBytes;
+  }
+
+  /** The part of {@link sizeBytes} that is released when the transaction completes. */
+  get transactionBytes(): number {
+    return this.#entriesBytes;
   }
 
   get #isUnknown(): boolean {
@@ -418,7 +416,6 @@ export class TransactionalId {
       saved.startedMs = now.wallMs;
       // This request proves that the producer has received its current epoch, so it won't retry with the previous one.
       saved.previous = saved.result = null;
-      saved.uses = Math.min(saved.uses + 1, USES_MAX);
       this.#touch(now);
     } else if (added.length === 0 && offsets.length === 0) return saved.transaction;
     const change = { usedMs: now.wallMs, partitions: added, offsets: [...offsets] };

@@ -70,7 +70,7 @@ export class CommittedOffsets {
 
   /**
    * Returns the partition's committed offsets by group, as of the last {@link refresh}. Offsets below the log start
-   * offset are raised to it. The result may have 300,000 entries.
+   * offset are raised to it. The result may have a million entries.
    */
   of(partition: PartitionInfo): Map<string, number> {
     const first = logStartOffsetOf(partition);

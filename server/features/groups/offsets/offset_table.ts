@@ -4,7 +4,7 @@
  * @module
  */
 
-import { Shares } from "../../../quotas/mod.ts";
+import { StateShares } from "../../../quotas/mod.ts";
 import { shareBytes } from "../../../common/mod.ts";
 import {
   type CommitMetadata,
@@ -41,8 +41,6 @@ export interface GroupOffsets {
   owner: string;
   /** Memory charged to the owner's quota. */
   bytes: number;
-  /** Sequence number of the last use, for LRU eviction. Commits, even redundant ones, and state writes are uses. */
-  usedAt: number;
 }
 
 /** The stored records of a transactional id. */
@@ -63,14 +61,12 @@ export class OffsetTable {
   /** Keyed by group id. */
   readonly #groups: Map<string, GroupOffsets> = new Map();
   readonly #transactionalIds: Map<string, StoredId> = new Map();
-  /** Number of uses so far. ⛔ The log offset can't serve as this counter, because redundant commits aren't appended. */
-  #uses = 0;
   /** Each owner's memory quota and usage. The coordinator adds the memory of its loaded groups. */
-  readonly quotas: Shares;
+  readonly quotas: StateShares;
 
   /** @param bytesMax Memory limit for committed offsets on every node, plus member state on the coordinator. */
   constructor(bytesMax: number = shareBytes("groups")) {
-    this.quotas = new Shares(bytesMax);
+    this.quotas = new StateShares(bytesMax);
   }
 
   /** Clears the table, so that the topic is read again from the start. */
@@ -103,21 +99,15 @@ export class OffsetTable {
     else byGroup.set(groupId, { offset, commitMetadata, storedAt });
     if (byGroup.size === 0) this.#partitions.delete(id);
 
-    const group = this.#groups.getOrInsert(groupId, { owner, bytes: 0, usedAt: 0 });
+    const group = this.#groups.getOrInsert(groupId, { owner, bytes: 0 });
     if (owner !== "" && owner !== group.owner) {
       this.quotas.add(group.owner, -group.bytes);
       this.quotas.add(owner, group.bytes);
       group.owner = owner;
     }
     group.bytes += growth;
-    if (offset !== null) group.usedAt = ++this.#uses;
     this.quotas.add(group.owner, growth);
     if (group.bytes === 0) this.#groups.delete(groupId);
-  }
-
-  /** Marks the group as recently used after a redundant commit. This affects only the coordinator's table. */
-  markUsed(groupId: string): void {
-    this.#groups.get(groupId)!.usedAt = ++this.#uses;
   }
 
   /** Whether the table has a value for the record's key. */

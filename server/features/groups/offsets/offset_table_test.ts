@@ -118,17 +118,3 @@ Deno.test("OffsetAppend compresses long group ids, and prepays tombstones", () =
   assert.deepEqual(keyedMessagesOf(append.entries, 0).map(decodeOffsetRecord), append.records);
   assert.ok(charged > 2 * 1000 * groupId.length);
 });
-
-Deno.test("OffsetTable.markUsed() makes a group the most recently used without a log append", () => {
-  const table = new OffsetTable();
-  const step = { partition: PARTITIONS[0]!, offset: 1, metadata: "", owner: "" };
-  for (const message of written([{ ...step, name: "a" }, { ...step, name: "b" }]).log) {
-    table.apply(decodeOffsetRecord(message), message.offset);
-  }
-  const usedAt = (name: string) => table.groups.get(name)!.usedAt;
-  for (const name of ["a", "b", "a", "a"]) {
-    const newest = Math.max(usedAt("a"), usedAt("b"));
-    table.markUsed(name);
-    assert.ok(usedAt(name) > newest, name);
-  }
-});

@@ -138,8 +138,7 @@ export class OffsetWriter {
   commit(commits: readonly OffsetCommit[], { owner, quotaOwner }: Accounting): Promise<void> {
     const append = this.begin(quotaOwner);
     for (const commit of commits) {
-      if (this.#isRedundant(commit, { append, owner })) this.#table.markUsed(commit.groupId);
-      else append.commit(commit, owner);
+      if (!this.#isRedundant(commit, { append, owner })) append.commit(commit, owner);
     }
     const isSkipped = commits.length > 0 && append.entries.count === 0;
     return isSkipped ? this.#log.confirm() : this.append(append);
