@@ -29,18 +29,20 @@ async function rebalance(
   };
   const clients: SimKafkaClient[] = [];
   while (clients.length < members) clients.push(await connect(small));
-  return await small.clock.settle(Promise.all(clients.map(async (client) => {
-    using kafka = client;
-    const { memberId } = await kafka.ask("JoinGroup", 5, { ...join, memberId: "" });
-    const joined = await kafka.ask("JoinGroup", 5, { ...join, memberId });
-    if (joined.errorCode !== 0) return errorNameOf(joined.errorCode);
-    const assignments = joined.members.map(({ memberId }) => ({
-      memberId,
-      assignment: new Uint8Array(2000),
-    }));
-    const sync = { groupId: "job", generationId: joined.generationId, memberId, assignments };
-    return errorNameOf((await kafka.ask("SyncGroup", 3, sync)).errorCode);
-  })));
+  return await small.clock.settle(Promise.all(
+    clients.map(async (client) => {
+      using kafka = client;
+      const { memberId } = await kafka.ask("JoinGroup", 5, { ...join, memberId: "" });
+      const joined = await kafka.ask("JoinGroup", 5, { ...join, memberId });
+      if (joined.errorCode !== 0) return errorNameOf(joined.errorCode);
+      const assignments = joined.members.map(({ memberId }) => ({
+        memberId,
+        assignment: new Uint8Array(2000),
+      }));
+      const sync = { groupId: "job", generationId: joined.generationId, memberId, assignments };
+      return errorNameOf((await kafka.ask("SyncGroup", 3, sync)).errorCode);
+    }).map((outcome) => outcome.catch(() => "no response")),
+  ));
 }
 
 Deno.test("An idle group keeps its offsets and continues after new groups have filled the share", async () => {

@@ -678,8 +678,11 @@ export class GroupCoordinator {
       topics: this.#topics,
       newId: () => random.uuid(),
       onResize: (bytes: number) => this.#resize(groupId, bytes),
-      save: (state: SavedClassic | SavedConsumers, done: SaveCallback) =>
-        void this.#save(groupId, JSON.stringify(state), done),
+      save: (state: SavedClassic | SavedConsumers, done: SaveCallback) => {
+        const entry = this.#groups.get(groupId);
+        if (entry !== undefined && state.kind === "consumer") this.#quotas.onAssigned(entry, state);
+        void this.#save(groupId, JSON.stringify(state), done);
+      },
     };
   }
 

@@ -625,3 +625,25 @@ Deno.test("GroupCoordinator charges a large pending request to its owner, and do
   await pair.clock.settle(waiting);
   assert.ok(table.quotas.usedBy("mallory") < bytes / 10);
 });
+
+Deno.test("GroupCoordinator counts computed assignments toward the memory for members", async () => {
+  const pair = new Pair({ groupBytes: { mallory: 100_000 } });
+  pair.metadata.state.topics.set(
+    "t",
+    fake<TopicInfo>({ name: "t", partitions: Array(3000).fill({}) }),
+  );
+  const beat = (group: string, epoch: number, topics = ["t"]) =>
+    pair.clock.settle(
+      pair.nodes[0]!.coordinator.consumerHeartbeat(group, {
+        ...FIRST_BEAT,
+        memberId: "m",
+        epoch,
+        topics,
+      }, "mallory"),
+    );
+  for (const epoch of [0, -1]) await beat("idle", epoch, []);
+  await beat("large", 0);
+  await assert.rejects(beat("idle", 0), /memory limit for group members/);
+  await beat("large", -1);
+  await beat("idle", 0);
+});

@@ -16,6 +16,7 @@ import type { MemoryPurpose, StateShares } from "../../quotas/mod.ts";
 import { bytesOf, type CommittedOffsets, type OffsetCommit } from "./offsets/mod.ts";
 import { ANONYMOUS, type MetadataState } from "../../metadata/mod.ts";
 import type { HeldRequest } from "./classic_group.ts";
+import type { SavedConsumers } from "./consumer_group.ts";
 import { GroupError } from "./group_error.ts";
 
 /**
@@ -23,6 +24,8 @@ import { GroupError } from "./group_error.ts";
  * garbage.
  */
 export const GROUP_BYTES = 9000;
+/** Coordinator memory per assigned partition of a consumer protocol group, in bytes. */
+const PARTITION_BYTES = 100;
 /** A request buffer up to this many bytes is an ordinary connection buffer, which the `connections` share counts. */
 const CONNECTION_BUFFER_BYTES_MAX = 128 * 1024;
 /** Rate limit for log lines about rejections: one per user and minute. */
@@ -42,6 +45,8 @@ export interface GroupCharge {
   /** The user whose memory quota the group is charged to. */
   owner: string;
   memberBytes: number;
+  /** Memory for the assignment of a consumer protocol group, which the coordinator computes itself. */
+  assignmentBytes?: number;
 }
 
 /** Dependencies of {@link GroupQuotas}. */
@@ -133,15 +138,15 @@ export class GroupQuotas {
   }
 
   /** Charges a loaded group to its owner, regardless of the limits. */
-  charge({ memberBytes, owner }: GroupCharge): void {
+  charge({ assignmentBytes = 0, memberBytes, owner }: GroupCharge): void {
     this.#shares.add(owner, GROUP_BYTES);
-    this.#shares.addActive(owner, memberBytes);
+    this.#shares.addActive(owner, memberBytes + assignmentBytes);
   }
 
   /** Reverts {@link charge}. */
-  release({ memberBytes, owner }: GroupCharge): void {
+  release({ assignmentBytes = 0, memberBytes, owner }: GroupCharge): void {
     this.#shares.add(owner, -GROUP_BYTES);
-    this.#shares.addActive(owner, -memberBytes);
+    this.#shares.addActive(owner, -memberBytes - assignmentBytes);
   }
 
   /** Transfers a loaded group to another owner's share. */
@@ -156,6 +161,14 @@ export class GroupQuotas {
     this.#requireCapacity("activate", group.owner, memberBytes - group.memberBytes);
     this.#shares.addActive(group.owner, memberBytes - group.memberBytes);
     group.memberBytes = memberBytes;
+  }
+
+  /** Charges an assignment regardless of the limits. ⛔ Otherwise small joins could allocate unlimited memory. */
+  onAssigned(group: GroupCharge, { members }: SavedConsumers): void {
+    this.release(group);
+    group.assignmentBytes = PARTITION_BYTES *
+      members.reduce((sum, { partitions }) => sum + partitions.length, 0);
+    this.charge(group);
   }
 
   /**
