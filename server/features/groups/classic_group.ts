@@ -251,7 +251,7 @@ export class ClassicGroup implements Group {
       throw new GroupError("invalidSessionTimeout", text);
     }
     this.#validateProtocols(request);
-    request = { ...request, protocols: copyProtocols(request.protocols) };
+    request = { ...request, protocols: shareMetadata(request.protocols) };
     const replaced = this.#members.withInstanceId(instanceId);
     if (memberId === "" && replaced !== undefined) {
       this.#replace(replaced, request, { reply, nowMs });
@@ -402,7 +402,7 @@ export class ClassicGroup implements Group {
   ): void {
     this.#requireCapacity(request, member);
     const isSame = haveSameProtocols(member.protocols, request.protocols);
-    member.protocols = request.protocols;
+    member.protocols = copyProtocols(request.protocols);
     member.lacksMetadata = false;
     member.sessionTimeoutMs = request.sessionTimeoutMs;
     member.rebalanceTimeoutMs = request.rebalanceTimeoutMs;
@@ -647,7 +647,7 @@ function memberFrom(
   return {
     ...infoOf({ ...request, id }),
     sessionTimeoutMs,
-    protocols: request.protocols,
+    protocols: copyProtocols(request.protocols),
     lacksMetadata: false,
     assignment: EMPTY,
     joining: null,
@@ -672,16 +672,25 @@ function rebalancing(): GroupError {
   return new GroupError("rebalancing", "the group is rebalancing: rejoin the group");
 }
 
-/** Copies protocols out of the request's buffer. Consecutive protocols with equal metadata share one copy. */
-function copyProtocols(protocols: readonly Protocol[]): Protocol[] {
-  let copy = EMPTY;
+/** Makes consecutive protocols with equal metadata share it. Clients send the same subscription for each assignor. */
+function shareMetadata(protocols: readonly Protocol[]): Protocol[] {
+  let shared: Uint8Array = EMPTY;
   return protocols.map(({ metadata, name }) => {
-    if (!areEqual(metadata, copy)) copy = metadata.slice();
-    return { name, metadata: copy };
+    if (!areEqual(metadata, shared)) shared = metadata;
+    return { name, metadata: shared };
   });
 }
 
-/** Returns the memory that a result of {@link copyProtocols} uses, in bytes. */
+/** Copies protocols out of the request's buffer. Shared metadata is copied once. */
+function copyProtocols(protocols: readonly Protocol[]): Protocol[] {
+  const copies = new Map<Uint8Array, Uint8Array>();
+  return protocols.map(({ metadata, name }) => ({
+    name,
+    metadata: copies.getOrInsertComputed(metadata, () => metadata.slice()),
+  }));
+}
+
+/** Returns the memory that a result of {@link shareMetadata} uses, in bytes. */
 function lengthOf(protocols: readonly Protocol[]): number {
   return protocols.reduce((sum, { metadata, name }, i) => {
     const isShared = i > 0 && metadata === protocols[i - 1]!.metadata;
