@@ -35,7 +35,7 @@ export class SmallNode {
 
   static async start(
     partitions: number,
-    { memoryBytes = MEMORY_BYTES_MIN } = {},
+    memoryBytes: number = MEMORY_BYTES_MIN,
   ): Promise<SmallNode> {
     const small = new SmallNode(), { clock, network } = small;
     const random = new SeededRandom("node");

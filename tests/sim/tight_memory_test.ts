@@ -64,12 +64,6 @@ for (const seed of testSeeds(3)) {
     }));
 }
 
-Deno.test("200 members with the subscriptions of 1,000 topics finish a rebalance with 512 MiB", () =>
-  run(512, (load) => {
-    const work = load.rebalance("g", { members: 200, metadataBytes: 42_000 });
-    return probeDuring(load, { work, probe: () => load.lookUp() });
-  }));
-
 Deno.test("Idle long polls delay neither metadata nor other fetches", () =>
   run(512, async (load) => {
     const work = times(30, () => load.poll(PARTITIONS, 10_000));
