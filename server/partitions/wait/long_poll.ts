@@ -26,10 +26,18 @@ export interface DataWait {
   readonly isLast?: boolean;
 }
 
+/** The state of a {@link DataWaitTarget}. `readable` means that a fetch probably returns messages or an offset error. */
+export type Readiness = "idle" | "readable" | "unavailable";
+
 /** Options for a {@link DataWait}. */
 export interface DataWaitOptions {
   /** Whether the client sends one request per leader, as Kafka clients do. See `takeovers.ts`. */
   readonly followsLeaders?: boolean;
+  /**
+   * Receives the index and state of a target, which is initially `idle`. If set, new data doesn't end the wait. The
+   * targets must be distinct partitions of one topic. ⛔ It runs in the commit path, and must not throw.
+   */
+  readonly onReadiness?: (index: number, readiness: Readiness) => void;
 }
 
 /** The result of one poll. */

@@ -18,7 +18,7 @@ import {
   readLeaderSegment,
 } from "../read/leader_reads.ts";
 import { visibleEndOffsetOf } from "../routing/watermarks.ts";
-import type { DataWaitOptions, DataWaitTarget } from "./long_poll.ts";
+import type { DataWaitOptions, DataWaitTarget, Readiness } from "./long_poll.ts";
 import type { OpenSegmentRecords, ReadOpenRequest } from "../routing/messages.ts";
 import type { Routes } from "../routing/routes.ts";
 import type { Metrics } from "../../metrics/mod.ts";
@@ -48,6 +48,7 @@ export class WatermarkWait {
   readonly done: Promise<void>;
   /** See `DataWaitOptions`. */
   readonly followsLeaders: boolean;
+  readonly onReadiness: DataWaitOptions["onReadiness"];
   /** See `DataWait`. */
   isLast = false;
   #resolve!: () => void;
@@ -56,7 +57,8 @@ export class WatermarkWait {
   readonly #watched: WatchedPartition[] = [];
   #hasEnded = false;
 
-  constructor({ followsLeaders = false }: DataWaitOptions = {}) {
+  constructor({ followsLeaders = false, onReadiness }: DataWaitOptions = {}) {
+    this.onReadiness = onReadiness;
     this.followsLeaders = followsLeaders;
     this.done = new Promise((resolve) => this.#resolve = resolve);
   }
@@ -71,7 +73,16 @@ export class WatermarkWait {
     // A request may list a partition twice.
     watched.waits.set(this, Math.min(offset, watched.waits.get(this) ?? Infinity));
     // New data may have arrived since the caller's fetch.
-    if (offset < watched.end) this.cancel();
+    if (this.onReadiness === undefined) return this.notify(watched, offset);
+    const readiness = watched.readinessAt(offset);
+    if (readiness !== "idle") this.onReadiness(this.#watched.length - 1, readiness);
+  }
+
+  /** Called when the end offset or the leader state of a partition changes. */
+  notify(watched: WatchedPartition, offset: number): void {
+    if (this.onReadiness !== undefined) {
+      this.onReadiness(this.#watched.indexOf(watched), watched.readinessAt(offset));
+    } else if (offset < watched.end) this.cancel();
   }
 
   /** Ends the wait after `timeoutMs`. */
@@ -96,7 +107,9 @@ class WatchedPartition {
   readonly isUncommitted: boolean;
   /** The highest known readable end offset at this isolation level. */
   end = 0;
-  /** The offset that each wait is waiting for. All are at or above `end`. */
+  /** Number of consecutive failures to get `end` from the leader, or `null` before the first result. */
+  #failures: number | null = null;
+  /** The offset that each wait is waiting for. */
   readonly waits: Map<WatermarkWait, number> = new Map();
 
   constructor(segment: SegmentInfo | undefined, isUncommitted: boolean) {
@@ -108,7 +121,30 @@ class WatchedPartition {
   advance(end: number): void {
     if (end <= this.end) return;
     this.end = end;
-    for (const [wait, offset] of this.waits) if (offset < end) wait.cancel();
+    for (const [wait, offset] of this.waits) if (offset < end) wait.notify(this, offset);
+  }
+
+  get isUnavailable(): boolean {
+    return (this.#failures ?? 0) > 0;
+  }
+
+  /** Backoff after a failure. It grows for `onReadiness` waits, which stay registered during a long outage. */
+  get retryMs(): number {
+    if (this.waits.keys().some((wait) => wait.onReadiness === undefined)) return RETRY_MS;
+    return Math.min(POLL_MS, RETRY_MS * (this.#failures || 1));
+  }
+
+  readinessAt(offset: number): Readiness {
+    if (this.isUnavailable) return "unavailable";
+    const isBeyondEnd = offset > this.end && this.#failures === 0;
+    return offset < this.end || isBeyondEnd ? "readable" : "idle";
+  }
+
+  /** Records whether the leader has reported its end offset. */
+  onLeaderResult(isAvailable: boolean): void {
+    const isChanged = this.#failures === null || isAvailable === this.isUnavailable;
+    this.#failures = isAvailable ? 0 : (this.#failures ?? 0) + 1;
+    if (isChanged) this.waits.forEach((offset, wait) => wait.notify(this, offset));
   }
 
   wakeAll(): void {
@@ -247,7 +283,7 @@ export class WatermarkWatcher {
         change = null;
       });
       await Promise.race([this.#awaitNewData(partition, { segment, watched, change }), change])
-        .catch(() => this.#routes.changeOf(partition, RETRY_MS));
+        .catch(() => this.#backOff(partition, watched));
     }
     watched.wakeAll();
     const all = this.#watchedBy(watched.isUncommitted);
@@ -272,15 +308,22 @@ export class WatermarkWatcher {
     if (segment.leader === nodeId) {
       const led = segments.leaderSegment(partition);
       // The segment is not yet open, or already closed. Retry after a metadata change or the backoff.
-      if (led?.number !== segment.number) return await this.#routes.changeOf(partition, RETRY_MS);
+      if (led?.number !== segment.number) return await this.#backOff(partition, watched);
       // ⛔ Without a lease, another node may have become leader, so the local high watermark may be stale. Wake the
       // fetches, which then retry and report the error.
-      if (!led.writer.hasLease) return watched.wakeAll();
+      if (!led.writer.hasLease) {
+        for (const wait of watched.waits.keys()) if (wait.onReadiness === undefined) wait.cancel();
+        if (watched.waits.size > 0) await this.#backOff(partition, watched);
+        return;
+      }
       this.onNewData(partition, led.readableEndOffset, led.lastStableOffset);
+      watched.onLeaderResult(true);
       return await change; // the writer reports new data in the meantime
     }
     if (this.#pendingPolls < REMOTE_POLLS_MAX) {
-      return await this.#pollLeader(partition, { segment, watched, waitMs: REMOTE_POLL_MS });
+      // A short poll detects the end of an outage even if the partition is idle.
+      const waitMs = watched.isUnavailable ? RETRY_MS : REMOTE_POLL_MS;
+      return await this.#pollLeader(partition, { segment, watched, waitMs });
     }
     const { end } = watched;
     await this.#pollLeader(partition, { segment, watched, waitMs: 0 });
@@ -315,12 +358,20 @@ export class WatermarkWatcher {
     let response: OpenSegmentRecords | null;
     try {
       response = await LEADER_READ_RPC.readOpen.call(peers, segment.leader, request, { timeoutMs });
+    } catch {
+      response = null;
     } finally {
       if (isWaiting) this.#pendingPolls--;
     }
-    if (response === null) return await this.#routes.changeOf(partition, RETRY_MS);
+    if (response === null) return await this.#backOff(partition, watched);
     followed.learn(response);
     watched.advance(visibleEndOffsetOf(response, watched));
+    watched.onLeaderResult(true);
+  }
+
+  #backOff(partition: string, watched: WatchedPartition): Promise<void> {
+    watched.onLeaderResult(false);
+    return this.#routes.changeOf(partition, watched.retryMs);
   }
 }
 
