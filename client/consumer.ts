@@ -1,5 +1,5 @@
 /**
- * A consumer's HTTP requests: fetch, list offsets and commit. Callers are responsible for retries.
+ * A consumer's HTTP requests: fetch, poll, list offsets and commit. Callers are responsible for retries.
  *
  * @module
  */
@@ -8,8 +8,9 @@ import { UnavailableError } from "./errors.ts";
 import type { HttpResponse } from "./http_connection.ts";
 import type { HttpTransport } from "./http_transport.ts";
 import { parseTopicPartition } from "./message.ts";
-import type { Message, OffsetRange } from "./message_types.ts";
+import type { Message, MessagePosition, OffsetRange } from "./message_types.ts";
 import { decodeBatches } from "./record_batch.ts";
+import { decodePollResponse, type PollResponse } from "./wire/poll_response.ts";
 
 /** Options of `WalrusClient.fetch`. */
 export interface FetchOptions {
@@ -86,6 +87,22 @@ export class Consumer {
           partitionCount: Number(header("partition-count")),
         };
       },
+    });
+  }
+
+  /** Waits for messages at any of the positions. The node reads them in this order. */
+  poll(
+    topic: string,
+    { maxBytes, positions, signal, topicId, waitMs }: Required<FetchOptions> & {
+      positions: readonly MessagePosition[];
+    },
+  ): Promise<PollResponse> {
+    const partitions = positions.map(({ partition }) => partition);
+    return this.#transport.send(`POST /v1/topics/${topic}/poll?${queryOf({ maxBytes, waitMs })}`, {
+      body: { topicId, partitions, offsets: positions.map(({ offset }) => offset) },
+      signal: AbortSignal.any([signal, this.closed]),
+      isIdempotent: true,
+      decode: ({ body }) => decodePollResponse(body),
     });
   }
 

@@ -1,26 +1,34 @@
 /**
- * Follows the partitions of a topic, with one long poll in flight per partition. The next fetch runs while the caller
- * processes the previous one. With a group, a background loop commits the processed offsets.
+ * Follows the partitions of a topic. They are divided among a few fetchers, each with one long poll in flight. The next
+ * poll runs while the caller processes the previous one. With a group, a background loop commits the processed offsets.
  *
  * @module
  */
 
 import { type Clock, sleep } from "../world/clock.ts";
 import { untilReturned } from "../world/until_returned.ts";
-import { type Consumer, type Fetched, type ListedOffsets, requireEndOffset } from "./consumer.ts";
-import { OffsetOutOfRangeError, TopicRecreatedError } from "./errors.ts";
+import { type Consumer, type ListedOffsets, requireEndOffset } from "./consumer.ts";
+import { OffsetOutOfRangeError } from "./errors.ts";
+import { isRetriable } from "./http_transport.ts";
 import { parseTopicPartition } from "./message.ts";
 import type { Message, OffsetRange } from "./message_types.ts";
+import { decodeBatches } from "./record_batch.ts";
 import { retry } from "./retry.ts";
+import type { PolledBatches, PollResponse } from "./wire/poll_response.ts";
 
-/** Long-poll time of a fetch. The client can detect a dead host only after this time. */
-const WAIT_MS = 5_000;
+/**
+ * Duration of a long poll. The client can detect a dead host only after this time. It differs from the 5 s after which
+ * a node stops watching a partition that no request is waiting for.
+ */
+const WAIT_MS = 4_700;
 /** Auto-commit interval. After a crash, the messages of the last interval are redelivered. */
 const COMMIT_INTERVAL_MS = 1000;
-/** Maximum number of fetches in flight, each with its own connection. Further partitions are fetched round-robin. */
-export const FETCHES_MAX = 1024;
-/** Total memory for the fetches of one tail. */
-const TOTAL_FETCH_BYTES = 128 * 1024 * 1024;
+/** Number of regular fetchers. Each needs a connection, and the cost of a poll grows with its partition count. */
+const FETCHERS = 8;
+/** Maximum number of slow partitions that have a fetcher of their own. */
+const SLOW_FETCHERS_MAX = 4;
+/** Minimum interval between two probes of unavailable partitions. */
+const PROBE_INTERVAL_MS = 1000;
 const FETCH_BYTES_MAX = 1024 * 1024;
 
 /** The start in each partition: an offset, −n for the last n messages, or an array with one offset per partition. */
@@ -36,7 +44,7 @@ export interface TailOptions {
   follow?: boolean;
   /** Expected topic id for the offsets in `from`. See `FetchOptions.topicId`. */
   topicId?: string;
-  /** Maximum size of one fetch, in bytes. Default: 1 MiB, or less with more than 128 partitions. */
+  /** Maximum size of one fetch, in bytes. Default and maximum: 1 MiB. */
   maxBytes?: number;
   /** Ends the loop without an error. */
   signal?: AbortSignal;
@@ -58,16 +66,30 @@ export interface TailDeps {
 /** The consumer position in one partition. */
 interface Position {
   readonly partition: number;
-  /** Offset at which the tail stops. Infinite with `follow`. */
-  readonly endOffset: number;
+  /** Offset at which the tail stops. Infinite with `follow`, and while it is unknown. */
+  endOffset: number;
   fetchOffset: number;
   /** The offset after the last message that the caller has processed. */
   offset: number;
   committedOffset: number | null;
 }
 
-/** A completed fetch that the caller hasn't consumed yet. */
-type Delivery = Fetched & { position: Position; trimmed?: OffsetRange };
+/** A set of partitions that share one poll. */
+interface Fetcher {
+  /** The positions by partition. ⛔ The least recently served is first, so that no partition starves. */
+  readonly positions: Map<number, Position>;
+  /** Cancels the poll. Set until the loop consumes the poll's result. */
+  poll: AbortController | null;
+}
+
+/** A completed poll. `response` is `null` if it was canceled. */
+interface CompletedPoll {
+  readonly fetcher: Fetcher;
+  readonly response: PollResponse | null;
+}
+
+/** The batches of one partition, or a range of trimmed messages if there are no `bytes`. */
+type Delivery = Pick<PolledBatches, "nextOffset"> & { position: Position; bytes?: Uint8Array };
 
 /** See `WalrusClient.tail`. */
 export function tail(
@@ -86,12 +108,15 @@ class Tail {
   /** Aborts when the loop ends for any reason. */
   readonly #signal: AbortSignal;
   readonly #positions: Position[] = [];
-  /** Partitions that are waiting for their next fetch. */
-  readonly #fetchQueue: Position[] = [];
-  /** Settled fetches that the loop hasn't consumed yet. */
-  readonly #completedFetches: Promise<Delivery>[] = [];
-  /** Number of fetches that are in flight or ready. */
-  #fetches = 0;
+  readonly #fetchers: Fetcher[] = Array.from(
+    { length: FETCHERS },
+    () => ({ positions: new Map(), poll: null }),
+  );
+  /** Each of these polls one slow partition once, and then returns it to its regular fetcher. */
+  readonly #slowFetchers: Set<Fetcher> = new Set();
+  /** Settled polls and background errors that the loop hasn't consumed yet. */
+  readonly #completedPolls: Promise<CompletedPoll>[] = [];
+  #isProbing = false;
   #topicId = "";
   #wake = (): void => {};
 
@@ -109,13 +134,16 @@ class Tail {
     try {
       await this.#begin();
       autoCommit = this.#autoCommit();
-      for (let delivery; (delivery = await this.#next()) !== null;) {
-        for (const message of delivery.messages) {
+      for (let deliveries; (deliveries = await this.#next()) !== null;) {
+        for (const delivery of deliveries) {
           signal.throwIfAborted();
-          yield message;
-          delivery.position.offset = message.offset + 1;
+          for (const message of this.#messagesOf(delivery)) {
+            signal.throwIfAborted();
+            yield message;
+            delivery.position.offset = message.offset + 1;
+          }
+          delivery.position.offset = delivery.nextOffset;
         }
-        delivery.position.offset = delivery.nextOffset;
       }
     } catch (error) {
       hasFailed = !ending.signal.aborted && !callerSignal?.aborted;
@@ -150,82 +178,168 @@ class Tail {
     for (const position of positions) this.#add(position);
     // ⛔ Commit the start now. Otherwise a new group that starts at the end would miss messages if it restarts early.
     await this.#retry(() => this.#commit());
+    if (follow) return;
+    // Fetch a start offset that is beyond the end, so that the node reports the error.
+    for (const position of positions) {
+      if (position.offset > position.endOffset) await this.#retry(() => this.#probe(position));
+    }
+    this.#findEndOffsets().catch((error) => this.#fail(error));
+  }
+
+  /** Looks up the end offsets of the partitions that were unavailable at the start. */
+  async #findEndOffsets(): Promise<void> {
+    if (this.#positions.every(({ endOffset }) => endOffset < Infinity)) return;
+    await this.#retry(async () => {
+      const listed = await this.#deps.consumer.offsets(this.#options.name, undefined);
+      for (const [i, position] of this.#positions.entries()) {
+        if (position.endOffset < Infinity || listed[i] === undefined) continue;
+        position.endOffset = requireEndOffset(listed[i]).endOffset;
+        this.#fetcherOf(position).poll?.abort();
+      }
+    });
   }
 
   #add(position: Position): void {
     this.#positions.push(position);
-    // Fetch even beyond the end, so that the node reports the error.
-    if (position.offset !== position.endOffset) this.#fetchQueue.push(position);
+    this.#assign(position);
   }
 
-  /** Returns the next completed fetch, or `null` if all partitions have reached their end. */
-  async #next(): Promise<Delivery | null> {
-    const { follow = true, name, onTrimmed, onUnreadable } = this.#options;
-    this.#beginFetches();
-    if (this.#fetches === 0) return null;
-    if (this.#completedFetches.length === 0) {
+  /** Adds a partition to its regular fetcher, and restarts that fetcher's poll. */
+  #assign(position: Position): void {
+    const { poll, positions } = this.#fetcherOf(position);
+    positions.set(position.partition, position);
+    poll?.abort();
+  }
+
+  #fetcherOf({ partition }: Position): Fetcher {
+    return this.#fetchers[partition % FETCHERS]!;
+  }
+
+  /** Returns the results of the next completed poll, or `null` if all partitions have reached their end. */
+  async #next(): Promise<Delivery[] | null> {
+    if (!this.#beginPolls()) return null;
+    if (this.#completedPolls.length === 0) {
       await new Promise<void>((resolve) => this.#wake = resolve);
     }
-    const delivery = await this.#completedFetches.shift()!,
-      { nextOffset, position, trimmed } = delivery;
+    const { fetcher, response } = await this.#completedPolls.shift()!;
     this.#signal.throwIfAborted();
-    this.#fetches--;
-    const hasMore = nextOffset > position.fetchOffset && nextOffset < position.endOffset;
-    position.fetchOffset = nextOffset;
-    if (follow || hasMore) this.#fetchQueue.push(position);
-    // Read added partitions from offset 0, because all their messages are new.
-    const initialPosition = {
-      endOffset: Infinity,
-      fetchOffset: 0,
-      offset: 0,
-      committedOffset: null,
-    };
-    while (follow && name === this.#topic && this.#positions.length < delivery.partitionCount) {
-      this.#add({ partition: this.#positions.length, ...initialPosition });
-    }
-    this.#beginFetches();
-    if (trimmed !== undefined) onTrimmed!(trimmed);
-    for (const range of delivery.unreadable) onUnreadable?.(range);
-    return delivery;
+    fetcher.poll = null;
+    const deliveries = response === null ? [] : this.#handleResponse(fetcher, response);
+    if (this.#slowFetchers.delete(fetcher)) fetcher.positions.forEach((each) => this.#assign(each));
+    this.#beginPolls();
+    return deliveries;
   }
 
-  #beginFetches(): void {
-    for (; this.#fetches < FETCHES_MAX && this.#fetchQueue.length > 0; this.#fetches++) {
-      const position = this.#fetchQueue.shift()!;
-      this.#deliver(this.#retry(() => this.#fetch(position)));
+  #handleResponse(fetcher: Fetcher, response: PollResponse): Delivery[] {
+    const { follow = true, name } = this.#options, { positions } = fetcher;
+    const { partitionCount, partitions, slow, trimmed, unavailable } = response;
+    if (unavailable.length > 0) {
+      this.#maybeProbe(positions.get(unavailable[0]!)!).catch((error) => this.#fail(error));
     }
+    const skips = trimmed.map(({ partition, startOffset }) => ({
+      partition,
+      nextOffset: startOffset,
+    }));
+    const deliveries = [...partitions, ...skips].map((result) => {
+      const { nextOffset, partition } = result, position = positions.get(partition)!;
+      position.fetchOffset = nextOffset;
+      moveToBack(fetcher, partition);
+      return { ...result, position };
+    });
+    for (const partition of unavailable) moveToBack(fetcher, partition);
+    if (slow !== null) this.#isolate(fetcher, positions.get(slow)!);
+    // Read added partitions from offset 0, because all their messages are new.
+    const initial = { endOffset: Infinity, fetchOffset: 0, offset: 0, committedOffset: null };
+    while (follow && name === this.#topic && this.#positions.length < partitionCount) {
+      this.#add({ partition: this.#positions.length, ...initial });
+    }
+    return deliveries;
+  }
+
+  /** Gives a slow partition its own fetcher. If none is free, moves it behind the other partitions. */
+  #isolate(fetcher: Fetcher, position: Position): void {
+    const { partition } = position;
+    if (this.#slowFetchers.size === SLOW_FETCHERS_MAX) return moveToBack(fetcher, partition);
+    fetcher.positions.delete(partition);
+    this.#slowFetchers.add({ positions: new Map([[partition, position]]), poll: null });
+  }
+
+  /** Starts a poll for each fetcher that needs one. Returns whether any fetcher has a poll. */
+  #beginPolls(): boolean {
+    const fetchers = [...this.#fetchers, ...this.#slowFetchers];
+    for (const fetcher of fetchers) if (fetcher.poll === null) this.#maybePoll(fetcher);
+    return fetchers.some(({ poll }) => poll !== null);
+  }
+
+  #maybePoll(fetcher: Fetcher): void {
+    const positions = [];
+    for (const { endOffset, fetchOffset: offset, partition } of fetcher.positions.values()) {
+      if (offset < endOffset) positions.push({ partition, offset });
+    }
+    if (positions.length === 0) return;
+    const { signal: canceled } = fetcher.poll = new AbortController();
+    const { maxBytes = FETCH_BYTES_MAX } = this.#options;
+    const signal = AbortSignal.any([canceled, this.#signal]);
+    const options = { maxBytes, positions, signal, topicId: this.#topicId, waitMs: WAIT_MS };
+    const result = this.#retry(() => this.#deps.consumer.poll(this.#topic, options)).catch(
+      (error) => {
+        if (error !== canceled.reason) throw error;
+        return null;
+      },
+    );
+    this.#deliver(result.then((response) => ({ fetcher, response })));
+  }
+
+  /**
+   * Fetches one unavailable partition until a node serves it. This reports the outage, and fails over if only the
+   * current node is affected. The result is discarded, because the partition stays in its poll.
+   */
+  async #maybeProbe(position: Position): Promise<void> {
+    if (this.#isProbing) return;
+    this.#isProbing = true;
+    await this.#retry(() =>
+      this.#probe(position).catch((error) => {
+        if (isRetriable(error)) throw error; // The poll reports all other errors.
+      })
+    );
+    await sleep(this.#deps.clock, PROBE_INTERVAL_MS, this.#signal);
+    this.#isProbing = false;
+  }
+
+  #probe({ fetchOffset, partition }: Position): Promise<unknown> {
+    const options = { maxBytes: 1, signal: this.#signal, topicId: this.#topicId };
+    return this.#deps.consumer.fetch(`${this.#topic}/${partition}`, fetchOffset, options);
   }
 
   /** Queues the result or error for the loop once it settles. */
-  #deliver(result: Promise<Delivery>): void {
+  #deliver(result: Promise<CompletedPoll>): void {
     const onSettled = () => {
-      this.#completedFetches.push(result);
+      this.#completedPolls.push(result);
       this.#wake();
     };
     result.then(onSettled, onSettled);
   }
 
-  async #fetch(position: Position): Promise<Delivery> {
-    const { consumer } = this.#deps, { follow = true, onTrimmed } = this.#options;
-    const { fetchOffset: offset, partition } = position, name = `${this.#topic}/${partition}`;
-    const bytesPerFetch = Math.floor(
-      TOTAL_FETCH_BYTES / Math.min(this.#positions.length, FETCHES_MAX),
-    );
-    const { maxBytes = Math.min(bytesPerFetch, FETCH_BYTES_MAX) } = this.#options,
-      topicId = this.#topicId;
-    try {
-      const options = { maxBytes, topicId, waitMs: follow ? WAIT_MS : 0, signal: this.#signal };
-      return { ...await consumer.fetch(name, offset, options), position };
-    } catch (error) {
-      const isOutOfRange = error instanceof OffsetOutOfRangeError &&
-        !(error instanceof TopicRecreatedError);
-      if (!isOutOfRange || onTrimmed === undefined) throw error;
-      const { startOffset: nextOffset, ...current } = (await consumer.offsets(name, undefined))[0]!;
-      if (nextOffset <= offset || current.topicId !== topicId) throw error;
-      const trimmed = { partition, offset, count: nextOffset - offset };
-      const emptyFetch = { messages: [], unreadable: [], partitionCount: 0 };
-      return { ...emptyFetch, nextOffset, topicId, position, trimmed };
+  #fail(error: unknown): void {
+    this.#deliver(Promise.reject(error));
+  }
+
+  /** Decodes a delivery, and reports the messages that it skips. */
+  #messagesOf({ bytes, nextOffset, position: { offset, partition } }: Delivery): Message[] {
+    const { onTrimmed, onUnreadable } = this.#options;
+    if (bytes !== undefined) {
+      const { messages, unreadable } = decodeBatches(bytes, { offset, partition });
+      for (const range of unreadable) onUnreadable?.(range);
+      return messages;
     }
+    if (onTrimmed === undefined) {
+      const text =
+        `offset out of range: offset ${offset} of ${this.#topic}/${partition} was deleted; ` +
+        `the log start offset is ${nextOffset}`;
+      throw Object.assign(new OffsetOutOfRangeError(text), { code: "offsetOutOfRange" });
+    }
+    onTrimmed({ partition, offset, count: nextOffset - offset });
+    return [];
   }
 
   /** Commits periodically. Never rejects: a failed commit is delivered to the loop as an error. */
@@ -236,7 +350,7 @@ class Tail {
         await this.#retry(() => this.#commit());
       }
     } catch (error) {
-      this.#deliver(Promise.reject(error));
+      this.#fail(error);
     }
   }
 
@@ -260,6 +374,12 @@ class Tail {
     const signal = this.#signal;
     return retry(send, { clock, onRetry, signal, timeoutMs: follow ? Infinity : timeoutMs });
   }
+}
+
+function moveToBack({ positions }: Fetcher, partition: number): void {
+  const position = positions.get(partition)!;
+  positions.delete(partition);
+  positions.set(partition, position);
 }
 
 function startOf(from: TailStart, listed: ListedOffsets): number {

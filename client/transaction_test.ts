@@ -37,7 +37,11 @@ function clusterWith(errors: Error[], fetch: Fetch = (_, offset) => fetched(offs
   let ids = 0;
   const parts: TransactionDeps = {
     newId: () => `key ${++ids}`,
-    consumer: { fetch, offsets: () => Promise.resolve(offsets) },
+    consumer: {
+      fetch,
+      offsets: () => Promise.resolve(offsets),
+      poll: () => Promise.reject(new Error("unexpected poll")),
+    },
     clock,
     commit: (body, { key }) => {
       sent.push({ key, body });
@@ -107,27 +111,4 @@ Deno.test("runTransaction() reads only as many large messages as fit in one comm
     { group: "g" },
   );
   assert.deepEqual(reads.map((read) => read.map(({ partition }) => partition)), [[1], [0]]);
-});
-
-Deno.test("runTransaction() waits for messages in many partitions without a long poll for each", async () => {
-  let longPolls = 0;
-  const { parts } = clusterWith([], (_, offset, { waitMs }) => {
-    if (waitMs) longPolls++;
-    return fetched(offset);
-  });
-  const clock = new SimClock(), arrivalMs = clock.nowMs() + 3000;
-  const offsets = () =>
-    Promise.resolve(Array.from({ length: 200 }, (_, partition) => {
-      const endOffset = partition === 199 && clock.nowMs() >= arrivalMs ? 1 : 0;
-      return { partition, committedOffset: null, startOffset: 0, endOffset, topicId: "id" };
-    }));
-  const counts = await clock.settle(runTransaction(
-    { ...parts, clock, consumer: { ...parts.consumer, offsets } },
-    async (
-      each,
-    ) => [await each.read("in", { waitMs: 1000 }), await each.read("in", { waitMs: 9000 })],
-    { group: "g" },
-  ));
-  assert.deepEqual([longPolls, counts.map(({ length }) => length)], [0, [0, 1]]);
-  assert.ok(clock.nowMs() < arrivalMs + 1000, "the read returns soon after the message arrives");
 });

@@ -1,5 +1,11 @@
 import { doesNotMatch, match } from "node:assert/strict";
-import { FrameReader, parseRequest, Request, ResponseWriter } from "../../client/wire/mod.ts";
+import {
+  encodePollResponse,
+  FrameReader,
+  parseRequest,
+  Request,
+  ResponseWriter,
+} from "../../client/wire/mod.ts";
 import { concatBytes, type Connection, formatAddress, isHttpRequest } from "../../world/mod.ts";
 import { RealNetwork } from "../../world/real/mod.ts";
 import { producedBatch } from "../../tests/helpers/records/mod.ts";
@@ -73,6 +79,11 @@ function httpResponse(request: string, respondToOne: typeof respond): Uint8Array
     "HTTP/1.1 200 .\r\nwalrus-next-offset: 1\r\nwalrus-topic-id: id\r\nwalrus-partition-count: 1\r\n\r\n";
   const storageFailure = respondToOne === respond ? HARM : null;
   const isFetch = /^GET \S+\/batches/.test(request);
+  if (/^POST \S+\/poll/.test(request)) {
+    const partitions = [{ partition: 0, nextOffset: 1, bytes: producedBatch({ values: [HARM] }) }];
+    const response = { partitionCount: 1, partitions, trimmed: [], unavailable: [], slow: null };
+    return concatBytes([encode(head), encodePollResponse(response)]);
+  }
   return concatBytes([
     encode(head),
     isFetch

@@ -61,6 +61,7 @@ const BODIES: Readonly<Record<string, unknown>> = {
   "PATCH /v1/topics/{topic}": { settings: { "retention.ms": 1e9 } },
   "POST /v1/topics/{topic}/messages": [{ key: "k", value: "v" }, { key: "gone", value: null }],
   "POST /v1/topics/{topic}/batches": keyedBatch([{ key: "k", value: "v" }]),
+  "POST /v1/topics/{topic}/poll": { partitions: [0], offsets: [0] },
   "POST /v1/groups/{group}/offsets": { topic: "busy", offsets: [{ partition: 0, offset: 0 }] },
   "PUT /v1/topics/{topic}/replication": { replicationFactor: 3 },
   "POST /v1/imports": { name: "imported" },

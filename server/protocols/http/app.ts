@@ -20,6 +20,7 @@ import { metricRoutes } from "./metrics.ts";
 import { NODE_ROUTES } from "./nodes.ts";
 import { COMMIT_OFFSETS_ROUTE, LIST_OFFSETS_ROUTE } from "./offsets.ts";
 import type { HttpDeps } from "./open_http.ts";
+import { POLL_ROUTE } from "./poll.ts";
 import { HttpError, invalidRequest, problemResponse } from "./problems.ts";
 import { QUEUE_OPERATION_ROUTES } from "./queue_operations.ts";
 import { QUEUE_ROUTES } from "./queues.ts";
@@ -39,7 +40,7 @@ const DESCRIPTION = "The HTTP API for producing, consuming and administering a W
 /** The routes of the API, by their section in the OpenAPI document. */
 const ROUTES: Readonly<Record<string, readonly Route[]>> = {
   Topics: [...TOPIC_ROUTES, ...REPLICATION_ROUTES, ...IMPORT_ROUTES, LIST_OFFSETS_ROUTE],
-  Messages: [...MESSAGE_ROUTES, ...BATCH_ROUTES, ...KEY_ROUTES],
+  Messages: [...MESSAGE_ROUTES, ...BATCH_ROUTES, POLL_ROUTE, ...KEY_ROUTES],
   Groups: [COMMIT_OFFSETS_ROUTE, ...GROUP_ROUTES],
   Session: SESSION_ROUTES,
   Transactions: TRANSACTION_ROUTES,

@@ -1,6 +1,6 @@
 /**
  * Routes that carry Kafka record batches, for high-throughput clients. Unlike JSON, they need no work per message.
- * Each request addresses one partition, so a slow or unavailable partition doesn't delay the others.
+ * Each request addresses one partition. `poll.ts` reads many.
  *
  * @module
  */
@@ -32,7 +32,8 @@ import {
   TopicPath,
 } from "./schemas.ts";
 
-const WAIT_MS_MAX = 60_000;
+/** Maximum duration of a long poll, in milliseconds. */
+export const WAIT_MS_MAX = 60_000;
 /** Maximum number of consecutive empty reads. ⛔ Skipping gigabytes of aborted batches would time out the client. */
 const EMPTY_READS_MAX = 64;
 
@@ -147,19 +148,28 @@ function checkHeaders(
 }
 
 /** Reads until it finds a committed batch or reaches the end of the partition. Throws as `Broker.fetch` does. */
-async function readBatches(
+export async function readBatches(
   broker: Broker,
-  { partition, ...options }: BatchReadOptions & { partition: string; topicId: string | null },
+  { isAbandoned, partition, ...options }: BatchReadOptions & {
+    partition: string;
+    topicId: string | null;
+    isAbandoned?: () => boolean;
+  },
 ): Promise<CommittedBatches & { topicId: string }> {
   const { maxBytes, decompression } = options;
   for (let { offset, topicId } = options, reads = 1;; reads++) {
     const spec = { offset, count: Number.MAX_SAFE_INTEGER, maxBytes, topicId };
     const found = await decompression.readInTurn(() => broker.fetch(partition, spec));
+    topicId = found.topicId!;
+    // ⛔ Don't decompress after the request has released its memory.
+    if (isAbandoned?.()) {
+      found.release?.();
+      return { bytes: new Uint8Array(0), nextOffset: offset, topicId };
+    }
     const records = { firstOffset: offset, leaderEpoch: 0, ...found };
     const batches = await committedBatchesOf(records, { ...options, offset }).finally(
       found.release,
     );
-    topicId = found.topicId!;
     const shouldStop = batches.nextOffset === offset || reads === EMPTY_READS_MAX;
     if (shouldStop || batches.bytes.length > 0) return { ...batches, topicId };
     offset = batches.nextOffset;
