@@ -270,6 +270,19 @@ export function isRetriable(error: unknown): boolean {
     error instanceof UnavailableError;
 }
 
+/** The problem details of a failed request, or of one of its items. */
+export interface Problem {
+  readonly status: number;
+  readonly code: string | null;
+  readonly detail: string;
+}
+
+/** Converts problem details to an error. */
+export function errorOfProblem({ code, detail, status }: Problem): Error {
+  if (FAILOVER_STATUSES.includes(status)) return new UnavailableError(detail);
+  return Object.assign(errorFrom(detail), { code });
+}
+
 function untilSettledOrStalled(response: Promise<unknown>, clock: Clock): Promise<void> {
   return new Promise((resolve) => {
     const timer = clock.after(STALL_THRESHOLD_MS, resolve),
@@ -292,7 +305,7 @@ function outcomeOf(
     return { kind: "unavailable", reason: detail ?? `unavailable: ${summary}` };
   }
   if (detail !== undefined) {
-    return { kind: "failed", error: Object.assign(errorFrom(detail), { code }) };
+    return { kind: "failed", error: errorOfProblem({ code, detail, status }) };
   }
   if (LOST_RESPONSE_STATUSES.includes(status)) return lost;
   return { kind: "failed", error: new ProtocolError(`${summary}: is this a Walrus node?`) };

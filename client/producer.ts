@@ -5,14 +5,14 @@
  * @module
  */
 
-import type { Clock } from "../world/clock.ts";
+import { BatchSender, type BatchSenderDeps } from "./batch_sender.ts";
 import {
   InvalidRequestError,
   ServerError,
   TooManyRequestsError,
   UnavailableError,
 } from "./errors.ts";
-import { type HttpTransport, isRetriable } from "./http_transport.ts";
+import { isRetriable } from "./http_transport.ts";
 import { parseTopicPartition, recordOf } from "./message.ts";
 import type { Bytes, MessagePosition, NewMessage, NewRecord } from "./message_types.ts";
 import { encodeBatch, recordsBytesMax } from "./record_batch.ts";
@@ -38,16 +38,15 @@ const SPLITTABLE_ERROR_CODES: readonly (string | null)[] = [
 ];
 
 /** Dependencies of a {@link Producer}. See `ClientOptions`. */
-export interface ProducerDeps {
-  readonly transport: Pick<HttpTransport, "send">;
-  readonly clock: Clock;
-  readonly timeoutMs: number;
+export interface ProducerDeps extends BatchSenderDeps {
   readonly maxFrameBytes: number;
   readonly maxWaiting: number;
 }
 
 interface TopicMetadata {
-  readonly response: Promise<{ producerId: string; partitionCount: number }>;
+  readonly response: Promise<
+    { producerId: string; partitionCount: number; leaders?: (number | null)[] }
+  >;
   /** ⛔ Infinite while the request is in flight. With a second request, later calls could overtake earlier calls. */
   expiresMs: number;
 }
@@ -56,6 +55,7 @@ interface TopicMetadata {
 interface Call {
   readonly records: readonly NewRecord[];
   readonly lengthBytes: number;
+  readonly leader: number | null;
   readonly resolve: (offset: number) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -63,6 +63,7 @@ interface Call {
 /** Owns a client's producer ids and sequence numbers. `WalrusClient.produce` calls it. */
 export class Producer {
   readonly #deps: ProducerDeps;
+  readonly #sender: BatchSender;
   readonly #topics: Map<string, TopicMetadata> = new Map();
   readonly #partitions: Map<string, PartitionProducer> = new Map();
   #calls = 0;
@@ -71,6 +72,7 @@ export class Producer {
 
   constructor(deps: ProducerDeps) {
     this.#deps = deps;
+    this.#sender = new BatchSender(deps);
   }
 
   /** See `WalrusClient.produce`. */
@@ -91,15 +93,16 @@ export class Producer {
     if (this.#calls >= maxWaiting) throw new TooManyRequestsError(maxWaiting);
     this.#calls++;
     try {
-      const { partitionCount, producerId } = await this.#metadataOf(topic);
+      const { leaders, partitionCount, producerId } = await this.#metadataOf(topic);
       const partition = explicitPartition ??
         this.#choosePartition({ records, lengthBytes }, { partitionCount, producerId });
-      const path = `/v1/topics/${topic}/batches?partition=${partition}` as const;
-      if (!this.#partitions.has(path)) {
-        this.#partitions.set(path, new PartitionProducer(this.#deps, { path, producerId }));
+      const key = `${topic}/${partition}`, leader = leaders?.[partition] ?? null;
+      if (!this.#partitions.has(key)) {
+        const options = { sender: this.#sender, topic, partition, producerId };
+        this.#partitions.set(key, new PartitionProducer(this.#deps, options));
       }
       const offset = await new Promise<number>((resolve, reject) =>
-        this.#partitions.get(path)!.add({ records, lengthBytes, resolve, reject })
+        this.#partitions.get(key)!.add({ records, lengthBytes, leader, resolve, reject })
       );
       return { partition, offset };
     } catch (error) {
@@ -166,17 +169,23 @@ export class Producer {
   }
 }
 
+interface Target {
+  readonly sender: BatchSender;
+  readonly topic: string;
+  readonly partition: number;
+}
+
 /** Sends the calls for one partition in order, with one batch in flight at a time. */
 class PartitionProducer {
   readonly #deps: ProducerDeps;
-  readonly #path: `/${string}`;
+  readonly #target: Target;
   readonly #waiting: Call[] = [];
   readonly #next: { producerId: bigint; epoch: number; sequence: number };
   #isSending = false;
 
-  constructor(deps: ProducerDeps, options: { path: `/${string}`; producerId: string }) {
+  constructor(deps: ProducerDeps, options: Target & { producerId: string }) {
     this.#deps = deps;
-    this.#path = options.path;
+    this.#target = options;
     this.#next = { producerId: BigInt(options.producerId), epoch: 0, sequence: 0 };
   }
 
@@ -212,11 +221,12 @@ class PartitionProducer {
   /** Sends a batch and settles its calls. @throws if the partition is unavailable. Unsettled calls were not sent. */
   async #send(calls: readonly Call[]): Promise<void> {
     const records = calls.flatMap(({ records }) => records), next = this.#next;
-    const body = encodeBatch(records, next);
+    const bytes = encodeBatch(records, next), { partition, sender, topic } = this.#target;
+    let attempts = 0;
     const send = () =>
-      this.#deps.transport.send<MessagePosition>(`POST ${this.#path}`, { body, isBulk: true });
+      sender.send({ topic, partition, bytes, leader: attempts++ === 0 ? calls[0]!.leader : null });
     try {
-      let { offset } = await retry(send, this.#deps);
+      let offset = await retry(send, this.#deps);
       next.sequence = (next.sequence + records.length) % SEQUENCE_MODULUS;
       for (const call of calls) {
         call.resolve(offset);

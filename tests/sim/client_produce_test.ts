@@ -8,6 +8,8 @@ import {
 import type { WalrusClient } from "../../client/mod.ts";
 import { sleep } from "../../world/mod.ts";
 import { clientCluster, valuesOf } from "./client_cluster.ts";
+import { sendHttp } from "./http_client.ts";
+import { keyedBatch } from "../helpers/records/mod.ts";
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 const isProduce = (line: string) => /^POST .*batches/.test(line);
@@ -102,7 +104,65 @@ Deno.test("produce() and fetch() do not open a connection per partition", () =>
   clientCluster({ settings: "partitions=200" }, async ({ client, connections }) => {
     const names = Array.from({ length: 200 }, (_, partition) => `t/${partition}`);
     await Promise.all(names.map((name) => client.produce(name, "x")));
-    assert.ok(connections() <= 130, `${connections()} after producing`);
+    assert.ok(connections() <= 9, `${connections()} after producing`);
     await Promise.all(names.map((name) => client.fetch(name, 0)));
-    assert.ok(connections() <= 200, `${connections()} after fetching`);
+    assert.ok(connections() <= 130, `${connections()} after fetching`);
+  }));
+
+Deno.test("produce() settles each batch of a combined request, and stores it once if the response is lost", () =>
+  clientCluster(
+    { settings: "partitions=40 cleanup_policy=compact" },
+    async ({ client, faults }) => {
+      let losses = 0;
+      faults.isLost = (line) => line.includes("/produce?") && ++losses <= 3;
+      const keys = Array.from({ length: 40 }, (_, i) => i === 32 ? null : `${i}`);
+      const results = await Promise.allSettled(
+        keys.map((key, i) => client.produce(`t/${i}`, { key, value: key })),
+      );
+      assert.ok(losses > 3);
+      assert.deepEqual(
+        results.map(({ status }) => status === "rejected"),
+        keys.map((key) => key === null),
+      );
+      const messages = await Array.fromAsync(client.tail("t", { follow: false }));
+      assert.equal(messages.length, 39);
+      assert.deepEqual(valuesOf(messages), messages.map(({ partition }) => `${partition}`));
+    },
+  ));
+
+Deno.test("produce() does not delay the partitions of other leaders while one is unreachable", () =>
+  clientCluster(
+    { nodes: 3, settings: "partitions=90 replication.factor=1" },
+    async ({ client, clock, network }) => {
+      await sleep(clock, 1000);
+      network.partition(["n3"], ["n1", "n2"]);
+      let done = 0;
+      const calls = Array.from(
+        { length: 90 },
+        (_, i) => client.produce(`t/${i}`, "x").then(() => done++),
+      );
+      await sleep(clock, 200);
+      assert.equal(done, 60);
+      network.healAll();
+      await Promise.all(calls);
+    },
+  ));
+
+Deno.test("POST produce rejects a body that doesn't match its partitions", () =>
+  clientCluster({ settings: "partitions=2" }, async (cluster) => {
+    const batch = keyedBatch([{ key: "k", value: "v" }]);
+    for (
+      const [partitions, body, detail] of [
+        ["0,1", batch, /expected 2 record batches/],
+        ["0,x", batch, /partition numbers/],
+        ["0", batch.subarray(0, -1), /truncated/],
+      ] as const
+    ) {
+      const { json } = await sendHttp(cluster, {
+        line: `POST /v1/topics/t/produce?partitions=${partitions}`,
+        body,
+      });
+      assert.match(json.detail, detail);
+    }
+    assert.deepEqual(await stored(cluster.client), []);
   }));

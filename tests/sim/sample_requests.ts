@@ -51,6 +51,7 @@ const PARAMETERS: Readonly<Record<string, string | number>> = {
   name: "nobody",
   offset: 0,
   partition: 0,
+  partitions: 0,
   producerId: 1,
   queue: "q",
 };
@@ -61,6 +62,7 @@ const BODIES: Readonly<Record<string, unknown>> = {
   "PATCH /v1/topics/{topic}": { settings: { "retention.ms": 1e9 } },
   "POST /v1/topics/{topic}/messages": [{ key: "k", value: "v" }, { key: "gone", value: null }],
   "POST /v1/topics/{topic}/batches": keyedBatch([{ key: "k", value: "v" }]),
+  "POST /v1/topics/{topic}/produce": keyedBatch([{ key: "k", value: "v" }]),
   "POST /v1/topics/{topic}/poll": { partitions: [0], offsets: [0] },
   "POST /v1/groups/{group}/offsets": { topic: "busy", offsets: [{ partition: 0, offset: 0 }] },
   "PUT /v1/topics/{topic}/replication": { replicationFactor: 3 },

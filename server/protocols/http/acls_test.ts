@@ -116,6 +116,7 @@ Deno.test("The batch and offset routes require the same ACLs as Kafka and don't 
       [`GET /v1/topics/${topic}/offsets?group=g`],
       ["POST /v1/groups/g/offsets", { topic, offsets: [{ offset: 0 }] }],
       [`POST /v1/topics/${topic}/poll?waitMs=1`, { partitions: [0], offsets: [1] }],
+      [`POST /v1/topics/${topic}/produce?partitions=0`, keyedBatch([{ key: "k", value: "v" }])],
     ] as const;
   const statuses = async (user: string, topic: string) => {
     const found = [];
@@ -135,14 +136,14 @@ Deno.test("The batch and offset routes require the same ACLs as Kafka and don't 
     }
     return found.join(" ");
   };
-  assert.equal(await statuses("writer", "open"), "200 200 403 200 403 403 403");
-  assert.equal(await statuses("reader", "open"), "403 403 200 200 200 204 200");
-  assert.equal(await statuses("viewer", "open"), "403 403 403 200 200 403 403");
-  assert.equal(await statuses("groupless", "open"), "403 403 200 200 403 403 200");
-  assert.equal(await statuses("topicless", "open"), "403 403 403 200 200 403 403");
-  assert.equal(await statuses("stranger", "open"), "401 401 401 401 401 401 401");
+  assert.equal(await statuses("writer", "open"), "200 200 403 200 403 403 403 200");
+  assert.equal(await statuses("reader", "open"), "403 403 200 200 200 204 200 403");
+  assert.equal(await statuses("viewer", "open"), "403 403 403 200 200 403 403 403");
+  assert.equal(await statuses("groupless", "open"), "403 403 200 200 403 403 200 403");
+  assert.equal(await statuses("topicless", "open"), "403 403 403 200 200 403 403 403");
+  assert.equal(await statuses("stranger", "open"), "401 401 401 401 401 401 401 401");
   for (const topic of ["hidden", "missing"]) {
-    assert.equal(await statuses("reader", topic), "403 403 403 403 403 403 403", topic);
+    assert.equal(await statuses("reader", topic), "403 403 403 403 403 403 403 403", topic);
   }
   assert.match(await statuses("writer", "new"), /^404 404 /);
 });

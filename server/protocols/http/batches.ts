@@ -1,6 +1,6 @@
 /**
  * Routes that carry Kafka record batches, for high-throughput clients. Unlike JSON, they need no work per message.
- * Each request addresses one partition. `poll.ts` reads many.
+ * `poll.ts` has the route that reads many partitions.
  *
  * @module
  */
@@ -8,21 +8,25 @@
 import { z } from "@hono/zod-openapi";
 import { untilAborted } from "../../../world/mod.ts";
 import type { Broker } from "../../broker/mod.ts";
-import { READ_BYTES_MAX, UnknownTopicError } from "../../common/mod.ts";
+import { READ_BYTES_MAX } from "../../common/mod.ts";
 import {
+  batchesIn,
   BatchReader,
   type BatchReadOptions,
   checkProducedBatch,
   type CommittedBatches,
   committedBatchesOf,
 } from "../../records/mod.ts";
+import { partitionName } from "../../metadata/mod.ts";
+import { PARTITION_STATE_BYTES } from "../mod.ts";
 import { longPoll } from "../../partitions/mod.ts";
 import { DELIVER_AFTER } from "../../features/queues/mod.ts";
 import { checkBatchSize, validateHeaders } from "./appends.ts";
 import type { HttpDeps } from "./open_http.ts";
+import { invalidRequest, Problem, problemOf } from "./problems.ts";
 import { ReadReservation } from "./read_reservation.ts";
 import { BYTES_TYPE } from "./request_body.ts";
-import { BINARY_CONTENT, jsonOf, type Route, route } from "./routes.ts";
+import { BINARY_CONTENT, jsonOf, type Route, route, type RouteCall } from "./routes.ts";
 import {
   count,
   integer,
@@ -31,9 +35,12 @@ import {
   partitionIn,
   TopicPath,
 } from "./schemas.ts";
+import { requireTopic } from "./topics.ts";
 
 /** Maximum duration of a long poll, in milliseconds. */
 export const WAIT_MS_MAX = 60_000;
+/** Maximum number of batches in one produce request. */
+const BATCHES_MAX = 256;
 /** Maximum number of consecutive empty reads. ⛔ Skipping gigabytes of aborted batches would time out the client. */
 const EMPTY_READS_MAX = 64;
 
@@ -44,14 +51,19 @@ export const BATCH_ROUTES: readonly Route[] = [
     description: "Creates the topic if auto-creation is enabled.",
     params: TopicPath,
     response: jsonOf(
-      z.object({ producerId: z.string().describe("Up to 19 digits"), partitionCount: count }),
-      "The producer id and the topic's partition count",
+      z.object({
+        producerId: z.string().describe("Up to 19 digits"),
+        partitionCount: count,
+        leaders: z.array(count.nullable()).describe(
+          "The leader of each partition; null if it is unavailable",
+        ),
+      }),
+      "The producer id and the topic's partitions",
     ),
-  }, async ({ broker, params: { topic }, session }) => {
+  }, async ({ broker, params: { topic } }) => {
     await broker.partitions.forKey(topic, { key: null, connection: 0 });
-    const partitionCount = session.client.budgets.partitionCount(topic);
-    if (partitionCount === 0) throw new UnknownTopicError(topic);
-    return { producerId: `${broker.newProducerId()}`, partitionCount };
+    const leaders = (await requireTopic(broker, topic)).partitions.map(({ leader }) => leader);
+    return { producerId: `${broker.newProducerId()}`, partitionCount: leaders.length, leaders };
   }),
 
   route("POST /v1/topics/{topic}/batches", {
@@ -63,17 +75,53 @@ export const BATCH_ROUTES: readonly Route[] = [
     query: z.object({ partition: integer(0, PARTITION_MAX) }),
     body: { content: BINARY_CONTENT },
     response: jsonOf(MessagePosition, "The partition and base offset"),
-  }, async ({ broker, context, params: { topic }, deps, query: { partition }, session }) => {
-    const choice = { key: null, connection: 0 };
-    // ⛔ This call checks the ACL first, so that an unauthorized client cannot make the node parse megabytes of headers.
-    const name = await broker.partitions.forKey(partitionIn(topic, partition), choice);
-    const batch = checkBatchSize(new Uint8Array(await context.req.arrayBuffer()), deps);
-    const { codec } = checkProducedBatch(batch, deps.crc32c);
-    if (codec === "none" && Buffer.from(batch.buffer).includes(DELIVER_AFTER)) {
-      await deps.decompression.next();
-      checkHeaders(batch, { ...deps, dateMs: session.client.clock.wallMs() });
-    }
+  }, async (call) => {
+    const { broker, context, params: { topic }, query: { partition } } = call;
+    const name = await writablePartition(broker, partitionIn(topic, partition));
+    const batch = new Uint8Array(await context.req.arrayBuffer());
+    await validateBatch(batch, call);
     return { partition, offset: await broker.openAppends().append(name, batch) };
+  }),
+
+  route("POST /v1/topics/{topic}/produce", {
+    summary: "Produce to many partitions",
+    description: "The body has one record batch for each of `partitions`, in that order. " +
+      "Each batch succeeds or fails independently, and the response waits for all of them.",
+    params: TopicPath,
+    query: z.object({
+      partitions: z.string().regex(
+        RegExp(`^\\d{1,5}(,\\d{1,5}){0,${BATCHES_MAX - 1}}$`),
+        `expected 1 to ${BATCHES_MAX} partition numbers, separated by commas`,
+      ).describe(`Up to ${BATCHES_MAX} partition numbers, separated by commas`),
+    }),
+    body: { content: BINARY_CONTENT },
+    response: jsonOf(
+      z.object({
+        results: z.array(z.union([z.object({ offset: count }), z.object({ error: Problem })])),
+      }),
+      "The base offset or the error of each batch",
+    ),
+  }, async (call) => {
+    const { broker, context, params: { topic }, query, session: { admission, client } } = call;
+    const partitions = query.partitions.split(",").map(Number);
+    await writablePartition(broker, partitionIn(topic, 0));
+    const body = new Uint8Array(await context.req.arrayBuffer());
+    const batches = batchesIn(body).take(partitions.length + 1).toArray();
+    if (batches.length !== partitions.length) {
+      throw invalidRequest(`expected ${partitions.length} record batches: one for each partition`);
+    }
+    await admission.begin({ bytes: PARTITION_STATE_BYTES * batches.length, mayGrow: false });
+    const appends = broker.openAppends();
+    const results = batches.map(async (batch, i) => {
+      try {
+        await validateBatch(batch, call);
+        return { offset: await appends.append(partitionName(topic, partitions[i]!), batch) };
+      } catch (error) {
+        client.guard.reportIfBug(error);
+        return { error: problemOf(error) };
+      }
+    });
+    return { results: await Promise.all(results) };
   }),
 
   route("GET /v1/topics/{topic}/batches", {
@@ -131,6 +179,19 @@ export const BATCH_ROUTES: readonly Route[] = [
     });
   }),
 ];
+
+/** ⛔ Checks the ACL. Call it first, so that an unauthorized client cannot make the node parse megabytes of headers. */
+function writablePartition(broker: Broker, name: string): Promise<string> {
+  return broker.partitions.forKey(name, { key: null, connection: 0 });
+}
+
+async function validateBatch(batch: Uint8Array, { deps, session }: RouteCall): Promise<void> {
+  const { codec } = checkProducedBatch(checkBatchSize(batch, deps), deps.crc32c);
+  const bytes = Buffer.from(batch.buffer, batch.byteOffset, batch.length);
+  if (codec !== "none" || !bytes.includes(DELIVER_AFTER)) return;
+  await deps.decompression.next();
+  checkHeaders(batch, { ...deps, dateMs: session.client.clock.wallMs() });
+}
 
 /** @throws {HttpError} if a queue control header is invalid. */
 function checkHeaders(

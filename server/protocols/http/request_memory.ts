@@ -13,8 +13,8 @@ import type { AppEnv } from "./routes.ts";
 const TOPIC_PATH = /^\/v1\/topics\/([^/]+)/;
 /** Worker requests have no per-partition state, and thousands may be waiting or in flight. */
 const WORKER_PATH = /^\/v1\/topics\/[^/]+\/queues\/[^/]+\/(take|accept|release|reject|extend)$/;
-/** Batch requests address one partition, but their bodies and responses may be large. A poll reserves its own state. */
-const BATCH_PATH = /^\/v1\/topics\/[^/]+\/(batches|poll|producers)$/;
+/** Batch requests address few partitions, but their bodies may be large. A poll reserves its own state. */
+const BATCH_PATH = /^\/v1\/topics\/[^/]+\/(batches|poll|produce|producers)$/;
 
 /**
  * Reserves memory for the request, and gives its route a broker that reserves memory for large messages.

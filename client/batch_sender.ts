@@ -1,0 +1,124 @@
+/**
+ * Sends a producer's record batches over a few connections. Like a Kafka producer, it combines only batches with the
+ * same leader, so that an unavailable node doesn't delay the partitions of the others.
+ *
+ * @module
+ */
+
+import { concatBytes } from "../world/bytes.ts";
+import type { Clock } from "../world/clock.ts";
+import { RequestTimeoutError, ServerError } from "./errors.ts";
+import { errorOfProblem, type HttpTransport, isRetriable, type Problem } from "./http_transport.ts";
+
+/** Maximum number of requests in flight per queue. Each needs a connection. */
+const REQUESTS_MAX = 8;
+/** Limits of a request that combines batches. */
+const BATCHES_MAX = 256;
+const REQUEST_BYTES_MAX = 512 * 1024;
+
+/** Dependencies of a {@link BatchSender}. See `ClientOptions`. */
+export interface BatchSenderDeps {
+  readonly transport: Pick<HttpTransport, "send">;
+  readonly clock: Clock;
+  readonly timeoutMs: number;
+}
+
+/** One attempt to send a batch. A partition may have only one at a time. */
+export interface BatchAttempt {
+  readonly topic: string;
+  readonly partition: number;
+  /** The last known leader. `null` if it is unknown or the previous attempt failed: such batches have their own queue. */
+  readonly leader: number | null;
+  readonly bytes: Uint8Array;
+}
+
+type PendingBatch = BatchAttempt & PromiseWithResolvers<number> & { readonly queuedMs: number };
+type Result = { offset: number } | { error: Problem };
+
+/** The batches for one topic and leader. */
+interface Queue {
+  readonly key: string;
+  readonly waiting: PendingBatch[];
+  inFlight: number;
+}
+
+/** Owns the queued batches and the produce requests of a `Producer`, which is responsible for retries. */
+export class BatchSender {
+  readonly #deps: BatchSenderDeps;
+  readonly #queues: Map<string, Queue> = new Map();
+
+  constructor(deps: BatchSenderDeps) {
+    this.#deps = deps;
+  }
+
+  /** Resolves to the batch's base offset. Throws as `HttpTransport.send` does. */
+  send(attempt: BatchAttempt): Promise<number> {
+    const key = `${attempt.topic} ${attempt.leader}`, queuedMs = this.#deps.clock.nowMs();
+    const queue = this.#queues.get(key) ?? { key, waiting: [], inFlight: 0 };
+    const batch = { ...attempt, ...Promise.withResolvers<number>(), queuedMs };
+    this.#queues.set(key, queue);
+    if (queue.waiting.push(batch) === 1) queueMicrotask(() => this.#drain(queue));
+    return batch.promise;
+  }
+
+  /** Spreads the waiting batches over the free requests. */
+  #drain(queue: Queue): void {
+    const { waiting } = queue, { clock, timeoutMs } = this.#deps;
+    while (waiting.length > 0 && clock.nowMs() - waiting[0]!.queuedMs >= timeoutMs) {
+      const text =
+        `The batch was not sent: timed out after ${timeoutMs} ms waiting for earlier requests.`;
+      waiting.shift()!.reject(new RequestTimeoutError(text));
+    }
+    for (; waiting.length > 0 && queue.inFlight < REQUESTS_MAX; queue.inFlight++) {
+      const countMax = Math.min(BATCHES_MAX, waiting.length / (REQUESTS_MAX - queue.inFlight));
+      let count = 1, bytes = waiting[0]!.bytes.length;
+      while (count < countMax && (bytes += waiting[count]!.bytes.length) <= REQUEST_BYTES_MAX) {
+        count++;
+      }
+      this.#settle(waiting.splice(0, count)).then(() => {
+        queue.inFlight--;
+        this.#drain(queue);
+      });
+    }
+    if (queue.inFlight === 0) this.#queues.delete(queue.key);
+  }
+
+  /** Sends the batches and settles their promises. Never rejects. */
+  async #settle(batches: readonly PendingBatch[]): Promise<void> {
+    try {
+      const results = await this.#request(batches);
+      for (const [i, { reject, resolve }] of batches.entries()) {
+        const result = results[i]!;
+        if ("error" in result) reject(errorOfProblem(result.error));
+        else resolve(result.offset);
+      }
+    } catch (error) {
+      // A node may limit requests to less than `REQUEST_BYTES_MAX`.
+      const shouldSplit = batches.length > 1 && error instanceof ServerError &&
+        error.code === "tooLarge";
+      for (const batch of batches) {
+        if (shouldSplit) await this.#settle([batch]);
+        else batch.reject(error);
+      }
+    }
+  }
+
+  async #request(batches: readonly PendingBatch[]): Promise<Result[]> {
+    const { transport } = this.#deps, { bytes, partition, topic } = batches[0]!;
+    if (batches.length === 1) {
+      const request = `POST /v1/topics/${topic}/batches?partition=${partition}` as const;
+      return [await transport.send<Result>(request, { body: bytes, isBulk: true })];
+    }
+    const partitions = batches.map(({ partition }) => partition).join();
+    const { results } = await transport.send<{ results: Result[] }>(
+      `POST /v1/topics/${topic}/produce?partitions=${partitions}`,
+      {
+        body: concatBytes(batches.map(({ bytes }) => bytes)),
+        isBulk: true,
+        isPartialFailure: ({ results }) =>
+          results.some((each) => "error" in each && isRetriable(errorOfProblem(each.error))),
+      },
+    );
+    return results;
+  }
+}
