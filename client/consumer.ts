@@ -71,13 +71,18 @@ export class Consumer {
     this.closed = closed;
   }
 
-  async fetch(name: string, offset: number, options: FetchOptions): Promise<Fetched> {
+  async fetch(
+    name: string,
+    offset: number,
+    options: FetchOptions & { isProbe?: boolean },
+  ): Promise<Fetched> {
     const { partition, topic } = parseTopicPartition(name),
       { maxBytes, signal, topicId, waitMs } = options;
     const query = queryOf({ partition, offset, maxBytes, waitMs, topicId });
     return await this.#transport.send(`GET /v1/topics/${topic}/batches?${query}`, {
       signal: signal === undefined ? this.closed : AbortSignal.any([signal, this.closed]),
       isBulk: !waitMs,
+      isProbe: options.isProbe ?? false,
       decode: ({ body, head }: HttpResponse) => {
         const header = (name: string) => RegExp(`^walrus-${name}: *(\\S+)`, "im").exec(head)![1]!;
         return {

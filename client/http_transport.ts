@@ -56,6 +56,11 @@ export interface SendOptions<T> extends HttpOptions {
   isIdempotent?: boolean;
   /** Limits concurrency, for requests that the caller may send once per partition. Don't set it for long polls. */
   isBulk?: boolean;
+  /**
+   * Changes the preferred node only if another node serves the request. Otherwise the retries for an offline partition
+   * would direct all requests to each node in turn, including the dead one.
+   */
+  isProbe?: boolean;
   /** Decodes a successful response. If it throws, the response counts as lost. Default: parses JSON. */
   decode?: (response: HttpResponse) => T;
   /** Overrides the client's request timeout. */
@@ -163,6 +168,9 @@ export class HttpTransport {
         decode,
       });
       if (outcome.kind === "served") {
+        if (options.isProbe) {
+          for (const failed of candidates.slice(0, failures.length)) this.#nodes.onFailure(failed);
+        }
         if (options.isPartialFailure?.(outcome.json as T)) this.#nodes.onFailure(node);
         return outcome.json as T;
       }
@@ -170,7 +178,7 @@ export class HttpTransport {
         if (outcome.error instanceof OutcomeUnknownError) this.#nodes.onFailure(node);
         throw outcome.error;
       }
-      if (!signal?.aborted) this.#nodes.onFailure(node);
+      if (!signal?.aborted && !options.isProbe) this.#nodes.onFailure(node);
       if (outcome.kind === "lost" && !isIdempotent) {
         throw new OutcomeUnknownError(
           `${request}: ${outcome.reason} The request may or may not have taken effect.`,

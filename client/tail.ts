@@ -307,7 +307,7 @@ class Tail {
   }
 
   #probe({ fetchOffset, partition }: Position): Promise<unknown> {
-    const options = { maxBytes: 1, signal: this.#signal, topicId: this.#topicId };
+    const options = { isProbe: true, maxBytes: 1, signal: this.#signal, topicId: this.#topicId };
     return this.#deps.consumer.fetch(`${this.#topic}/${partition}`, fetchOffset, options);
   }
 

@@ -98,7 +98,7 @@ for (const fault of ["killed", "isolated"]) {
       }
       assert.ok(retries > 0, "the outage is reported");
       if (fault === "killed") machines[2]!.start();
-      else network.heal();
+      else network.healAll();
       await sleep(clock, 5000);
       await client.produce(`t/${offline}`, "back");
       await sleep(clock, 1500);
@@ -165,4 +165,28 @@ Deno.test("POST poll rejects invalid requests", () =>
       const { json, status } = await sendHttp(cluster, { line: "POST /v1/topics/t/poll", body });
       assert.match(`${status} ${json.detail}`, expected);
     }
+  }));
+
+Deno.test("tail() is not stalled by a backlog on an unreachable node", () =>
+  clientCluster({ nodes: 3, settings: "partitions=72 replication.factor=1" }, async (cluster) => {
+    const { client, clock, network } = cluster;
+    const offline = range(72).filter((partition) => leaderOf(cluster, partition) === 3);
+    // Full segments are sealed, so the other nodes know that these messages exist.
+    await Promise.all(offline.map((i) => client.produce(`t/${i}`, Array(1001).fill("old"))));
+    await sleep(clock, 1000);
+    const healthy = range(72).filter((i) => !offline.includes(i)).slice(0, 16);
+    network.partition(["n3"], ["n1", "n2", "client"]);
+    const { seen } = follow(cluster);
+    await sleep(clock, 10_000);
+    for (const [i, partition] of healthy.entries()) {
+      await sendHttp(cluster, {
+        line: `POST /v1/topics/t/messages?partition=${partition}`,
+        body: "x",
+      });
+      await sleep(clock, 1000);
+      assert.equal(seen.length, i + 1);
+    }
+    network.healAll();
+    await sleep(clock, 8000);
+    assert.equal(seen.length, healthy.length + 1001 * offline.length);
   }));
