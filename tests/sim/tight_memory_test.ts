@@ -22,7 +22,7 @@ const RUN_MS_MAX = 600_000;
 
 /** Runs clients against a new node, and checks that they finish and leave no reservation. */
 async function run(mib: number, clients: (load: MemoryLoad) => Promise<unknown>): Promise<void> {
-  const small = await SmallNode.start(PARTITIONS, { memoryBytes: mib * MIB });
+  const small = await SmallNode.start(PARTITIONS, mib * MIB);
   await small.clock.settle(clients(await MemoryLoad.prepare(small)), { maxMs: RUN_MS_MAX });
   await small.finish();
 }

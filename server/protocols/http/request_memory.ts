@@ -13,10 +13,10 @@ import type { AppEnv } from "./routes.ts";
 const TOPIC_PATH = /^\/v1\/topics\/([^/]+)/;
 /** Worker requests have no per-partition state, and thousands may be waiting or in flight. */
 const WORKER_PATH = /^\/v1\/topics\/[^/]+\/queues\/[^/]+\/(take|accept|release|reject|extend)$/;
-/** Batch requests address one partition, but their bodies and responses may be large. */
-const BATCH_PATH = /^\/v1\/topics\/[^/]+\/(batches|producers)$/;
 /** Reads of these paths report health or metadata. */
 const METADATA_PATH = /^\/(metrics|v1\/(metrics|cluster|nodes?|topics(\/[^/]+)?))$/;
+/** Batch requests address few partitions, but their bodies may be large. A poll reserves its own state. */
+const BATCH_PATH = /^\/v1\/topics\/[^/]+\/(batches|poll|produce|producers)$/;
 
 /**
  * Reserves memory for the request, and gives its route a broker that reserves memory for large messages.
@@ -40,6 +40,6 @@ export async function admitMemory(context: Context<AppEnv>): Promise<void> {
 }
 
 function trafficClassOf({ method, path }: { method: string; path: string }): number {
-  if (method !== "GET") return REQUEST_CLASSES.other;
+  if (method !== "GET" && !path.endsWith("/poll")) return REQUEST_CLASSES.other;
   return METADATA_PATH.test(path) ? REQUEST_CLASSES.metadata : REQUEST_CLASSES.consumer;
 }
