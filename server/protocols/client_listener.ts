@@ -30,9 +30,9 @@ import {
   wireMessage,
   withLimit,
 } from "../common/mod.ts";
-import { capacityIn, type UserQuotas } from "../quotas/mod.ts";
+import { capacityIn, Shares, type UserQuotas } from "../quotas/mod.ts";
 import { SharedReports } from "../reports/mod.ts";
-import { defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
+import { defineRowMetrics, gauge, type LimitUse, type Metrics } from "../metrics/mod.ts";
 import { BufferBudget } from "./buffer_budget.ts";
 import { ClientConnection } from "./client_connection.ts";
 import { ConnectionGuard } from "./connection_guard.ts";
@@ -177,9 +177,10 @@ export class ClientListener {
       {
         limit: "connections",
         what: "client connections",
-        advice: "New connections are rejected at the limit. Raise --memory, or add nodes",
+        advice:
+          "New connections are rejected at the limit. Raise --memory or the user's quota, or add nodes",
         max: this.#connectionsMax,
-        use: () => ({ used: this.#sessions.size }),
+        use: () => this.#nearestLimit(),
       },
     ];
   }
@@ -303,19 +304,36 @@ export class ClientListener {
   #requireCapacityFor(user: string | null): void {
     if (user === null) return;
     const quota = this.#deps.quotas.connectionsMax(user);
-    const all = { max: CLIENT_CONNECTIONS_MAX, total: this.#sessions.size };
+    const all = { max: this.#connectionsMax, total: this.#sessions.size };
     // The fair share doesn't apply to the cluster password and the owner token, whose principals start with `@`.
     const hasSpareCapacity = user.startsWith("@") || capacityIn({ ...all, used: all.total }) >= 0;
     if (quota === Infinity && hasSpareCapacity) return;
-    const count =
-      [...this.#sessions.values()].filter((each) => each.connection.user === user).length;
-    const countMax = quota === Infinity ? count + capacityIn({ ...all, used: count }) : quota;
-    if (count <= countMax) return;
+    const shares = this.#connectionsByUser(), capacity = this.#capacityOf(user, shares);
+    if (capacity >= 0) return;
+    const countMax = shares.usedBy(user) + capacity;
     // Log it, because Kafka clients don't receive the reason and simply reconnect.
     this.#log("warn", "user exceeded its connection quota", { user, quota: countMax });
     throw new UnavailableError(
       `user ${user} has reached its limit of ${countMax} connections on this node`,
     );
+  }
+
+  #connectionsByUser(): Shares {
+    const shares = new Shares(this.#connectionsMax);
+    for (const { connection } of this.#sessions.values()) shares.add(connection.user ?? "", 1);
+    return shares;
+  }
+
+  /** Returns how many more connections a user may open, apart from the node's own limit. */
+  #capacityOf(user: string, shares: Shares): number {
+    const quota = this.#deps.quotas.connectionsMax(user);
+    if (quota !== Infinity) return quota - shares.usedBy(user);
+    return user === "" || user.startsWith("@") ? Infinity : shares.capacityFor(user);
+  }
+
+  #nearestLimit(): LimitUse {
+    const shares = this.#connectionsByUser();
+    return shares.nearestLimit((user) => this.#capacityOf(user, shares));
   }
 
   /** Logs why a connection was closed, because the client doesn't receive the reason. */

@@ -23,6 +23,7 @@ import {
   LOGIN_TIMEOUT_MS,
   SWEEP_MS,
 } from "./client_listener.ts";
+import type { Limit } from "../metrics/mod.ts";
 import { UserQuotas } from "../quotas/mod.ts";
 import { DisconnectError } from "./session.ts";
 import { openText } from "./text/mod.ts";
@@ -300,6 +301,8 @@ Deno.test("ClientListener rejects a login that exceeds the user's connection quo
     "ERR unavailable:",
   ]);
   assert.deepEqual(lines, ["user exceeded its connection quota"]);
+  const limit = listening.metrics.find((each) => "limit" in each) as Limit;
+  assert.deepEqual(await limit.use(), { used: 2, max: 1, by: { user: "alice" } });
   quotas.connectionsMax = () => assert.fail("the connections of a user are counted again");
   clients[0]!.requests("AUTH alice");
   await clock.runFor(1);

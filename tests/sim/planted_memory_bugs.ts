@@ -41,8 +41,8 @@ export const PLANTED_MEMORY_BUGS: Readonly<Record<string, PlantedBug>> = {
     [TIGHT_TEST, "Every request"],
     {
       file: "server/protocols/kafka/kafka_session.ts",
-      from: "onCharged: () => memory.onCharged()",
-      to: "onCharged: () => {}",
+      from: "this.#admission.onCharged();",
+      to: "",
     },
   ),
   longPollKeepsEstimate: tested(

@@ -15,7 +15,6 @@ import { CLIENT_PORT } from "./machine.ts";
 import { SeededRandom, SimClock, SimDrive, SimNetwork } from "./world/mod.ts";
 
 const REQUEST_SHARES = [
-  "connections",
   "large_requests",
   "request_state",
   "responses",

@@ -24,7 +24,9 @@ const RUN_MS_MAX = 600_000;
 async function run(mib: number, clients: (load: MemoryLoad) => Promise<unknown>): Promise<void> {
   const small = await SmallNode.start(PARTITIONS, mib * MIB);
   await small.clock.settle(clients(await MemoryLoad.prepare(small)), { maxMs: RUN_MS_MAX });
+  const connections = small.node.inspect().memory.pool("connections");
   await small.finish();
+  assert.equal(connections.usedBytes, 0);
 }
 
 async function assertPrompt(load: MemoryLoad, request: Promise<unknown>): Promise<void> {

@@ -56,10 +56,11 @@ export interface Protocol {
   readonly metadata: Uint8Array;
 }
 
-/** The buffer that a request occupies until its response is sent. The group copies any data that it retains. */
+/** The memory of a request that waits for other members. ⛔ The group copies any bytes that it retains at once. */
 export interface HeldRequest {
+  /** Size of the decoded request, excluding its binary fields. */
   readonly bytes: number;
-  /** Releases the session's reservations. The coordinator calls it before the request waits for other members. */
+  /** Releases the session's reservations and frees the request's buffer. Its binary fields are empty afterwards. */
   readonly onCharged: () => void;
 }
 

@@ -26,8 +26,8 @@ import { GroupError } from "./group_error.ts";
 export const GROUP_BYTES = 9000;
 /** Coordinator memory per assigned partition of a consumer protocol group, in bytes. */
 const PARTITION_BYTES = 100;
-/** A request buffer up to this many bytes is an ordinary connection buffer, which the `connections` share counts. */
-const CONNECTION_BUFFER_BYTES_MAX = 128 * 1024;
+/** A waiting request up to this many bytes is not charged. The connection limit bounds their total. */
+const UNCHARGED_BYTES_MAX = 4096;
 /** Rate limit for log lines about rejections: one per user and minute. */
 const LOG_LIMIT = { intervalMs: 60_000, keysMax: 10 };
 
@@ -172,7 +172,7 @@ export class GroupQuotas {
   }
 
   /**
-   * Takes over the accounting for a request until `handle` settles. ⛔ A request that waits for other members must hold
+   * Takes over the accounting for a request until `handle` settles. ⛔ Y6: a request that waits for other members must hold
    * none of the session's reservations, because the requests of those members need the same memory.
    *
    * @throws {GroupError}
@@ -183,12 +183,13 @@ export class GroupQuotas {
     handle: () => Promise<T>,
   ): Promise<T> {
     if (held === undefined) return await handle();
-    const bytes = held.bytes > CONNECTION_BUFFER_BYTES_MAX ? held.bytes : 0;
+    const bytes = held.bytes > UNCHARGED_BYTES_MAX ? held.bytes : 0;
     this.#requireCapacity("activate", owner, bytes);
     this.#shares.addActive(owner, bytes);
     try {
+      const response = handle();
       held.onCharged();
-      return await handle();
+      return await response;
     } finally {
       this.#shares.addActive(owner, -bytes);
     }

@@ -683,6 +683,7 @@ Deno.test("GET offsets yields to the event loop between many partitions", async 
 // Regression test: 300 clients that never read their pages used 1 GB, because small pages cost as much as large ones.
 Deno.test("HttpSession reads only a little data for a size-limited page", async () => {
   const client = new TestClient();
+  client.responses.charge(client.responses.capacityBytes, { owner: null });
   const body = "x".repeat(1000);
   await client.send(`${POST}Content-Length: ${body.length}\n\n${body}`);
   await client.until(/"offset".*}\n$/);

@@ -13,6 +13,7 @@ import { FrameReader, type FrameStatus } from "../../../client/wire/mod.ts";
 import { hostOf } from "../../../world/mod.ts";
 import type { Broker, OrderedAppends } from "../../broker/mod.ts";
 import { isBug } from "../../common/mod.ts";
+import type { HeldRequest } from "../../features/groups/mod.ts";
 import type { DataWait } from "../../partitions/mod.ts";
 import {
   type AcceptedClient,
@@ -160,7 +161,7 @@ export class KafkaSession implements Session {
       shareSessions: () => this.#shareSessions ??= new ShareSessions(allSessions),
       blockNextRequest: (until) => this.#appendsStarted = until,
       isFinishing: () => this.#isFinishing || this.#isInputClosed,
-      held: () => ({ bytes: this.#reader.bytes.length, onCharged: () => memory.onCharged() }),
+      held: (payloads) => this.#held(payloads),
       wait: (dataWait) => this.#waitFor(dataWait),
     };
     this.#singleDeps = {
@@ -579,6 +580,18 @@ export class KafkaSession implements Session {
       client: { id: clientId ?? "", host: this.#host },
       onSent: buffers.add,
     };
+  }
+
+  #held(payloads: readonly Uint8Array[]): HeldRequest {
+    const { end, start } = this.#reader;
+    const onCharged = () => {
+      this.#admission.onCharged();
+      if (this.#pendingRead !== null) return;
+      this.#reader.freeFrames();
+      this.#retained.release();
+    };
+    // A decoded string may take two bytes per character.
+    return { bytes: 2 * (end - start - lengthOf(payloads)), onCharged };
   }
 
   /** Returns the connection's append path. It changes only when the node starts or stops. */

@@ -484,7 +484,7 @@ Deno.test("KafkaSession.finish() also responds to requests that it reads while w
   await client.ended;
 });
 
-Deno.test("KafkaSession releases a large JoinGroup's reservation once the coordinator accounts for it", async () => {
+Deno.test("KafkaSession releases a large JoinGroup's reservation and buffer once the coordinator accounts for it", async () => {
   const headroomBytes = 2 * LARGE_REQUEST_BYTES_MIN;
   const largeRequests = new MemoryPool(headroomBytes, new RealClock());
   const broker = new MemoryBroker();
@@ -500,9 +500,10 @@ Deno.test("KafkaSession releases a large JoinGroup's reservation once the coordi
     protocols: [{ name: "range", metadata: new Uint8Array(LARGE_REQUEST_BYTES_MIN) }],
   });
   const { bytes, onCharged } = await held.promise;
-  assert.ok(bytes > LARGE_REQUEST_BYTES_MIN);
+  assert.ok(bytes < 1000 && client.session.bufferedBytes > LARGE_REQUEST_BYTES_MIN);
   assert.ok(largeRequests.usedBytes > 0);
   onCharged();
+  assert.equal(client.session.bufferedBytes, 4096);
   assert.equal(largeRequests.usedBytes, 0);
   joined.reject(new UnavailableError("it ends"));
   await response;

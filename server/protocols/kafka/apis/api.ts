@@ -76,8 +76,12 @@ export interface Call {
   wait(dataWait: DataWait): Promise<void>;
   /** Blocks the connection's next request until `until` resolves. Must be called before the handler's first `await`. */
   blockNextRequest(until: Promise<void>): void;
-  /** Lets the coordinator take over the memory accounting of a request that waits for other members (JoinGroup). */
-  held(): HeldRequest;
+  /**
+   * Lets the coordinator take over the memory accounting of a request that waits for other members.
+   *
+   * @param payloads The request's binary fields. They are views of its buffer, which is freed during the wait.
+   */
+  held(payloads: readonly Uint8Array[]): HeldRequest;
   /** Whether the node is shutting down. If so, requests don't wait. */
   isFinishing(): boolean;
   /** Calls `release` when the response is sent or dropped, or as soon as `buffer` is sent. */

@@ -51,7 +51,7 @@ export const JoinGroup = api({
       instanceId: request.groupInstanceId,
       // In version 0, the session timeout is also the rebalance timeout.
       rebalanceTimeoutMs: rebalanceTimeoutMs < 0 ? sessionTimeoutMs : rebalanceTimeoutMs,
-      held: held(),
+      held: held(request.protocols.map(({ metadata }) => metadata)),
       supportsMemberIdRequired: version >= 4,
       canSkipAssignment: version >= 9,
     });

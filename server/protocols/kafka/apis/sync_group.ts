@@ -38,7 +38,7 @@ export const SyncGroup = api({
       protocolType,
       protocol,
       assignments,
-      held: held(),
+      held: held(assignments.map(({ assignment }) => assignment)),
     });
     return { ...synced, protocolName: synced.protocol };
   }, "group"));
