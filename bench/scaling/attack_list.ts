@@ -41,10 +41,11 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
     const request = `GET /main.js HTTP/1.1\r\nHost: 127.0.0.1:${attacker.port}\r\n\r\n`;
     return attacker.sendUnread(300, { bytes: ENCODER.encode(request.repeat(16)), login: false });
   },
-  "an unauthorized batch with 2,000,000 headers": (attacker) => {
-    const headers = Array(2_000_000).fill({ name: "", value: null });
-    const message = { offset: 0, timestampMs: 0, key: null, value: null, headers };
-    const batch = encodeBatch([message], { leaderEpoch: -1, crc32c: crc32cByTables });
+  "an unauthorized batch with 1,000,000 headers": (attacker) => {
+    const headers = Array(10_000).fill({ name: "", value: null });
+    const message = { timestampMs: 0, key: null, value: null, headers };
+    const messages = Array.from({ length: 100 }, (_, offset) => ({ ...message, offset }));
+    const batch = encodeBatch(messages, { leaderEpoch: -1, crc32c: crc32cByTables });
     return () => attacker.http("POST", "topics/secret/batches?partition=0", batch);
   },
   "a message with 8,000,000 headers, read by HTTP": async (attacker) => {
