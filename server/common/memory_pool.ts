@@ -95,7 +95,8 @@ interface Entry {
  * - An account may hold three quarters of what the other accounts leave free. The account that holds the fewest bytes
  *   is served first, and each account's requests are served in order.
  * - ⛔ Y2: an account that holds nothing is granted any size if a quarter of the pool is free. Otherwise the largest
- *   message would wait forever on a small node. The pool can therefore be exceeded by one reservation.
+ *   message would wait forever on a small node. Traffic class 0 can always hold one reservation, whatever the other
+ *   classes hold. The pool can therefore be exceeded by two reservations.
  * - ⛔ Y2: a reservation starts or grows only if its entire claim fits, and its growth bypasses all queues. The one that
  *   grew last can therefore always complete, and then the one before it (Dijkstra's banker's algorithm).
  * - ⛔ Y3: while there are waiters, stalled holders are evicted, starting with the top consumer. Otherwise a client
@@ -108,6 +109,8 @@ export class MemoryPool {
   /** The accounts that have reservations or waiters, ordered by last change. */
   readonly #accounts: Map<string, Account> = new Map();
   #usedBytes = 0;
+  /** The bytes that all accounts of traffic class 0 hold. */
+  #urgentBytes = 0;
   #waiting = 0;
   #shortages = 0;
   #evictionCheck: Timer | null = null;
@@ -205,7 +208,8 @@ export class MemoryPool {
   }
 
   /** Whether the entry's entire claim fits. ⛔ The result must not depend on how much of it the entry already holds. */
-  #fits({ account: { heldBytes }, bytes, claimBytes }: Entry): boolean {
+  #fits({ account: { heldBytes, trafficClass }, bytes, claimBytes }: Entry): boolean {
+    if (trafficClass === 0 && this.#urgentBytes === bytes) return true;
     if (heldBytes > bytes) return claimBytes - bytes <= this.#availableTo(heldBytes);
     const neededBytes = Math.min(claimBytes, (1 - ACCOUNT_FRACTION_MAX) * this.capacityBytes);
     return this.#usedBytes - bytes + neededBytes <= this.capacityBytes;
@@ -241,6 +245,7 @@ export class MemoryPool {
     entry.bytes = bytes;
     account.heldBytes += changeBytes;
     this.#usedBytes += changeBytes;
+    if (account.trafficClass === 0) this.#urgentBytes += changeBytes;
     entry.holder?.onResized?.(changeBytes);
   }
 

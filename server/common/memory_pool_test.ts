@@ -137,6 +137,15 @@ Deno.test("MemoryPool doesn't queue one traffic class behind another of the same
   await clock.settle(waiting);
 });
 
+Deno.test("MemoryPool serves traffic class 0 one at a time while other classes exceed the capacity", () => {
+  const pool = new MemoryPool(100, new SimClock());
+  pool.charge(200, { owner: "a", trafficClass: 2 });
+  const first = pool.tryReserve(10, { owner: "a" })!;
+  assert.equal(pool.tryReserve(10, { owner: "b" }), null);
+  first.release();
+  assert.notEqual(pool.tryReserve(10, { owner: "b" }), null);
+});
+
 Deno.test("MemoryPool serves a large request while small ones saturate it", async () => {
   const clock = new SimClock(), pool = new MemoryPool(100, clock);
   let isServed = false;
@@ -163,7 +172,9 @@ Deno.test("MemoryPool completes any mix of growing reservations within its bound
   });
   await fc.assert(fc.asyncProperty(fc.array(call, { minLength: 8 }), async (calls) => {
     const clock = new SimClock(), pool = new MemoryPool(100, clock);
-    const bytesMax = 75 + Math.max(25, ...calls.map(({ claimBytes }) => claimBytes));
+    const largestOf = (some: typeof calls) => Math.max(0, ...some.map((call) => call.claimBytes));
+    const urgent = calls.filter(({ trafficClass }) => trafficClass === 0);
+    const bytesMax = 75 + Math.max(25, largestOf(calls)) + largestOf(urgent);
     await clock.settle(
       Promise.all(calls.map(async ({ startMs, stepBytes, stepMs, ...claimant }) => {
         await sleep(clock, startMs);

@@ -312,6 +312,9 @@ export class KafkaSession implements Session {
         if (this.#reader.isMidFrame && scheduler.isTimeUp) await scheduler.next("request");
       }
       if (status === "impossible") await this.#serveOversized();
+      // A large buffer is never retained. Left to the garbage collector, it would outlive its reservation.
+      const isLarge = this.#reader.bytes.length >= LARGE_REQUEST_BYTES_MIN;
+      if (isLarge && !this.#reader.isMidFrame) this.#freeFrames();
       // ⛔ Clear the flag before yielding, so that the next iteration handles the data of a pending read-ahead.
       this.#isServing = false;
       if (scheduler.isTimeUp) await scheduler.rest();
@@ -582,13 +585,17 @@ export class KafkaSession implements Session {
     };
   }
 
+  #freeFrames(): void {
+    if (this.#pendingRead !== null) return;
+    this.#reader.freeFrames();
+    this.#retained.release();
+  }
+
   #held(payloads: readonly Uint8Array[]): HeldRequest {
     const { end, start } = this.#reader;
     const onCharged = () => {
       this.#admission.onCharged();
-      if (this.#pendingRead !== null) return;
-      this.#reader.freeFrames();
-      this.#retained.release();
+      this.#freeFrames();
     };
     // A decoded string may take two bytes per character.
     return { bytes: 2 * (end - start - lengthOf(payloads)), onCharged };
