@@ -4,7 +4,7 @@
  * @module
  */
 
-import { type Command, InvalidArgumentError } from "commander";
+import { type Command, InvalidArgumentError, Option } from "commander";
 import type { AclBinding, Quota, Session, User } from "../../server/protocols/http/api.ts";
 import { readLines } from "../../world/mod.ts";
 import { FailureError, nearest, positiveInteger, UsageError } from "../common/mod.ts";
@@ -40,6 +40,11 @@ const PASSWORD_BYTES_MAX = 1024;
 
 interface PasswordFlags {
   file?: string;
+}
+
+interface RotationFlags {
+  keepOld?: boolean;
+  discardOld?: boolean;
 }
 
 /** A quota flag's value. It uses `NO_LIMIT` because an option parser can't return `null`. */
@@ -93,8 +98,9 @@ function usersCommand(deps: ShellDeps): Command {
 /** Returns the table of users, with one row per resource on which a user has ACLs. */
 function usersTable(users: readonly User[]): string[] {
   const hasQuotas = users.some(({ quota }) => limitsOf(quota) !== NONE);
-  const rows = users.flatMap(({ canLogIn, name, quota, acls }) => {
-    const userCells = [name, canLogIn ? "yes" : "no", ...hasQuotas ? [limitsOf(quota)] : []];
+  const rows = users.flatMap(({ canLogIn, hasOldPassword, name, quota, acls }) => {
+    const login = hasOldPassword ? "yes, 2 passwords" : canLogIn ? "yes" : "no";
+    const userCells = [name, login, ...hasQuotas ? [limitsOf(quota)] : []];
     const allowed = aclsByResource(acls);
     return (allowed.length === 0 ? [NONE] : allowed).map((
       text,
@@ -139,8 +145,9 @@ function addCommand(deps: ShellDeps): Command {
           `User ${name} already exists. To change the password, run: ${deps.prefix}users password ${name}`,
         );
       }
-      const isFirst = !users.some(({ canLogIn }) => canLogIn);
-      if (isFirst && !(await client.http<Session>("GET /v1/session")).mustLogIn) {
+      // ⛔ Advise from the cluster's state. With a cluster password, a grant to `anonymous` would open the cluster.
+      const { isClusterOpen } = await client.http<Session>("GET /v1/session");
+      if (isClusterOpen) {
         deps.warn(firstUserWarning(name, { users, deps }));
         await requireConfirmation(deps, { question: `Add ${name} now?`, yes: flags.yes });
       }
@@ -148,8 +155,9 @@ function addCommand(deps: ShellDeps): Command {
       const headers = { "if-none-match": "*" };
       await client.http(`PUT ${pathOf(name)}`, { password }, { headers });
       const hasAcls = users.some((user) => user.name === name && user.acls.length > 0);
-      const next = isFirst
-        ? `To make it a superuser, run: ${ownerGrant(deps)} ${name} alter cluster`
+      const grant = isClusterOpen ? ownerGrant(deps) : `${deps.prefix}grant`;
+      const next = !users.some(({ canLogIn }) => canLogIn)
+        ? `To make it a superuser, run: ${grant} ${name} alter cluster`
         : `To grant access, run: ${deps.prefix}grant ${name} read,write topic <name>`;
       printOk(
         deps.output,
@@ -158,7 +166,7 @@ function addCommand(deps: ShellDeps): Command {
     });
 }
 
-/** Returns the `grant` command with `--data-dir`. Until a superuser exists, only the owner token can grant ACLs. */
+/** Returns the `grant` command with `--data-dir`. In an open cluster, only the owner token can grant ACLs. */
 function ownerGrant({ prefix }: ShellDeps): string {
   return `${prefix === "" ? "" : `${prefix}--data-dir <path> `}grant`;
 }
@@ -195,15 +203,26 @@ function removeCommand(deps: ShellDeps): Command {
 function passwordCommand(deps: ShellDeps): Command {
   return withPassword(shellCommand(deps, {
     name: "password",
-    summary: "Change a user's password, and close its sessions.",
-    note: PASSWORD_NOTE,
-    examples: ["users password alice", "users password billing --file billing.password"],
-  })).clientAction(async (client, name: string, flags: PasswordFlags) => {
-    requireUser(name, await listOf(client, "users"));
-    const password = await newPassword(name, flags, deps);
-    await client.http(`PUT ${pathOf(name)}`, { password });
-    printOk(deps.output);
-  });
+    summary: "Change or rotate a user's password.",
+    note: `${PASSWORD_NOTE}\n` +
+      "By default, the user's sessions are closed. To keep clients running, use\n" +
+      "--keep-old, give them the new password, and then use --discard-old.",
+    examples: ["users password alice", "users password billing --keep-old --file new.password"],
+  })).option("--keep-old", "keep the current password and its sessions valid")
+    .addOption(
+      new Option("--discard-old", "only revoke the old password").conflicts(["keepOld", "file"]),
+    ).clientAction(async (client, name: string, flags: PasswordFlags & RotationFlags) => {
+      requireUser(name, await listOf(client, "users"));
+      const rotation = `${pathOf(name)}/password-rotation` as const;
+      if (flags.discardOld) await client.http(`DELETE ${rotation}`);
+      else {
+        const password = await newPassword(name, flags, deps);
+        await client.http(`PUT ${flags.keepOld ? rotation : pathOf(name)}`, { password });
+      }
+      const next = " Both passwords are valid. When all clients have the new one, run: " +
+        `${deps.prefix}users password ${name} --discard-old`;
+      printOk(deps.output, flags.keepOld ? next : "");
+    });
 }
 
 function quotaCommand(deps: ShellDeps): Command {

@@ -1,4 +1,5 @@
 import { deepStrictEqual, match, strictEqual } from "node:assert/strict";
+import { Passwords } from "../../server/common/mod.ts";
 import type { User } from "../../server/protocols/http/api.ts";
 import { startTestNode } from "../../tests/helpers/test_node.ts";
 import { inFolder } from "../../tests/helpers/world/mod.ts";
@@ -8,10 +9,13 @@ import { runProgram } from "../program.ts";
 type Cli = (...args: string[]) => Promise<[code: number, out: string, error: string]>;
 
 /** Runs `walrus cli` commands with a node's owner token. `password` is the path of a password file. */
-async function withCli(test: (cli: Cli, password: string) => Promise<void>): Promise<void> {
+async function withCli(
+  test: (cli: Cli, password: string) => Promise<void>,
+  config: Parameters<typeof startTestNode>[0] = {},
+): Promise<void> {
   const paint = painterFor(false);
   await inFolder(async (folder) => {
-    await using node = await startTestNode({}, { dataDir: folder });
+    await using node = await startTestNode(config, { dataDir: folder });
     const password = `${folder}/password`;
     await Deno.writeTextFile(password, "open sesame\r\n");
     await test(async (...args) => {
@@ -141,4 +145,12 @@ Deno.test("walrus cli users quota changes only the specified quotas", async () =
     });
     match((await cli("users"))[1], /alice +yes +out 2000 B\/s, 5 connections +-\n/);
   });
+});
+
+Deno.test("walrus cli users add doesn't advise opening a cluster that has a password", async () => {
+  await withCli(async (cli, password) => {
+    const [code, out, error] = await cli("users", "add", "alice", "--file", password);
+    deepStrictEqual([code, error], [0, ""]);
+    match(out, /run: walrus cli grant alice alter cluster\n$/);
+  }, { passwords: new Passwords(["the password of the cluster"]) });
 });

@@ -23,7 +23,7 @@ import {
   ANONYMOUS,
   type Change,
   type ScramCredential,
-  type UserInfo,
+  type UserPassword,
   type UserTable,
 } from "../metadata/mod.ts";
 import type { StorageQuotas } from "../quotas/mod.ts";
@@ -72,8 +72,8 @@ export class AccessControl {
   readonly #owners: readonly Owner[];
   readonly tokens: SessionTokens;
   readonly #anonymous: AnonymousCaller;
-  /** Authenticated users, by name. */
-  readonly #callers: Map<string, UserCaller> = new Map();
+  /** Authenticated users, by password version. A user has two during a rotation. */
+  readonly #callers: Map<number, UserCaller> = new Map();
   /** Created on first use, so that a node without users draws no random numbers for its key. */
   #checks: PasswordChecks | null = null;
 
@@ -143,13 +143,11 @@ export class AccessControl {
   usersChanged(change: Change | null): void {
     if (change !== null && change.kind !== "user") return;
     const isForAll = change === null || change.user === ANONYMOUS;
-    const changed = isForAll
-      ? [...this.#callers.values()]
-      : [this.#callers.get(change.user) ?? []].flat();
+    const changed = this.#callers.values().filter(({ name }) => isForAll || name === change.user);
     if (isForAll) this.#anonymous.invalidateAcls();
     for (const caller of changed) {
       caller.invalidateAcls();
-      if (caller.mustLogIn) this.#callers.delete(caller.name);
+      if (caller.mustLogIn) this.#callers.delete(caller.version);
     }
   }
 
@@ -173,11 +171,9 @@ export class AccessControl {
 
   /** Returns the caller of a session token, or `null` if the token is invalid. @throws {UnavailableError} */
   async callerWithToken(token: string, nowMs: number): Promise<BrokerCaller | null> {
-    const name = await this.tokens.usernameOf(token, nowMs);
-    if (name === null) return null;
-    const owner = this.#ownerNamed(name);
-    const user = owner === undefined ? this.findUser(name) : undefined;
-    return owner?.caller ?? (user === undefined ? null : this.callerOf(user));
+    const found = await this.tokens.verify(token, nowMs);
+    if (found === null) return null;
+    return this.#ownerNamed(found.name)?.caller ?? this.callerOf(found.name, found.credential);
   }
 
   async #credentialsOf(name: string): Promise<readonly ScramCredential[]> {
@@ -186,7 +182,7 @@ export class AccessControl {
       const keys = await owner.passwords.keys();
       return keys.map((each) => ({ mechanism: "SCRAM-SHA-256", ...each }));
     }
-    return this.findUser(name)?.credentials ?? [];
+    return this.#passwordsOf(name).flatMap(({ credentials }) => credentials);
   }
 
   #ownerNamed(name: string): Owner | undefined {
@@ -199,42 +195,48 @@ export class AccessControl {
     password: Uint8Array,
     client: Pick<Connection, "remote">,
   ): Promise<BrokerCaller | null> {
-    const user = this.findUser(name);
-    // Check a dummy credential for an unknown user, so that timing doesn't reveal which users exist.
-    const credential = user?.credentials[0] ?? this.#dummyCredential(name, "SCRAM-SHA-256");
-    this.#checks ??= new PasswordChecks({ random: this.#deps.random });
-    const isValid = await this.#checks.check({ credential, password, host: networkOf(client) });
-    return isValid && user !== undefined ? this.callerOf(user) : null;
+    const mechanism = this.#passwordsOf(name)[0]?.credentials[0]?.mechanism ?? "SCRAM-SHA-256";
+    const checks = this.#checks ??= new PasswordChecks({ random: this.#deps.random });
+    // An unknown user has a dummy credential, so that timing doesn't reveal which users exist.
+    const attempts = this.scramCredentialsOf(name, mechanism)
+      .map((credential) => ({ credential, password, host: networkOf(client) }));
+    // Only correct passwords are cached, so a client with the old one would otherwise always pay for the first check.
+    if (attempts.length > 1 && checks.isCached(attempts[1]!)) attempts.shift();
+    for (const attempt of attempts) {
+      if (await checks.check(attempt)) return this.callerOf(name, attempt.credential);
+    }
+    return null;
   }
 
-  /** @throws {UnavailableError} if this node's user table may be stale. */
-  findUser(name: string): UserInfo | undefined {
-    if (this.#deps.areUsersKnown()) return this.#deps.users().byName.get(name);
-    throw new UnavailableError("user metadata is not loaded yet: retry on another node");
+  /** Returns a user's valid passwords, newest first. @throws {UnavailableError} if the user table may be stale. */
+  #passwordsOf(name: string): UserPassword[] {
+    if (!this.#deps.areUsersKnown()) {
+      throw new UnavailableError("user metadata is not loaded yet: retry on another node");
+    }
+    const user = this.#deps.users().byName.get(name);
+    return user === undefined ? [] : user.old === null ? [user] : [user, user.old];
   }
 
-  /** Returns the user's credential for the mechanism, or a dummy credential that matches no password. */
-  credentialOf(
-    user: UserInfo | undefined,
-    name: string,
-    mechanism: ScramMechanism,
-  ): ScramCredential {
-    return user?.credentials.find((credential) => credential.mechanism === mechanism) ??
-      this.#dummyCredential(name, mechanism);
+  /** Returns the user's credentials for the mechanism, or a dummy credential that matches no password. */
+  scramCredentialsOf(name: string, mechanism: ScramMechanism): ScramCredential[] {
+    const found = this.#passwordsOf(name).flatMap(({ credentials }) => credentials)
+      .filter((credential) => credential.mechanism === mechanism);
+    return found.length > 0 ? found : [this.#dummyCredential(name, mechanism)];
   }
 
   #dummyCredential(name: string, mechanism: ScramMechanism): ScramCredential {
     return unknownUserCredential(name, { mechanism, secret: this.#deps.users().secret });
   }
 
-  /** Returns the caller for an authenticated user, or `null` if the password changed during authentication. */
-  callerOf({ name, version }: UserInfo): BrokerCaller | null {
-    if (this.findUser(name)?.version !== version) return null;
-    const cached = this.#callers.get(name);
-    if (cached?.version === version) return cached;
-    const caller = new UserCaller({ name, version }, this.#deps);
-    this.#callers.set(name, caller);
-    return caller;
+  /** Returns the caller for a verified credential, or `null` if that was revoked during authentication. */
+  callerOf(name: string, { storedKey }: ScramCredential): BrokerCaller | null {
+    const key = storedKey.toBase64();
+    const version = this.#passwordsOf(name).find(({ credentials }) =>
+      credentials.some((each) => each.storedKey.toBase64() === key)
+    )?.version;
+    if (version === undefined) return null;
+    const create = () => new UserCaller({ name, version }, this.#deps);
+    return this.#callers.getOrInsertComputed(version, create);
   }
 }
 

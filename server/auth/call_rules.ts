@@ -616,6 +616,11 @@ const USER_RULES: Rules<Broker["users"]> = {
     audit: ([name, change, options]) =>
       audited(options?.mustBeNew ? "add user" : "alter user", name, userText(change)),
   },
+  rotatePassword: {
+    needs: superuser,
+    audit: ([name, password]) =>
+      audited("alter user", name, password === null ? "discarded old password" : "second password"),
+  },
   removeCredential: {
     needs: superuser,
     audit: ([name, mechanism]) => audited("alter user", name, `removed ${mechanism}`),

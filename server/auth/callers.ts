@@ -6,7 +6,7 @@
 
 import type { AclBinding, Operation, Resource } from "../common/mod.ts";
 import { type Broker, unavailableBroker } from "../broker/mod.ts";
-import { ANONYMOUS, type UserInfo, type UserTable } from "../metadata/mod.ts";
+import { ANONYMOUS, hasPassword, type UserInfo, type UserTable } from "../metadata/mod.ts";
 import { authorizedBroker } from "./authorized_broker.ts";
 import type { Caller } from "./authorizer.ts";
 import { UserAcls } from "./user_acls.ts";
@@ -105,9 +105,9 @@ export class UserCaller extends BrokerCaller {
     this.#users = users;
   }
 
-  /** True after the user is deleted or the password changes. */
+  /** True after the user is deleted or this password is revoked. */
   get mustLogIn(): boolean {
-    return this.#users().byName.get(this.name)?.version !== this.version;
+    return !hasPassword(this.#users().byName.get(this.name), this.version);
   }
 
   get mayChangeUsers(): boolean {

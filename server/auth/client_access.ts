@@ -13,7 +13,6 @@ import {
   type ScramMechanism,
   UnauthenticatedError,
 } from "../common/mod.ts";
-import type { UserInfo } from "../metadata/mod.ts";
 import { LOCAL_OWNER, type ScramExchange } from "./access.ts";
 import { auditedBroker } from "./audit_log.ts";
 import type { AccessControl, AccessControlDeps } from "./access_control.ts";
@@ -92,6 +91,11 @@ export class ClientAccess {
     return this.#caller.mustLogIn;
   }
 
+  /** Whether authentication is disabled, because the cluster has no users and no password. */
+  get isClusterOpen(): boolean {
+    return this.#deps.control.isOpen;
+  }
+
   /** Returns the broker with this user's ACLs. Call it for each request: startup and shutdown replace the broker. */
   broker(): Broker {
     const { auditLog: log, broker, client } = this.#deps;
@@ -159,14 +163,10 @@ export class ClientAccess {
   /** Starts a SCRAM exchange. */
   startScram(mechanism: ScramMechanism): ScramExchange {
     const { control, random } = this.#deps;
-    let user: UserInfo | undefined;
     const server = new ScramServer({
       mechanism,
       nonce: random.uuid(),
-      find: (name) => {
-        user = control.findUser(name);
-        return control.credentialOf(user, name, mechanism);
-      },
+      find: (name) => control.scramCredentialsOf(name, mechanism),
     });
     return {
       get isDone() {
@@ -177,7 +177,7 @@ export class ClientAccess {
         let response = message;
         await this.#attempt(server.user, () => {
           response = server.next(message);
-          return user === undefined ? null : control.callerOf(user);
+          return control.callerOf(server.user!, server.verified!);
         });
         return response;
       },

@@ -65,6 +65,11 @@ export class PasswordChecks {
     this.#isPasswordOf = check;
   }
 
+  /** Whether {@link check} has recently accepted the password. */
+  isCached({ credential, password }: PasswordAttempt): boolean {
+    return this.#verified.has(keyedHash(this.#key, credential.storedKey, password));
+  }
+
   /** Returns whether the password is correct. @throws {UnavailableError} if the host has too many queued checks. */
   async check({ credential, host, password }: PasswordAttempt): Promise<boolean> {
     const hash = keyedHash(this.#key, credential.storedKey, password);

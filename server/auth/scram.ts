@@ -116,15 +116,15 @@ export interface ScramServerDeps {
   readonly mechanism: ScramMechanism;
   /** The server's half of the nonce: random printable ASCII without commas. */
   readonly nonce: string;
-  /** Returns a user's credential, or {@link unknownUserCredential} if there is none. */
-  readonly find: (user: string) => ScramCredential;
+  /** Returns a user's credentials, which have the same salt, or else an {@link unknownUserCredential}. */
+  readonly find: (user: string) => readonly ScramCredential[];
 }
 
 /** The server side of one exchange. Pass each client message to {@link next} until {@link isDone}. */
 export class ScramServer {
   readonly #deps: ScramServerDeps;
   #first: FirstMessages | null = null;
-  #isDone = false;
+  #verified: ScramCredential | null = null;
 
   constructor(deps: ScramServerDeps) {
     this.#deps = deps;
@@ -137,7 +137,12 @@ export class ScramServer {
 
   /** Whether the client's proof has been verified. */
   get isDone(): boolean {
-    return this.#isDone;
+    return this.#verified !== null;
+  }
+
+  /** The credential that the client's proof matches, once {@link isDone}. */
+  get verified(): ScramCredential | null {
+    return this.#verified;
   }
 
   /** Processes a client message and returns the server's. @throws {ScramError} if the exchange fails. */
@@ -148,17 +153,17 @@ export class ScramServer {
 
   #begin(clientFirst: string): string {
     const { bare, clientNonce, header, user } = parseFirst(clientFirst);
-    const credential = this.#deps.find(user);
+    const credentials = this.#deps.find(user), { iterations, salt } = credentials[0]!;
     const nonce = clientNonce + this.#deps.nonce;
-    const serverFirst = `r=${nonce},s=${credential.salt.toBase64()},i=${credential.iterations}`;
+    const serverFirst = `r=${nonce},s=${salt.toBase64()},i=${iterations}`;
     const authPrefix = `${bare},${serverFirst}`;
-    this.#first = { user, credential, header, clientNonce, nonce, authPrefix };
+    this.#first = { user, credentials, header, clientNonce, nonce, authPrefix };
     return serverFirst;
   }
 
   #end(clientFinal: string, first: FirstMessages): string {
     const match = /^c=([^,]*),r=([^,]*)(?:,[^,]*)*,p=([^,]*)$/.exec(clientFinal);
-    if (this.#isDone || match === null) throw new ScramError("invalid SCRAM client-final message");
+    if (this.isDone || match === null) throw new ScramError("invalid SCRAM client-final message");
     const [, header, nonce, proof = ""] = match;
     if (header !== ENCODER.encode(first.header).toBase64()) {
       throw new ScramError("channel binding is not supported");
@@ -169,11 +174,10 @@ export class ScramServer {
     }
     const withoutProof = clientFinal.slice(0, clientFinal.lastIndexOf(",p="));
     const authMessage = `${first.authPrefix},${withoutProof}`;
-    const { mechanism, serverKey } = first.credential;
-    if (!isProof(first.credential, Buffer.from(proof, "base64"), authMessage)) {
-      throw new ScramError("invalid password");
-    }
-    this.#isDone = true;
+    const proofBytes = Buffer.from(proof, "base64");
+    const matching = first.credentials.find((each) => isProof(each, proofBytes, authMessage));
+    if (matching === undefined) throw new ScramError("invalid password");
+    const { mechanism, serverKey } = this.#verified = matching;
     return `v=${hmac(mechanism, serverKey, authMessage).toBase64()}`;
   }
 }
@@ -181,7 +185,7 @@ export class ScramServer {
 /** State from the first two messages of an exchange. */
 interface FirstMessages {
   readonly user: string;
-  readonly credential: ScramCredential;
+  readonly credentials: readonly ScramCredential[];
   readonly header: string;
   readonly clientNonce: string;
   readonly nonce: string;

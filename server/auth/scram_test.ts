@@ -20,7 +20,7 @@ async function credentialOf(mechanism: ScramMechanism, password: string): Promis
 
 function serverWith(credential: ScramCredential, nonce = "3rfcNHYJY1ZVvWVs7j") {
   const lookups: string[] = [];
-  const find = (name: string) => (lookups.push(name), credential);
+  const find = (name: string) => (lookups.push(name), [credential]);
   const exchange = new ScramServer({ mechanism: credential.mechanism, nonce, find });
   return { lookups, exchange, next: (message: string) => text(exchange.next(bytes(message))) };
 }

@@ -51,15 +51,19 @@ export class SessionTokens {
     throw new UnauthenticatedError("the password has changed: log in again");
   }
 
-  /** Returns the token's username, or `null` if the token is invalid or expired. */
-  async usernameOf(token: string, nowMs: number): Promise<string | null> {
+  /** Returns the token's username and the credential that signed it, or `null` if the token is invalid or expired. */
+  async verify(
+    token: string,
+    nowMs: number,
+  ): Promise<{ name: string; credential: ScramCredential } | null> {
     const [, end, encodedName, encodedProof] = TOKEN.exec(token) ?? [];
     if (encodedProof === undefined || Number(end) * 1000 <= nowMs) return null;
     const name = new TextDecoder().decode(bytesOf(encodedName!));
     const proof = bytesOf(encodedProof);
     const message = this.#messageToSign(`${end}.${encodedName}`);
     const credentials = await this.#deps.credentialsOf(name);
-    return credentials.some((credential) => isProof(credential, proof, message)) ? name : null;
+    const credential = credentials.find((each) => isProof(each, proof, message));
+    return credential === undefined ? null : { name, credential };
   }
 
   /** Returns the message to sign. SCRAM's messages start with `n=`, so a proof is never valid for both uses. */

@@ -13,6 +13,7 @@ import {
   NO_QUOTA,
   type Quota,
   RejectedError,
+  scramKeys,
   type ScramMechanism,
   type UserReport,
 } from "../common/mod.ts";
@@ -67,10 +68,11 @@ export class UserAdmin {
 
   #reportOf(name: string): UserReport {
     const { byName, acls } = this.#deps.metadata.state.users;
-    const { credentials = [], quota = NO_QUOTA } = byName.get(name) ?? {};
+    const { credentials = [], old = null, quota = NO_QUOTA } = byName.get(name) ?? {};
     return {
       name,
       credentials: credentials.map(({ iterations, mechanism }) => ({ mechanism, iterations })),
+      hasOldPassword: old !== null,
       quota,
       acls: acls.get(name) ?? [],
     };
@@ -96,6 +98,27 @@ export class UserAdmin {
     const derived = password === undefined ? credentials : await this.#derive(password);
     const expectedVersion = mustBeNew ? 0 : null;
     await this.#put(name, { credentials: derived ?? null, quota: quota ?? null, expectedVersion });
+    return this.#reportOf(name);
+  }
+
+  /**
+   * Sets a new password, and keeps the current one and its sessions valid. With `null`, revokes that old password.
+   *
+   * @throws {RejectedError} if the user has no password, or would have three.
+   */
+  async rotatePassword(name: string, password: string | null): Promise<UserReport> {
+    await this.#deps.metadata.refresh();
+    const user = this.#user(name);
+    if (!user?.credentials.length) {
+      throw new RejectedError(`user ${name} has no password to rotate`);
+    }
+    const credentials = password === null ? null : await this.#derive(password, user.credentials);
+    const isDone = () => credentials !== null && hasKeys(this.#user(name), credentials);
+    if (isDone() && user.old === null) {
+      throw new RejectedError(`the new password of ${name} is its current one: choose another`);
+    }
+    const expectedVersion = user.version;
+    await this.#proposeOnce({ kind: "rotatePassword", name, credentials, expectedVersion }, isDone);
     return this.#reportOf(name);
   }
 
@@ -159,12 +182,22 @@ export class UserAdmin {
     }
   }
 
-  async #derive(password: string): Promise<ScramCredential[]> {
+  /** @param current Credentials whose salts to reuse. SCRAM sends the salt before it knows which password is used. */
+  async #derive(
+    password: string,
+    current?: readonly ScramCredential[],
+  ): Promise<ScramCredential[]> {
     if (password === "") throw new RejectedError("the password must not be empty");
     if (!isSaslText(password)) {
       throw new RejectedError(
         "the password contains characters that are not allowed for SASL: " +
           "use printable characters in Unicode normalization form NFKC, such as ASCII",
+      );
+    }
+    if (current !== undefined) {
+      const bytes = new TextEncoder().encode(password);
+      return await Promise.all(
+        current.map(async (each) => ({ ...each, ...await scramKeys(each.mechanism, bytes, each) })),
       );
     }
     const keys = await newScramKeys(password, (count) => this.#randomBytes(count));
@@ -189,7 +222,7 @@ function validateCredential({ iterations, salt }: ScramCredential): void {
   }
 }
 
-/** Whether the user has exactly these keys. The salt is random, so a match proves that this request set them. */
+/** Whether the user has exactly these keys. */
 function hasKeys(user: UserInfo | undefined, credentials: readonly ScramCredential[]): boolean {
   const textOf = (all: readonly ScramCredential[]) =>
     all.map(({ storedKey }) => storedKey.toBase64()).join();

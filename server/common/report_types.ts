@@ -125,6 +125,8 @@ export interface UserReport {
   readonly name: string;
   /** The user's SCRAM credentials. A user without any cannot authenticate. */
   readonly credentials: readonly { readonly mechanism: string; readonly iterations: number }[];
+  /** Whether a rotation keeps the previous password valid. */
+  readonly hasOldPassword: boolean;
   readonly quota: Quota;
   readonly acls: readonly AclBinding[];
 }

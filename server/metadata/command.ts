@@ -371,6 +371,8 @@ const COMMANDS = {
     /** The user's expected version. 0 requires that the user doesn't exist, and `null` skips the check. */
     expectedVersion: orNull(u64),
   }),
+  /** Sets new credentials, and keeps the current ones as `UserInfo.old`. With `null`, only discards the old ones. */
+  rotatePassword: struct({ name: string, credentials: orNull(credentials), expectedVersion: u64 }),
   /** Removes a user and its ACLs. Rejected for the last user, because that would disable authentication. */
   removeUser: struct({ name: string }),
   /** Adds and removes ACLs of a principal. Adding an existing ACL or removing an absent one is a no-op. */

@@ -166,7 +166,13 @@ const USERS = struct({
   secret: bytes,
   byName: keyedBy(
     ({ name }) => name,
-    struct<UserInfo>({ name: string, version: u64, credentials, quota }),
+    struct<UserInfo>({
+      name: string,
+      version: u64,
+      credentials,
+      quota,
+      old: orNull(struct({ version: u64, credentials })),
+    }),
   ),
   acls: mapOf(string, acls),
 });

@@ -147,6 +147,7 @@ export class MetadataState {
       case "addPartitions":
         return this.#addPartitions(command, changes);
       case "putUser":
+      case "rotatePassword":
       case "removeUser":
       case "alterAcls":
         return this.users.apply(command, changes);

@@ -26,18 +26,29 @@ export const ACLS_MAX = 100_000;
 /** Maximum length of a resource name, in characters. It covers the longest topic name. */
 const RESOURCE_CHARS_MAX = 255;
 
-/** A user account. */
-export interface UserInfo {
-  readonly name: string;
+/** One password of a user. */
+export interface UserPassword {
   /** At most one per mechanism. A user without credentials can't authenticate. */
   readonly credentials: readonly ScramCredential[];
-  readonly quota: Quota;
-  /** Changes with the credentials and is never reused, so a session that used an old password can be detected. */
+  /** Changes with the credentials and is never reused, so a session that used a revoked password can be detected. */
   readonly version: number;
 }
 
+/** A user account, with its current password. */
+export interface UserInfo extends UserPassword {
+  readonly name: string;
+  readonly quota: Quota;
+  /** The previous password, while a rotation keeps it valid. Both have the same salts and iteration counts. */
+  readonly old: UserPassword | null;
+}
+
+/** Whether a password version of the user is still valid. */
+export function hasPassword(user: UserInfo | undefined, version: number): boolean {
+  return user?.version === version || user?.old?.version === version;
+}
+
 /** The commands that {@link UserTable} applies. */
-export type UserCommand = CommandOf<"putUser" | "removeUser" | "alterAcls">;
+export type UserCommand = CommandOf<"putUser" | "rotatePassword" | "removeUser" | "alterAcls">;
 
 /** Owns the cluster's users and ACLs. Part of `MetadataState`. */
 export class UserTable {
@@ -63,6 +74,7 @@ export class UserTable {
 
   #apply(command: UserCommand): string | null {
     if (command.kind === "putUser") return this.#put(command);
+    if (command.kind === "rotatePassword") return this.#rotate(command);
     return command.kind === "removeUser" ? this.#remove(command.name) : this.#change(command);
   }
 
@@ -85,7 +97,22 @@ export class UserTable {
       credentials: credentials ?? existing?.credentials ?? [],
       quota: quota ?? existing?.quota ?? NO_QUOTA,
       version: isNew ? ++this.lastVersion : existing.version,
+      old: isNew ? null : existing.old,
     });
+    return null;
+  }
+
+  #rotate({ credentials, expectedVersion, name }: CommandOf<"rotatePassword">): string | null {
+    const user = this.byName.get(name);
+    if (user?.version !== expectedVersion) return `user ${name} was modified concurrently: retry`;
+    if (credentials === null) this.byName.set(name, { ...user, old: null });
+    else if (user.old !== null) {
+      return `user ${name} already has two passwords: when no client uses the older one, ` +
+        `run walrus cli users password ${name} --discard-old`;
+    } else {
+      const old = { credentials: user.credentials, version: user.version };
+      this.byName.set(name, { ...user, credentials, old, version: ++this.lastVersion });
+    }
     return null;
   }
 

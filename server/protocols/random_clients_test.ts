@@ -73,6 +73,7 @@ class Users {
       get mustLogIn() {
         return caller.mustLogIn;
       },
+      isClusterOpen: false,
       acls: [],
       may: () => true,
       must: () => {},

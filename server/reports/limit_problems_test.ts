@@ -100,7 +100,7 @@ Deno.test("limitProblems() warns of the limits of queues, users and ACLs", async
       createdMs: 0,
     });
     if (id % 2 === 0) continue;
-    users.byName.set(name, { name, credentials: [], quota: NO_QUOTA, version: 1 });
+    users.byName.set(name, { name, credentials: [], quota: NO_QUOTA, old: null, version: 1 });
     users.acls.set(name, new Array(15));
   }
   const problems = await problemsOf(metadataMetrics(() => state, 2 ** 32));
@@ -121,7 +121,7 @@ Deno.test("limitProblems() compares a user's partitions with its fair share or i
   state.shares.add("ann", 12_000);
   assert.match((await problemsOf(metrics)).join(), /54 % of the limit on partitions, user ann$/);
   const quota = { ...NO_QUOTA, partitions: 10 };
-  state.users.byName.set("bob", { name: "bob", credentials: [], quota, version: 1 });
+  state.users.byName.set("bob", { name: "bob", credentials: [], quota, old: null, version: 1 });
   state.shares.add("bob", 9);
   assert.match((await problemsOf(metrics)).join(), /90 % of the limit on partitions, user bob$/);
 });

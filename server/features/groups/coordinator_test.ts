@@ -83,7 +83,13 @@ class Pair {
   constructor({ groupBytes = {} }: { groupBytes?: Record<string, number | null> } = {}) {
     for (const [name, bytes] of Object.entries(groupBytes)) {
       const quota = { ...NO_QUOTA, groupBytes: bytes };
-      this.metadata.state.users.byName.set(name, { name, quota, credentials: [], version: 1 });
+      this.metadata.state.users.byName.set(name, {
+        name,
+        quota,
+        credentials: [],
+        old: null,
+        version: 1,
+      });
     }
     this.nodes = [1, 2].map((nodeId) => this.#node(nodeId));
   }

@@ -34,6 +34,7 @@ const Login = only({
 export const Session = z.object({
   user: z.string().nullable().describe("null if the client is not logged in"),
   mustLogIn: z.boolean().describe("Whether the client must log in before other requests"),
+  isClusterOpen: z.boolean().describe("Whether the cluster has no users and no password"),
   acls: z.array(AclBinding).describe("`alter` on the cluster implies all other ACLs"),
 }).openapi("Session");
 export type Session = z.infer<typeof Session>;
@@ -64,6 +65,6 @@ export const SESSION_ROUTES: readonly Route[] = [
   }, ({ context }) => context.header("set-cookie", deletedCookie(context.req.raw))),
 ];
 
-function sessionOf({ mustLogIn, acls, user }: Access): Session {
-  return { user, mustLogIn, acls: acls.map(aclJson) };
+function sessionOf({ mustLogIn, isClusterOpen, acls, user }: Access): Session {
+  return { user, mustLogIn, isClusterOpen, acls: acls.map(aclJson) };
 }

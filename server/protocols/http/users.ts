@@ -41,6 +41,7 @@ export type Quota = z.infer<typeof Quota>;
 export const User = z.object({
   name: z.string(),
   canLogIn: z.boolean().describe("Whether the user has a password"),
+  hasOldPassword: z.boolean().describe("Whether a rotation keeps the previous password valid"),
   quota: Quota,
   acls: z.array(AclBinding),
 }).openapi("User");
@@ -51,9 +52,11 @@ export const UserPage = z.object({ users: z.array(User), ...page })
   .openapi("UserPage");
 export type UserPage = z.infer<typeof UserPage>;
 
+const password = z.string().min(1).max(1000);
+
 /** A partial update of a user. */
 const UserChange = changeOf({
-  password: z.string().min(1).max(1000).optional(),
+  password: password.optional(),
   quota: Quota.optional(),
 }).openapi("UserChange");
 
@@ -100,6 +103,25 @@ export const USER_ROUTES: readonly Route[] = [
     return userOf(await broker.users.put(params.name, change, { mustBeNew }));
   }),
 
+  route(
+    "PUT /v1/users/{name}/password-rotation",
+    {
+      summary: "Set a new password, and keep the old one valid",
+      params: UserPath,
+      json: only({ password }),
+      response: jsonOf(User, "The user"),
+    },
+    async ({ broker, json, params }) =>
+      userOf(await broker.users.rotatePassword(params.name, json.password)),
+  ),
+
+  route("DELETE /v1/users/{name}/password-rotation", {
+    summary: "Revoke the old password",
+    description: "Logs out only the clients that authenticated with the old password.",
+    params: UserPath,
+    response: noContent("Only the new password is valid"),
+  }, async ({ broker, params }) => void await broker.users.rotatePassword(params.name, null)),
+
   route("DELETE /v1/users/{name}", {
     summary: "Delete a user and its ACLs",
     params: UserPath,
@@ -126,8 +148,8 @@ async function findUser(broker: Broker, name: string): Promise<User> {
   return userOf(report);
 }
 
-function userOf({ credentials, name, quota, acls }: UserReport): User {
-  return { name, canLogIn: credentials.length > 0, quota, acls: acls.map(aclJson) };
+function userOf({ credentials, hasOldPassword, name, quota, acls }: UserReport): User {
+  return { name, canLogIn: credentials.length > 0, hasOldPassword, quota, acls: acls.map(aclJson) };
 }
 
 /** Converts an ACL to JSON, in which a prefix is written as `logs*`. */

@@ -40,6 +40,7 @@ export function testAccess(broker: Partial<Broker>, fields: Partial<Access> = {}
   return {
     user: null,
     mustLogIn: false,
+    isClusterOpen: true,
     acls: [],
     may: () => true,
     must: () => {},
