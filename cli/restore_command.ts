@@ -37,6 +37,7 @@ export interface RestoreFlags extends BackupFlags, AccessFlags {
   download?: "all" | "needed";
   topic?: string;
   as?: string;
+  consumers?: boolean;
   addr: Address[];
 }
 
@@ -85,6 +86,11 @@ export function makeRestoreCommand(
     )
     .option("--topic <name>", "restore only this topic")
     .option("--as <name>", "import the topic into a running cluster with this name")
+    .option(
+      "--consumers",
+      "with --as, also restore committed offsets and queues (default if the name is unchanged)",
+    )
+    .option("--no-consumers", "with --as, restore only the messages")
     .addOption(addressOption("nodes to connect to, with --as"))
     .addHelpText("after", HELP);
   return addAccessOptions(command).action(async (flags: RestoreFlags) => {
@@ -98,6 +104,9 @@ export function makeRestoreCommand(
     }
     if (flags.as === undefined && command.getOptionValueSource("addr") === "cli") {
       throw new UsageError("--addr requires --topic <name> --as <new name>.");
+    }
+    if (flags.as === undefined && flags.consumers !== undefined) {
+      throw new UsageError("--consumers and --no-consumers require --as <name>.");
     }
     if (flags.topic !== undefined && !flags.as && !flags.dryRun && flags.dataDir === undefined) {
       throw new UsageError(

@@ -9,7 +9,14 @@ import { settingsOf } from "../server/broker/topic_settings.ts";
 import type { Hole, RestorePlan } from "../server/features/backup/restore/mod.ts";
 import type { Import, LocalNode } from "../server/protocols/http/api.ts";
 import { RecordBatchBuilder, RecordReader } from "../storage/mod.ts";
-import { accessOf, EXIT, type Output, OWNER_SOCKET_ADDRESS, passwordPrompt } from "./common/mod.ts";
+import {
+  accessOf,
+  EXIT,
+  FailureError,
+  type Output,
+  OWNER_SOCKET_ADDRESS,
+  passwordPrompt,
+} from "./common/mod.ts";
 import { readPartitions } from "./backup_inspection.ts";
 import type { RestoreDeps, RestoreFlags } from "./restore_command.ts";
 import {
@@ -20,6 +27,7 @@ import {
   withPlan,
 } from "./opened_backup.ts";
 import { withProgress } from "./download_progress.ts";
+import { consumersText, sendConsumers } from "./restored_consumers.ts";
 
 /** Request timeout. It is long because the final request waits for thousands of logs and a metadata update. */
 const TIMEOUT_MS = 60_000;
@@ -42,14 +50,34 @@ export async function restoreIntoCluster(
     output.out([restorePointLine(plan), ...warningsOf(plan)].join(""));
     const { partitions } = plan, settings = settingsOf(partitions[0]!.info.topic);
     const topic = { name, partitions: partitions.length, settings };
-    const { id } = await client.http<Import>("POST /v1/imports", topic);
+    const { id } = await client.http<Import>("POST /v1/imports", topic).catch((error) => {
+      throw error.code === "topicExists" ? topicExistsError(name) : error;
+    });
     const holes = await sendAll(plan, { client, id, output });
+    const { consumers: hasConsumers = name === flags.topic } = flags;
+    const consumers = consumersText(plan);
+    const notes = !hasConsumers ? [] : await sendConsumers(plan, {
+      isSameTopic: name === flags.topic && plan.backup.clusterId.startsWith(runningId),
+      send: (part) => client.http(`POST /v1/imports/${id}/consumers`, part),
+    });
     await client.http(`POST /v1/imports/${id}/finish`);
+    const suffix = consumers === null
+      ? ""
+      : hasConsumers
+      ? `, with ${consumers}`
+      : `, without ${consumers} (see --consumers)`;
     const losses = describeLosses(plan, holes);
-    output.out(`${losses.join("")}Restored ${flags.topic} as ${name}.\n`);
+    output.out(`${[...notes, ...losses].join("")}Restored ${flags.topic} as ${name}${suffix}.\n`);
     if (losses.length > 0) output.out(await suggestRestorePoint(plan, flags.topic));
     return losses.length > 0 ? EXIT.failure : EXIT.ok;
   });
+}
+
+function topicExistsError(name: string): FailureError {
+  return new FailureError(
+    `Topic ${name} already exists, so choose another name with --as. If a running client has ` +
+      'recreated it, see "Restore a deleted topic" in docs/operating/restore.md.',
+  );
 }
 
 async function sendAll(

@@ -125,7 +125,7 @@ export const COMPONENT_COSTS: { [Name in keyof BrokerComponents]: Costs<Broker[N
   },
   transactionCalls: free("list", "describe", "pendingOf", "producers"),
   tables: free("newest", "changed", "page", "partitionsWith"),
-  imports: free("append"),
+  imports: free("addConsumers", "append"),
   queues: {
     ...free("newLeaseHolder", "workerOf", "rejectionOf"),
     ...free("settings", "configured", "explicitSettings"),

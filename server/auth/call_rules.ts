@@ -326,6 +326,7 @@ const IMPORT_RULES: Rules<Broker["imports"]> = {
     audit: ([name, spec]) => audited("import topic", name, specText(spec)),
   },
   append: { needs: cluster("alter") },
+  addConsumers: { needs: cluster("alter") },
   finish: { needs: cluster("alter") },
 };
 

@@ -53,7 +53,7 @@ export interface BrokerComponents {
   /** Key lookups in compacted topics. */
   readonly tables: Pick<Tables, keyof Tables>;
   /** Topic imports, which preserve the offsets of messages. */
-  readonly imports: Pick<TopicImports, "append" | "begin" | "finish">;
+  readonly imports: Pick<TopicImports, "addConsumers" | "append" | "begin" | "finish">;
   /** Queue operations for workers and operators. */
   readonly queues: Pick<Queues, keyof Queues>;
   /** Administration of users and ACLs. A change takes effect on all nodes within a second, also on open connections. */

@@ -19,13 +19,21 @@ import {
   RecordReader,
 } from "../../storage/mod.ts";
 import { sleep, type Timer } from "../../world/mod.ts";
-import { OutcomeUnknownError, type Owned, RejectedError, TopicExistsError } from "../common/mod.ts";
+import {
+  forEachConcurrently,
+  OutcomeUnknownError,
+  type Owned,
+  RejectedError,
+  TopicExistsError,
+} from "../common/mod.ts";
 import { addGap } from "../features/compaction/cleaner.ts";
 import { LOG_OFFSETS_MAX } from "../features/compaction/plan.ts";
 import { decodeBatchHeader, isTimestamp, plainBatch } from "../records/mod.ts";
 import { type CommandOf, isInternal, partitionName, segmentBytesOf } from "../metadata/mod.ts";
 import { openSegmentLog, parseSegmentLogName, wallTimestampMs } from "../replication/mod.ts";
 import type { NewTopic } from "./broker_types.ts";
+import { ImportedConsumers, type PartitionConsumers } from "./imported_consumers.ts";
+import type { GroupsFeature } from "../features/groups/feature.ts";
 import type { TopicAdmin } from "./topic_admin.ts";
 import type { NodeContext } from "../features/mod.ts";
 
@@ -40,12 +48,22 @@ const OFFSET_MAX = 2 ** 52;
 /** Idle timeout of an import, in milliseconds. */
 const IDLE_MS_MAX = 600_000;
 const RETRY_MS = 500;
+/**
+ * An import skips between one and two times this many topic epochs. ⛔ M11: its offsets are committed before its topic
+ * exists. If it then fails, they must not apply to the next topic with that name.
+ */
+const SKIPPED_EPOCHS = 1000;
+/** Maximum number of groups whose offsets are committed concurrently. */
+const COMMIT_LIMIT = { concurrency: 16 };
 
 /** Dependencies of {@link TopicImports}. */
-export interface TopicImportsDeps
-  extends
-    Pick<NodeContext, "clock" | "config" | "crc32c" | "metadata" | "nodeId" | "random" | "store"> {
+export interface TopicImportsDeps extends
+  Pick<
+    NodeContext,
+    "clock" | "config" | "crc32c" | "metadata" | "nodeId" | "random" | "routes" | "store"
+  > {
   readonly admin: Pick<TopicAdmin, "creation">;
+  readonly groups: Pick<GroupsFeature, "importOffsets">;
 }
 
 /** Log records to import, without control records. Gap records and skipped offsets become gaps. */
@@ -57,6 +75,7 @@ export interface ImportedRecords {
 
 interface Import {
   readonly creation: CommandOf<"createTopic">;
+  readonly consumers: ImportedConsumers;
   readonly nodeEpoch: string;
   readonly partitions: { baseOffset: number; logs: { log: Log; timestampMsMax: number }[] }[];
   segmentCount: number;
@@ -82,7 +101,7 @@ export class TopicImports {
 
   /** Starts an import and returns its id. @throws {TopicExistsError | RejectedError} */
   async begin(topic: string, spec: NewTopic, { owner = "" }: Owned = {}): Promise<number> {
-    const { admin, clock, metadata, nodeId, random } = this.#deps;
+    const { admin, clock, metadata, nodeId, random, routes } = this.#deps;
     await metadata.refresh();
     if (metadata.state.topics.has(topic) || isInternal(topic)) throw new TopicExistsError(topic);
     if (this.#imports.size >= IMPORTS_MAX) {
@@ -97,8 +116,10 @@ export class TopicImports {
       isImport: true,
     });
     const id = GENERATION_MIN + random.below(GENERATION_MIN);
+    creation.firstSegment += SKIPPED_EPOCHS + id % SKIPPED_EPOCHS;
     this.#imports.set(id, {
       creation,
+      consumers: new ImportedConsumers(creation, routes.memory.bytesOf("groups")),
       nodeEpoch: metadata.state.nodes.get(nodeId)?.nodeEpoch ?? "",
       partitions: creation.partitions.map(() => ({ baseOffset: 0, logs: [] })),
       segmentCount: 0,
@@ -114,12 +135,31 @@ export class TopicImports {
    *
    * @throws {RejectedError | DiskFullError}
    */
-  async append(id: number, records: ImportedRecords): Promise<void> {
+  append(id: number, records: ImportedRecords): Promise<void> {
+    return this.#continue(id, (session) => this.#append(id, session, records));
+  }
+
+  /** Adds consumers of a partition, after all its records. A failure aborts the import. @throws {RejectedError} */
+  addConsumers(id: number, added: PartitionConsumers): Promise<void> {
+    return this.#continue(id, ({ consumers, creation, partitions }) => {
+      const partition = partitions[added.partition];
+      if (partition === undefined) {
+        throw new RejectedError(
+          `imported topic ${creation.topic} has no partition ${added.partition}`,
+        );
+      }
+      const { baseOffset: first, logs } = partition;
+      const end = logs.reduce((sum, { log }) => sum + log.endOffset, first);
+      consumers.add(added, { range: { first, end }, wallMs: wallTimestampMs(this.#deps.clock) });
+    });
+  }
+
+  async #continue(id: number, step: (session: Import) => void | Promise<void>): Promise<void> {
     const session = this.#mustFind(id);
     session.timer!.cancel();
     session.timer = this.#deps.clock.after(IDLE_MS_MAX, () => this.#delete(id));
     try {
-      await this.#append(id, session, records);
+      await step(session);
     } catch (error) {
       await this.#delete(id);
       throw error;
@@ -171,8 +211,8 @@ export class TopicImports {
 
   /** Syncs the imported logs and creates the topic. @throws {RejectedError} */
   async finish(id: number): Promise<void> {
-    const { clock, metadata, nodeId: node } = this.#deps;
-    const session = this.#mustFind(id), { creation, nodeEpoch, partitions } = session;
+    const { clock, groups, metadata, nodeId: node } = this.#deps;
+    const session = this.#mustFind(id), { consumers, creation, nodeEpoch, partitions } = session;
     if (session.appending.size > 0) {
       throw new RejectedError(`import ${id} has a request in flight: wait for its response`);
     }
@@ -180,6 +220,12 @@ export class TopicImports {
     session.timer = null;
     try {
       await Promise.all(partitions.flatMap(({ logs }) => logs.map(({ log }) => log.sync())));
+      // ⛔ M11: a running group must find its offsets as soon as it sees the topic.
+      await forEachConcurrently(
+        consumers.groups,
+        (group) => groups.importOffsets(...group),
+        COMMIT_LIMIT,
+      );
       const command: CommandOf<"importTopic"> = {
         ...creation,
         kind: "importTopic",
@@ -187,8 +233,10 @@ export class TopicImports {
         node,
         nodeEpoch,
         sealedMs: wallTimestampMs(clock),
-        imported: partitions.map(({ baseOffset, logs }) => ({
+        queues: [...consumers.queues.values()],
+        imported: partitions.map(({ baseOffset, logs }, index) => ({
           baseOffset,
+          ...consumers.positions.get(index) ?? { cursor: baseOffset, leaderEpoch: null },
           segments: logs.map(({ log, timestampMsMax }) => (
             { count: log.endOffset, bytes: log.payloadBytes, timestampMsMax }
           )),

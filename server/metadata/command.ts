@@ -477,7 +477,14 @@ const COMMANDS = {
     imported: list(struct({
       baseOffset: u64,
       segments: list(struct({ count: u64, bytes: u64, timestampMsMax: timestamp })),
+      cursor: u64,
+      /** An epoch of the deleted topic whose messages these are, if any. */
+      leaderEpoch: orNull(u32),
     })),
+    /** The topic's queues. See `QueueInfo`. */
+    queues: list(
+      struct({ name: string, owner: string, isShareGroup: bool, startStates: list(bytes) }),
+    ),
   }),
   /** Sets `MetadataState.expectedNodes`. */
   expectNodes: struct({ count: u32 }),

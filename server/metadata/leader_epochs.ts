@@ -40,12 +40,17 @@ export interface EpochEnd {
   readonly endOffset: number;
 }
 
-/** Returns where the current history diverges from that of an earlier epoch. A deleted topic diverges at offset 0. */
+/**
+ * Returns where the current history diverges from that of an earlier epoch. A deleted topic diverges at offset 0, unless
+ * this one was restored from it. Its epoch is then the first of `epochStarts`.
+ */
 export function endOfEarlierEpoch(
   { epochStarts = [], topicEpoch }: WithEpochs,
   requested: number,
 ): EpochEnd {
-  if (requested < topicEpoch) return { leaderEpoch: requested, endOffset: 0 };
+  if (requested < topicEpoch && requested !== epochStarts[0]?.leaderEpoch) {
+    return { leaderEpoch: requested, endOffset: 0 };
+  }
   const later = epochStarts.filter(({ leaderEpoch }) => leaderEpoch > requested);
   return {
     leaderEpoch: epochStarts[epochStarts.length - later.length - 1]?.leaderEpoch ?? topicEpoch,

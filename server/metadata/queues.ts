@@ -32,6 +32,8 @@ export interface QueueInfo
   readonly id: number;
   /** The topic's partition count when the queue was created. Later partitions are consumed from the start. */
   readonly partitions: number;
+  /** For an imported queue, the state in which each partition starts. Its first state record supersedes it. */
+  readonly startStates: readonly Uint8Array[];
 }
 
 /** The settings of all queues with one name. Like Kafka's group configs, they can exist before any queue does. */
@@ -100,7 +102,7 @@ export class QueueTable {
     if (!isExplicit && this.rejectionOf(topic, queue) !== null) return null;
     const problem = this.problemWith({ ...queue, partitions: topic.partitions.length });
     if (problem !== null) return problem;
-    this.add({ ...queue, id: ++this.lastId, partitions: topic.partitions.length });
+    this.add({ ...queue, id: ++this.lastId, partitions: topic.partitions.length, startStates: [] });
     this.deleted.remove(queue.topic, queue.name);
     return null;
   }

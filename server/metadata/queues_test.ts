@@ -21,7 +21,7 @@ Deno.test("QueueTable limits each user to a fair share of the cluster's queues, 
   let count = 0;
   for (; table.problemWith({ owner: "greedy", topic: `${count}` }) === null; count++) {
     const queue = { name: "q", topic: `${count}`, isShareGroup: false, fromMs: 0, partitions: 1 };
-    table.add({ ...queue, id: count + 1, createdMs: 0, owner: "greedy" });
+    table.add({ ...queue, id: count + 1, createdMs: 0, startStates: [], owner: "greedy" });
   }
   assert.equal(count, Math.floor(2 * CLUSTER_QUEUES_MAX / 3));
   assert.match(configure("greedy", "more")!, /13333 of them owned by greedy\. Delete unused/);

@@ -188,6 +188,7 @@ const QUEUES = struct({
     isShareGroup: bool,
     fromMs: orNull(u64),
     createdMs: u64,
+    startStates: list(bytes),
   })),
   deleted: list(
     struct<DeletedQueue>({ topic: string, name: string, owner: string, mayRejoin: bool }),

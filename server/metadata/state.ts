@@ -228,7 +228,7 @@ export class MetadataState {
 
   #createTopic(command: CommandOf<"createTopic">, changes: Change[]): string | null {
     const { durability, firstSegment, owner, partitions, replicationFactor, settings } = command;
-    if (this.topics.has(command.topic) || firstSegment !== this.firstSegmentOf(command.topic)) {
+    if (this.topics.has(command.topic) || firstSegment < this.firstSegmentOf(command.topic)) {
       return null;
     }
     const problem = problemWith(partitions) ??

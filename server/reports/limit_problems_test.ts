@@ -65,6 +65,7 @@ Deno.test("limitProblems() counts delayed messages by partition", async () => {
     isShareGroup: false,
     fromMs: null,
     createdMs: 0,
+    startStates: [],
   });
   const reports = [12e6, 4e6].map((delayed, index) => ({ ...emptyReport(1, index), delayed }));
   const leader = { lost: 0, report: () => Promise.resolve(reports) };
@@ -98,6 +99,7 @@ Deno.test("limitProblems() warns of the limits of queues, users and ACLs", async
       isShareGroup: false,
       fromMs: null,
       createdMs: 0,
+      startStates: [],
     });
     if (id % 2 === 0) continue;
     users.byName.set(name, { name, credentials: [], quota: NO_QUOTA, old: null, version: 1 });

@@ -170,6 +170,7 @@ async function loseAndRestore(
         () => PARTITIONS.every((name) => load.endAt(name, Date.now()) > 10),
       );
       await step("--topic --as restores a deleted topic into the running cluster", async () => {
+        await old.commit("mistake", 2, { group: "billing" });
         beforeMistake = ["--at", new Date(await nextRestorePoint()).toISOString()];
         // S3 timestamps have a resolution of one second, so a restore point's time may be slightly in the future.
         await pause(1000);
@@ -190,6 +191,13 @@ async function loseAndRestore(
         for (const message of messages) assertIsAt("mistake", message);
         assert.equal((await old.produce("back", ["next"])).offset, 3);
         assert.match((await run(...asked, ...beforeMistake)).error, /back .*exists/);
+        assert.match(ran.out, /without the offsets of 1 group/);
+        const same = await run(...asked.with(4, "mistake"), ...beforeMistake);
+        assert.match(same.out, /as mistake, with the offsets of 1 group/, same.error);
+        const offsets = await old.http("GET /v1/topics/mistake/offsets?group=billing");
+        assert.match(JSON.stringify(offsets), /"committedOffset":2/);
+        await old.http("DELETE /v1/topics/mistake");
+        await nextRestorePoint();
         const copy = ["restore", "--topic", "orders", "--as", "copy", ...into, ...beforeMistake];
         const copying = await run(...copy);
         assert.equal(copying.code, 0, copying.error);

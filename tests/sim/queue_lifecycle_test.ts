@@ -105,6 +105,7 @@ Deno.test("A queue with start=latest starts by timestamp if a leader is notified
     id: ++metadata.queues.lastId,
     fromMs: null,
     createdMs: clock.wallMs(),
+    startStates: [],
   });
   await wait(2000);
   await put(1);

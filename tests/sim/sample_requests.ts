@@ -67,6 +67,13 @@ const BODIES: Readonly<Record<string, unknown>> = {
   "POST /v1/groups/{group}/offsets": { topic: "busy", offsets: [{ partition: 0, offset: 0 }] },
   "PUT /v1/topics/{topic}/replication": { replicationFactor: 3 },
   "PUT /v1/users/{name}/password-rotation": { password: "new" },
+  "POST /v1/imports/{id}/consumers": {
+    partition: 0,
+    cursor: 0,
+    leaderEpoch: null,
+    offsets: [],
+    queues: [],
+  },
   "POST /v1/imports": { name: "imported" },
   "POST /v1/imports/{id}/records": "x".repeat(200),
   "PUT /v1/cluster/expected-nodes": { count: 3 },

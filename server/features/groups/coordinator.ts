@@ -329,6 +329,20 @@ export class GroupCoordinator {
     if (error !== null) throw error;
   }
 
+  /** Commits offsets for a topic that an import is about to create. The group may have members, as none can own it. */
+  importOffsets(
+    segment: number | null,
+    groupId: string,
+    commits: readonly OffsetCommit[],
+    caller: string,
+  ): Promise<void> {
+    validateNames(groupId);
+    return this.#serveGroup(groupId, caller, (_, owner) => {
+      const write = () => this.writer.commit(commits, { owner, quotaOwner: "" });
+      return this.#quotas.write(owner, commits, write);
+    }, segment);
+  }
+
   /** Returns an error or `null` per commit. */
   #commit(
     { caller, groupId, member, segment = null }: {

@@ -27,6 +27,7 @@ export interface GroupsFeature extends Feature<GroupFeatureCalls> {
   /** Creates the offsets topic, unless it exists. */
   readonly ensureOffsetsTopic: () => Promise<void>;
   readonly members: GroupCalls["members"];
+  readonly importOffsets: GroupCalls["importOffsets"];
 }
 
 /** Creates the group coordinator, and the calls that reach it from any node. */
@@ -61,5 +62,6 @@ export function groupsFeature(context: NodeContext): GroupsFeature {
     stop: () => groups.stop(),
     ensureOffsetsTopic,
     members: (group) => calls.members(group),
+    importOffsets: (group, offsets) => calls.importOffsets(group, offsets),
   };
 }

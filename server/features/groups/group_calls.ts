@@ -13,7 +13,7 @@ import {
   type ResetTarget,
   UnknownTopicError,
 } from "../../common/mod.ts";
-import type { OffsetCommit } from "./offsets/mod.ts";
+import { APPEND_BATCH_MESSAGES, type OffsetCommit } from "./offsets/mod.ts";
 import { type PartitionInfo, partitionName, topicOfPartition } from "../../metadata/mod.ts";
 import { routeOffsetAt } from "../../partitions/mod.ts";
 import { defineService, type LocalEndpoints, serve } from "../../rpc/mod.ts";
@@ -36,6 +36,7 @@ const GROUP_RPC = defineService("groups", {
   deleteOffsets: groupRpc<"deleteOffsets">({ isIdempotent: false }),
   describe: groupRpc<"describe">({ isIdempotent: true }),
   commitAsNonMember: groupRpc<"commitAsNonMember">({ isIdempotent: false }),
+  importOffsets: groupRpc<"importOffsets">({ isIdempotent: true }),
   reportMembers: groupRpc<"reportMembers">({ isIdempotent: true }),
 });
 
@@ -46,6 +47,7 @@ export function serveGroups(coordinator: () => GroupCoordinator): LocalEndpoints
     deleteOffsets: (request) => coordinator().deleteOffsets(...request),
     describe: (request) => coordinator().describe(...request),
     commitAsNonMember: (request) => coordinator().commitAsNonMember(...request),
+    importOffsets: (request) => coordinator().importOffsets(...request),
     reportMembers: (request) => coordinator().reportMembers(...request),
   });
 }
@@ -89,6 +91,18 @@ export class GroupCalls {
   ): Promise<void> {
     await this.#deps.ensureOffsetsTopic();
     await this.#call(this.#rpc.commitAsNonMember, group, commits, owner);
+  }
+
+  /** See {@link GroupCoordinator.importOffsets}. */
+  async importOffsets(
+    group: string,
+    { commits, owner }: { commits: readonly OffsetCommit[]; owner: string },
+  ): Promise<void> {
+    await this.#deps.ensureOffsetsTopic();
+    for (let at = 0; at < commits.length; at += APPEND_BATCH_MESSAGES) {
+      const some = commits.slice(at, at + APPEND_BATCH_MESSAGES);
+      await this.#call(this.#rpc.importOffsets, group, some, owner);
+    }
   }
 
   /** Deletes an empty group and its committed offsets. */

@@ -37,7 +37,7 @@ import type { PendingMessageMemory } from "./pending_message_memory.ts";
 import type { DelayListCache } from "./delay_list_reader.ts";
 import { LeaderQueue } from "./leader_queue.ts";
 import type { QueueReads } from "./queue_reads.ts";
-import { decodeQueues } from "./queue_record.ts";
+import { decodeQueues, decodeStartState } from "./queue_record.ts";
 import type { QueueSettings } from "./queue_settings.ts";
 import { startOffsetOf } from "./queue_start.ts";
 import { QueueState } from "./queue_state.ts";
@@ -273,8 +273,10 @@ export class PartitionQueues {
     const start = this.#states!.has(info.id)
       ? 0
       : await startOffsetOf(this, { fromMs, createdMs: info.createdMs });
+    const imported = info.startStates[this.index];
     // A concurrent call may have initialized the queue.
-    const state = this.#states!.get(info.id) ?? QueueState.at(start);
+    const state = this.#states!.get(info.id) ??
+      (imported?.length ? new QueueState(decodeStartState(imported)) : QueueState.at(start));
     // Write a state record. Without one, the next leader wouldn't count the messages that retention deletes.
     if (fromMs === 0 && !this.#states!.has(info.id)) this.changed();
     this.#states!.set(info.id, state);

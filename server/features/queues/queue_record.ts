@@ -138,6 +138,18 @@ export function encodeQueues(
   return writer.view;
 }
 
+const NO_TIME: CurrentTime = { nowMs: 0, dateMs: 0 };
+
+/** Encodes an element of `QueueInfo.startStates`: a snapshot of one queue without leases, with the id 0. */
+export function encodeStartState(queue: StoredQueue): Uint8Array {
+  return encodeQueues([[0, queue]], NO_TIME);
+}
+
+/** Decodes an element of `QueueInfo.startStates`. @throws {MalformedError} */
+export function decodeStartState(bytes: Uint8Array): StoredQueue {
+  return decodeQueues(bytes, NO_TIME).get(0) ?? QueueState.at(0).stored;
+}
+
 /** Writes the deletion of a queue. */
 export function writeDeletion(writer: ByteWriter, id: number): void {
   writeVarint(writer, id);

@@ -5,10 +5,11 @@
  */
 
 import { z } from "@hono/zod-openapi";
+import { INT32_MAX } from "../../../world/mod.ts";
 import { parseSettings } from "../../common/mod.ts";
-import { TOPIC_SETTINGS } from "../../metadata/mod.ts";
+import { TOPIC_QUEUES_MAX, TOPIC_SETTINGS } from "../../metadata/mod.ts";
 import { BINARY_CONTENT, jsonOf, noContent, type Route, route } from "./routes.ts";
-import { count, integer, PARTITION_MAX } from "./schemas.ts";
+import { count, integer, only, PARTITION_MAX } from "./schemas.ts";
 import { NewTopic } from "./topics.ts";
 
 /** An import in progress. It exists only on the node that started it. */
@@ -20,6 +21,28 @@ const RecordsQuery = z.object({
   partition: integer(0, PARTITION_MAX),
   offset: integer(0, Number.MAX_SAFE_INTEGER).describe("Offset of the first record"),
 });
+
+/** A group or queue name, with the limit of Kafka's protocol. */
+const name = z.string().max(32_767);
+const owner = z.string().max(255).describe("The user whose quota it counts against");
+const ImportedConsumers = only({
+  partition: count.max(PARTITION_MAX),
+  cursor: count.describe("The shared cursor of `GET`"),
+  leaderEpoch: count.max(INT32_MAX).nullable()
+    .describe("The epoch under which running consumers have read these messages"),
+  offsets: z.array(only({
+    group: name,
+    owner,
+    offset: count,
+    metadata: z.string().max(4096).nullable().describe("null if the offset never expires"),
+  })),
+  queues: z.array(only({
+    name,
+    owner,
+    isShareGroup: z.boolean(),
+    state: z.string().describe("The delivery state from the backup, in Base64"),
+  })).max(TOPIC_QUEUES_MAX),
+}).openapi("ImportedConsumers");
 
 /** The import routes. */
 export const IMPORT_ROUTES: readonly Route[] = [
@@ -42,6 +65,14 @@ export const IMPORT_ROUTES: readonly Route[] = [
     const bytes = new Uint8Array(await context.req.arrayBuffer());
     await broker.imports.append(params.id, { ...query, bytes });
   }),
+
+  route("POST /v1/imports/{id}/consumers", {
+    summary: "Add a partition's committed offsets and queues to an import",
+    description: "Send them after the partition's records. They take effect with the topic.",
+    params: ImportPath,
+    json: ImportedConsumers,
+    response: noContent("They are part of the import"),
+  }, ({ broker, json, params }) => broker.imports.addConsumers(params.id, json)),
 
   route("POST /v1/imports/{id}/finish", {
     summary: "Finish an import and create its topic",

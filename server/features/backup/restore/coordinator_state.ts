@@ -63,6 +63,20 @@ export class CoordinatorState {
     return this.#table.groups.size;
   }
 
+  /** Returns the committed offsets of a partition. `metadata` is `null` for one that never expires. */
+  offsetsOf(
+    partition: PartitionIdentity,
+  ): { group: string; owner: string; offset: number; metadata: string | null }[] {
+    const table = this.#table;
+    return Array.from(
+      table.committedOffsetsOf(partition),
+      ([group, { commitMetadata, offset }]) => {
+        const { owner } = table.groups.get(group)!;
+        return { group, owner, offset, metadata: commitMetadata?.metadata ?? null };
+      },
+    );
+  }
+
   /** Whether the transaction was already committed or aborted at the restore point. */
   isDecided(transaction: TransactionNumber): boolean {
     return transaction < this.#nextTransaction && this.#last.get(transaction) !== "open";

@@ -8,6 +8,7 @@
  * - `folded_ranges.ts` reads the segments that are listed in manifests.
  * - `last_complete.ts` finds an earlier restore point if the selected one is incomplete.
  * - `committed_records.ts` reads only the committed messages, for `walrus dump` and `walrus restore --as`.
+ * - `partition_consumers.ts` reads the shared cursor and the queues, for `walrus restore --as`.
  *
  * Uses `features/backup` and the storage formats of most other components. A running node never loads it.
  *
@@ -25,5 +26,6 @@ export {
 } from "./folded_ranges.ts";
 export { lastCompleteBefore } from "./last_complete.ts";
 export { planInPlace } from "./in_place_restore.ts";
+export * from "./partition_consumers.ts";
 export * from "./plan.ts";
 export * from "./restore.ts";
