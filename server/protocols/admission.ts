@@ -238,6 +238,7 @@ export class Admission implements PollMemory {
   /** Releases all reservations of the request. */
   end(): void {
     this.#ended++;
+    this.large.cancelWaits();
     this.#estimate = NO_ESTIMATE;
     this.#isConsuming = false;
     this.#retained?.release();

@@ -11,6 +11,7 @@ import {
   REQUEST_TIMEOUT_MS,
   type Reservation,
   sizeClassOf,
+  UnavailableError,
 } from "../common/mod.ts";
 import type { Entries } from "../replication/mod.ts";
 import type { ClientConnection } from "./client_connection.ts";
@@ -34,6 +35,7 @@ export class LargeMessages {
   readonly #onWait: () => void;
   /** Size of the last result if it was large, else 0. It is the estimate for the next result. */
   #lastBytes = 0;
+  #waits: AbortController | null = null;
 
   /** @param onWait Called before each wait for memory. */
   constructor(pool: MemoryPool, connection: ClientConnection, onWait: () => void = () => {}) {
@@ -96,10 +98,18 @@ export class LargeMessages {
     }
   }
 
+  /** Rejects the reads that wait for memory. ⛔ Otherwise each request could leave one behind in the pool's queue. */
+  cancelWaits(): void {
+    this.#waits?.abort(new UnavailableError("the request has ended"));
+    this.#waits = null;
+  }
+
   #wait(bytes: number, timeoutMs: number): Promise<Reservation> {
     this.#onWait();
     const claimant = this.#connection.claimant(sizeClassOf(bytes));
-    return this.#pool.reserve(bytes, { ...claimant, signal: this.#connection.closed, timeoutMs });
+    this.#waits ??= new AbortController();
+    const signal = AbortSignal.any([this.#connection.closed, this.#waits.signal]);
+    return this.#pool.reserve(bytes, { ...claimant, signal, timeoutMs });
   }
 
   /** Reads with a reservation. If the result doesn't fit, discards it and returns its size. */

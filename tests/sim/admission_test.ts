@@ -164,3 +164,27 @@ Deno.test("Every route that returns messages returns a large value completely", 
   assert.deepEqual(messages.map((message) => message.value === value), [true, true, true, true]);
   await small.finish();
 });
+
+const POLL = { line: "POST /v1/topics/busy/poll", body: { partitions: [0, 1], offsets: [0, 0] } };
+
+Deno.test("A read that a poll has abandoned reserves no memory after the client disconnects", async () => {
+  const small = await SmallNode.start(2), { clock } = small;
+  await small.append(keyedBatch([{ key: "a", value: LONG }]));
+  clock.scheduler.throttle({ isStopped: true, afterLargeStepMs: 0 });
+  assert.equal((await clock.settle(sendHttp(small, POLL))).status, 200);
+  await clock.runFor(1000);
+  clock.scheduler.throttle({ isStopped: false, afterLargeStepMs: 0 });
+  await small.finish();
+});
+
+Deno.test("A read that a poll has abandoned stops waiting for memory", async () => {
+  const small = await SmallNode.start(2), pool = small.node.inspect().memory.pool("largeMessages");
+  await small.append(keyedBatch([{ key: "a", value: LONG }]));
+  const others = pool.charge(pool.capacityBytes, { owner: "others" });
+  await stall(small, POLL);
+  assert.equal(pool.waiting, 1);
+  await small.clock.runFor(1000);
+  assert.equal(pool.waiting, 0);
+  others.release();
+  await small.finish();
+});

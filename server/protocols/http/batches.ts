@@ -8,7 +8,7 @@
 import { z } from "@hono/zod-openapi";
 import { untilAborted } from "../../../world/mod.ts";
 import type { Broker } from "../../broker/mod.ts";
-import { READ_BYTES_MAX } from "../../common/mod.ts";
+import { READ_BYTES_MAX, UnavailableError } from "../../common/mod.ts";
 import {
   batchesIn,
   BatchReader,
@@ -223,7 +223,11 @@ export async function readBatches(
   const { maxBytes, decompression } = options;
   for (let { offset, topicId } = options, reads = 1;; reads++) {
     const spec = { offset, count: Number.MAX_SAFE_INTEGER, maxBytes, topicId };
-    const found = await decompression.readInTurn(() => broker.fetch(partition, spec));
+    const found = await decompression.readInTurn(() => {
+      // ⛔ Don't start a read after the request has ended. Nothing would release its reservation.
+      if (isAbandoned?.()) throw new UnavailableError("the read was abandoned");
+      return broker.fetch(partition, spec);
+    });
     topicId = found.topicId!;
     // ⛔ Don't decompress after the request has released its memory.
     if (isAbandoned?.()) {
