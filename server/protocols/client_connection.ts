@@ -93,6 +93,11 @@ export class ClientConnection implements Connection {
     return this.#pendingWrites > 0;
   }
 
+  /** How long the current chunk's write has been pending, in milliseconds. */
+  get blockedMs(): number {
+    return this.isWriting ? this.#nowMs() - this.#writeSinceMs : 0;
+  }
+
   /** The underlying socket's fast path. `null` while the connection is metered or has pushed-back bytes. */
   get direct(): DirectConnection | null {
     const allowsDirect = this.#unread === null && !this.#isMetered;

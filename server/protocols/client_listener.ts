@@ -60,6 +60,8 @@ const UNAUTHENTICATED_MAX = 1024;
 export const CHECK_MS = 250;
 /** Fraction of the `connections` budget that new responses may add before buffer memory is checked early. */
 const UNCHECKED_FRACTION_MAX = 1 / 8;
+/** Weight of a slow reader's buffers when sessions are closed. Otherwise the newest response is often the largest. */
+const SLOW_READER_WEIGHT = 2;
 /** The account of all session buffers in the `connections` pool. Waiting requests use traffic class 0. */
 const BUFFERS = { owner: null, trafficClass: 1 };
 /** Minimum interval between identical log lines about one host, in milliseconds. */
@@ -448,8 +450,10 @@ export class ClientListener {
       byUser.set(user, (byUser.get(user) ?? 0) + sizeOf(session, served));
     }
     const userBytes = ({ connection }: ServedSession) => byUser.get(connection.user)!;
+    const rankOf = (session: DetectedSession, served: ServedSession) =>
+      sizeOf(session, served) * (served.connection.blockedMs >= CHECK_MS ? SLOW_READER_WEIGHT : 1);
     const largest = [...this.#sessions].sort((a, b) =>
-      userBytes(b[1]) - userBytes(a[1]) || sizeOf(...b) - sizeOf(...a)
+      userBytes(b[1]) - userBytes(a[1]) || rankOf(...b) - rankOf(...a)
     );
     this.#forEachSession((session, served) => {
       if (excessBytes <= 0) return;

@@ -103,6 +103,15 @@ export class MemoryLoad {
     }, bytesPerSecond);
   }
 
+  /** Fetches from `uploads` twice, so that a disconnect after the first fetch throws. */
+  download(fetchOffset: number, bytesPerSecond: number): Promise<number> {
+    const request = { topic: "uploads", partitions: 1, fetchOffset, maxWaitMs: 0 };
+    return this.withKafka(
+      (kafka) => fetch(kafka, request).then(() => fetch(kafka, request)),
+      bytesPerSecond,
+    );
+  }
+
   /** Long-polls the first partitions of `busy` for `waitMs`. Returns the number of requests that this took. */
   poll(partitions: number, waitMs: number): Promise<number> {
     const { clock } = this.small, endMs = clock.nowMs() + waitMs;
@@ -166,10 +175,11 @@ export class MemoryLoad {
   }
 }
 
-/** Fetches partitions from their start, and returns the size of the records. */
+/** Fetches partitions, by default from their start, and returns the size of the records. */
 async function fetch(
   kafka: KafkaConnection,
-  { maxWaitMs, partitions: length, topic }: {
+  { fetchOffset = 0, maxWaitMs, partitions: length, topic }: {
+    fetchOffset?: number;
     maxWaitMs: number;
     partitions: number;
     topic: string;
@@ -177,7 +187,7 @@ async function fetch(
 ): Promise<number> {
   const partitions = Array.from(
     { length },
-    (_, partition) => ({ partition, fetchOffset: 0, partitionMaxBytes: MIB }),
+    (_, partition) => ({ partition, fetchOffset, partitionMaxBytes: MIB }),
   );
   const request = { maxWaitMs, minBytes: 1, topics: [{ topic, partitions }] };
   const results = (await kafka.ask("Fetch", 11, request)).responses[0]!.partitions;

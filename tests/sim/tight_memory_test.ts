@@ -111,3 +111,15 @@ Deno.test("Slow consumers don't shrink the fetches of a fast one", () =>
     assert.ok(sizes.at(-1)! > 2 * MIB, sizes.join());
     await slow;
   }));
+
+Deno.test("Slow consumers of large batches are disconnected before a fast one", () =>
+  run(256, async (load) => {
+    const { clock } = load.small;
+    for (const bytes of [750_000, 1_000_000]) await load.produce(bytes);
+    const slow = times(60, async (index) => {
+      await sleep(clock, 100 * index);
+      return await load.download(0, SLOW_BYTES_PER_SECOND / 2).then(() => true, () => false);
+    });
+    for (const endMs = clock.nowMs() + 6000; clock.nowMs() < endMs;) await load.download(1, 10e6);
+    assert.ok((await slow).includes(false), "the buffers were full");
+  }));
