@@ -30,7 +30,7 @@ Deno.test("LargeRequest waits until other large requests are handled, but doesn'
   assert.equal(second.begin(whole(1000)), undefined);
   assert.equal(second.detachReservation(), null);
   let isIn = false;
-  const waiting = second.begin(whole(2e6))!.then(() => isIn = true);
+  const waiting = second.begin(whole(3e6))!.then(() => isIn = true);
   const onHandled = first.detachReservation()!;
   await new Promise((resolve) => setTimeout(resolve));
   assert.ok(!isIn, "the first one has arrived, and isn't handled yet");
