@@ -14,13 +14,8 @@ const ACCOUNT_FRACTION_MAX = 3 / 4;
 const EVICTION_CHECK_MS = 500;
 /** Stall time (ms) after which a holder is evicted. It depends on whether the waiter has the same owner. */
 export const STALL_MS_MAX = { otherOwner: 2000, sameOwner: 10_000 } as const;
-/** Upper bounds of the size classes, in bytes. The first covers the default request size of all Kafka clients. */
-const SIZE_CLASS_BYTES_MAX = [2 * 1024 * 1024, 8 * 1024 * 1024, Infinity];
-
-/** Returns the traffic class of a transfer, so that it never queues behind much larger ones. */
-export function sizeClassOf(bytes: number): number {
-  return SIZE_CLASS_BYTES_MAX.findIndex((bytesMax) => bytes <= bytesMax);
-}
+/** Each traffic class below this number can always hold one reservation, whatever the other classes hold. */
+export const URGENT_CLASSES = 2;
 
 /** The client that holds a reservation. The pool evicts it if it stalls while others wait. */
 export interface Holder {
@@ -28,8 +23,9 @@ export interface Holder {
    * Returns how long the client has made no progress, in milliseconds.
    *
    * @param heldMs How long it has held the reservation while others waited.
+   * @param blocksOther Whether it delays another owner. If so, slow progress doesn't count.
    */
-  stalledMs(heldMs: number): number;
+  stalledMs(heldMs: number, blocksOther: boolean): number;
   /** Makes the client release its reservation soon, usually by disconnecting it. */
   evict(): void;
   /** Called when its reservation is granted, resized or released. */
@@ -52,8 +48,6 @@ export interface WaitOptions {
   readonly signal?: AbortSignal | undefined;
   /** Maximum time to wait, in milliseconds. Default: no limit. */
   readonly timeoutMs?: number | undefined;
-  /** Time to wait before stalled holders are evicted for this waiter, in milliseconds. Default: 0. */
-  readonly graceMs?: number;
 }
 
 /** Bytes that are reserved in a pool. */
@@ -86,7 +80,7 @@ interface Entry {
   bytes: number;
   /** Time of the first eviction check at which the reservation was held. */
   seenMs: number | null;
-  wait: { readonly bytes: number; readonly evictsFromMs: number; readonly end: () => void } | null;
+  wait: { readonly bytes: number; readonly end: () => void } | null;
 }
 
 /**
@@ -95,8 +89,8 @@ interface Entry {
  * - An account may hold three quarters of what the other accounts leave free. The account that holds the fewest bytes
  *   is served first, and each account's requests are served in order.
  * - ⛔ Y2: an account that holds nothing is granted any size if a quarter of the pool is free. Otherwise the largest
- *   message would wait forever on a small node. Traffic class 0 can always hold one reservation, whatever the other
- *   classes hold. The pool can therefore be exceeded by two reservations.
+ *   message would wait forever on a small node. The pool can therefore be exceeded by one reservation, and by one
+ *   more for each of the {@link URGENT_CLASSES}.
  * - ⛔ Y2: a reservation starts or grows only if its entire claim fits, and its growth bypasses all queues. The one that
  *   grew last can therefore always complete, and then the one before it (Dijkstra's banker's algorithm).
  * - ⛔ Y3: while there are waiters, stalled holders are evicted, starting with the top consumer. Otherwise a client
@@ -109,8 +103,8 @@ export class MemoryPool {
   /** The accounts that have reservations or waiters, ordered by last change. */
   readonly #accounts: Map<string, Account> = new Map();
   #usedBytes = 0;
-  /** The bytes that all accounts of traffic class 0 hold. */
-  #urgentBytes = 0;
+  /** The bytes that each urgent class holds. */
+  readonly #urgentBytes: number[] = Array(URGENT_CLASSES).fill(0);
   #waiting = 0;
   #shortages = 0;
   #evictionCheck: Timer | null = null;
@@ -209,7 +203,7 @@ export class MemoryPool {
 
   /** Whether the entry's entire claim fits. ⛔ The result must not depend on how much of it the entry already holds. */
   #fits({ account: { heldBytes, trafficClass }, bytes, claimBytes }: Entry): boolean {
-    if (trafficClass === 0 && this.#urgentBytes === bytes) return true;
+    if (trafficClass < URGENT_CLASSES && this.#urgentBytes[trafficClass] === bytes) return true;
     if (heldBytes > bytes) return claimBytes - bytes <= this.#availableTo(heldBytes);
     const neededBytes = Math.min(claimBytes, (1 - ACCOUNT_FRACTION_MAX) * this.capacityBytes);
     return this.#usedBytes - bytes + neededBytes <= this.capacityBytes;
@@ -245,7 +239,9 @@ export class MemoryPool {
     entry.bytes = bytes;
     account.heldBytes += changeBytes;
     this.#usedBytes += changeBytes;
-    if (account.trafficClass === 0) this.#urgentBytes += changeBytes;
+    if (account.trafficClass < URGENT_CLASSES) {
+      this.#urgentBytes[account.trafficClass]! += changeBytes;
+    }
     entry.holder?.onResized?.(changeBytes);
   }
 
@@ -279,10 +275,10 @@ export class MemoryPool {
   async #wait(
     entry: Entry,
     bytes: number,
-    { graceMs = 0, signal, timeoutMs }: WaitOptions,
+    { signal, timeoutMs }: WaitOptions,
   ): Promise<void> {
     const { account } = entry, { promise, resolve } = Promise.withResolvers<void>();
-    entry.wait = { bytes, evictsFromMs: this.#clock.nowMs() + graceMs, end: resolve };
+    entry.wait = { bytes, end: resolve };
     (account.held.has(entry) ? account.growing : account.queue).add(entry);
     this.#accounts.set(account.key, account);
     this.#waiting++;
@@ -347,12 +343,8 @@ export class MemoryPool {
 
   #checkStalls(): void {
     this.#evictionCheck = null;
-    const nowMs = this.#clock.nowMs(), isDue = ({ wait }: Entry) => wait!.evictsFromMs <= nowMs;
-    this.#evictFor(
-      [...this.#accounts.values()].filter(({ growing, queue }) =>
-        queue.values().some(isDue) || growing.values().some(isDue)
-      ),
-    );
+    const accounts = [...this.#accounts.values()];
+    this.#evictFor(accounts.filter(({ growing, queue }) => growing.size + queue.size > 0));
     this.#grant();
   }
 
@@ -366,7 +358,7 @@ export class MemoryPool {
       const limitMs = blocksOther ? STALL_MS_MAX.otherOwner : STALL_MS_MAX.sameOwner;
       const stalled = [...account.held].filter((entry) =>
         (blocksOther || entry.wait === null) &&
-        (entry.holder?.stalledMs(nowMs - (entry.seenMs ??= nowMs)) ?? 0) >= limitMs
+        (entry.holder?.stalledMs(nowMs - (entry.seenMs ??= nowMs), blocksOther) ?? 0) >= limitMs
       );
       for (const { holder } of stalled) holder!.evict();
       if (stalled.length > 0) return;

@@ -164,7 +164,7 @@ Deno.test("MemoryPool serves a large request while small ones saturate it", asyn
 Deno.test("MemoryPool completes any mix of growing reservations within its bound", async () => {
   const call = fc.record({
     owner: fc.constantFrom("a", null),
-    trafficClass: fc.nat(2),
+    trafficClass: fc.constantFrom(0, 2, 3),
     claimBytes: fc.integer({ min: 1, max: 130 }),
     stepBytes: fc.integer({ min: 1, max: 40 }),
     stepMs: fc.nat(5),

@@ -24,11 +24,13 @@ import {
   READ_BYTES_MAX,
   REQUEST_TIMEOUT_MS,
   type Reservation,
+  URGENT_CLASSES,
 } from "../common/mod.ts";
 import type { PollMemory } from "../partitions/mod.ts";
 import { largestDecompressedBytes } from "../records/mod.ts";
 import type { Taken, TakeRequest } from "../features/queues/mod.ts";
 import { sizeOf } from "../features/compaction/key_lookup/mod.ts";
+import { tryReserveSpare } from "./buffer_budget.ts";
 import { LargeMessages, type LargeRead } from "./large_messages.ts";
 import type { LargeRequest } from "./large_request.ts";
 import { ResponseMemory } from "./response_memory.ts";
@@ -44,20 +46,18 @@ const ESTIMATE_FRACTION_MAX = 1 / 2;
 export const ADMISSION_TIMEOUT_MS = 30_000;
 /** Fraction of its estimate that a waiting request retains: its decoded form and its watches, but no results. */
 const RETAINED_FRACTION = 1 / 2;
-/** Fraction of `connections` that waiting requests leave free, because buffers grow without a reservation. */
-const BUFFER_HEADROOM_FRACTION = 1 / 4;
 /** Maximum delay of the next request after a long poll that had no memory to wait, in milliseconds. */
 const BACKOFF_MS_MAX = 500;
 
 /** The traffic classes of `requestState`. A request never queues behind those of another class. */
-export const REQUEST_CLASSES = {
+export const REQUEST_CLASSES: Readonly<Record<"consumer" | "metadata" | "other", number>> = {
   /** Cluster metadata and health. */
   metadata: 0,
   /** Reads and group membership. */
-  consumer: 1,
+  consumer: URGENT_CLASSES,
   /** Everything else. These requests may wait for replicas, Raft or a quota. */
-  other: 2,
-} as const;
+  other: URGENT_CLASSES + 1,
+};
 
 /** The memory estimate of a request before it is handled. */
 export interface Estimate {
@@ -102,7 +102,7 @@ export class Admission implements PollMemory {
     this.#statePool = client.budgets.memory.pool("requestState");
     this.#decompresses = decompresses;
     this.responses = new ResponseMemory(client);
-    this.large = new LargeMessages(client.budgets.largeMessages, client.connection, () => {
+    this.large = new LargeMessages(client, () => {
       // The holders of large messages may be slow clients. The request doesn't resume, because it responds next.
       this.responses.shrink(0);
       this.#tryRetain();
@@ -165,11 +165,8 @@ export class Admission implements PollMemory {
     if (bytes > 0 && this.#retained === null) {
       const { budgets, connection } = this.#client;
       const pool = budgets.memory.pool("connections"), claimant = { owner: connection.user };
-      if (bytes > pool.availableBytes(claimant) - BUFFER_HEADROOM_FRACTION * pool.capacityBytes) {
-        pool.onShortage(claimant);
-        return false;
-      }
-      this.#retained = pool.charge(bytes, claimant);
+      this.#retained = tryReserveSpare(pool, bytes, claimant);
+      if (this.#retained === null) return false;
     }
     this.onCharged();
     return true;

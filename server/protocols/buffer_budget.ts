@@ -1,11 +1,28 @@
 /**
- * The node-wide budget for read buffers that are retained for the next large frame. It keeps idle connections cheap.
+ * Optional uses of the `connections` share, such as read buffers that are retained for the next large frame. Nothing
+ * waits for this share.
  *
  * @module
  */
 
+import type { Claimant, MemoryPool, Reservation } from "../common/mod.ts";
+
+/** Fraction of the share that reservations leave free, because session buffers grow without one. */
+const HEADROOM_FRACTION = 1 / 4;
 /** Maximum size of the buffer that one connection retains. */
 const RETAINED_BYTES_MAX = 512 * 1024;
+
+/** Reserves memory in the `connections` pool that the session buffers don't need. Returns `null` if there is none. */
+export function tryReserveSpare(
+  pool: MemoryPool,
+  bytes: number,
+  claimant: Claimant,
+): Reservation | null {
+  const spareBytes = pool.availableBytes(claimant) - HEADROOM_FRACTION * pool.capacityBytes;
+  if (bytes <= spareBytes) return pool.charge(bytes, claimant);
+  pool.onShortage(claimant);
+  return null;
+}
 
 /** A non-blocking byte budget. */
 export class BufferBudget {

@@ -6,7 +6,7 @@
  *
  * A user over quota is throttled before its next request. Responses are never delayed. Kafka clients receive the
  * throttle time in the response (KIP-219) and back off. Other clients see higher latency and TCP backpressure.
- * docs/internals/quotas.md defines rule L3.
+ * docs/internals/quotas.md defines rule L3, and memory.md rule Y7.
  *
  * @module
  */
@@ -33,6 +33,12 @@ const HANDLING_MS_MAX = 8000;
 const PENDING_RESPONSE_BYTES_MAX = 16 * 1024 * 1024;
 /** Interval at which a throttle delay is recomputed, in milliseconds, because the quota may have changed. */
 const THROTTLE_STEP_MS = 1000;
+/** Upper bounds of the size classes of transfers, in bytes. The first covers the defaults of all Kafka clients. */
+const SIZE_CLASS_BYTES_MAX = [2 * 1024 * 1024, 8 * 1024 * 1024, Infinity];
+/** The speed of a connection's last large transfer, from the most urgent to the least. */
+const SPEEDS = ["fast", "unknown", "slow"] as const;
+/** A transfer is fast if it holds its memory for at most this latency plus its duration at this rate. */
+const FAST = { latencyMs: 500, bytesPerMs: 2000 };
 
 const CLOSED = Object.freeze(new UnavailableError("the client's connection is closed"));
 
@@ -78,6 +84,9 @@ export class ClientConnection implements Connection {
   #writeSinceMs = 0;
   /** Time since which the next request chunk is expected, or `null` if none is expected. */
   #readSinceMs: number | null = null;
+  /** Time at which that chunk last made any notable progress. */
+  #progressMs = 0;
+  #speed: typeof SPEEDS[number] = "unknown";
   /** Time at which the node last stopped expecting a chunk. */
   #readUntilMs = -Infinity;
   #closing: AbortController | null = null;
@@ -171,15 +180,38 @@ export class ClientConnection implements Connection {
   }
 
   /**
+   * Like {@link claimant}, for a large request or message. ⛔ Y7: the traffic class depends on its size and on the speed of
+   * the previous one, so that it doesn't queue behind much longer transfers.
+   */
+  transferClaimant(bytes: number, copies = 1): Claimant {
+    const holder = this.holder(copies);
+    let heldBytes = 0, startMs = 0;
+    const onResized = (changeBytes: number) => {
+      holder.onResized!(changeBytes);
+      if (heldBytes === 0) startMs = this.#nowMs();
+      if (heldBytes + changeBytes === 0) {
+        const isFast = this.#nowMs() - startMs <= FAST.latencyMs + heldBytes / FAST.bytesPerMs;
+        this.#speed = isFast ? "fast" : "slow";
+      }
+      heldBytes += changeBytes;
+    };
+    const sizeClass = SIZE_CLASS_BYTES_MAX.findIndex((bytesMax) => bytes <= bytesMax);
+    const trafficClass = sizeClass * SPEEDS.length + SPEEDS.indexOf(this.#speed);
+    return { owner: this.user, trafficClass, holder: { ...holder, onResized } };
+  }
+
+  /**
    * Returns a `Holder`, through which a pool detects stalls and evicts this client.
    *
    * @param copies How many times the session's buffers contain the reserved bytes.
    */
   holder(copies = 1): Holder {
     return {
-      stalledMs: (heldMs) => {
-        const sinceMs = this.isWriting ? this.#writeSinceMs : this.#readSinceMs;
-        if (sinceMs !== null) return this.#nowMs() - sinceMs;
+      stalledMs: (heldMs, blocksOther) => {
+        if (this.isWriting) return this.#nowMs() - this.#writeSinceMs;
+        if (this.#readSinceMs !== null) {
+          return this.#nowMs() - Math.max(this.#readSinceMs, blocksOther ? 0 : this.#progressMs);
+        }
         return Math.min(heldMs, this.#nowMs() - this.#readUntilMs) - HANDLING_MS_MAX;
       },
       evict: () => {
@@ -194,6 +226,11 @@ export class ClientConnection implements Connection {
   expectChunk(isExpected: boolean): void {
     if (!isExpected && this.#readSinceMs !== null) this.#readUntilMs = this.#nowMs();
     this.#readSinceMs = isExpected ? this.#nowMs() : null;
+  }
+
+  /** Records that a part of the expected chunk has arrived. */
+  recordProgress(): void {
+    this.#progressMs = this.#nowMs();
   }
 
   #nowMs(): number {

@@ -10,11 +10,19 @@ import {
   READ_BYTES_MAX,
   REQUEST_TIMEOUT_MS,
   type Reservation,
-  sizeClassOf,
   UnavailableError,
 } from "../common/mod.ts";
 import type { Entries } from "../replication/mod.ts";
+import { tryReserveSpare } from "./buffer_budget.ts";
 import type { ClientConnection } from "./client_connection.ts";
+import type { AcceptedClient } from "./session.ts";
+import { WINDOW_BYTES_MIN } from "./transfer_window.ts";
+
+/** Records whose `release` also releases their reservation, if they have one. */
+export type Admitted<Result> = Result & {
+  /** The parts of `release`, for a caller that copies the records. */
+  readonly held?: { readonly reservation: Reservation; readonly releaseBuffer: Entries["release"] };
+};
 
 /** A read that may return a large message. */
 export interface LargeRead<Result> {
@@ -31,6 +39,7 @@ export interface LargeRead<Result> {
 /** Reserves memory for the large messages of one connection. The connection reads one at a time. */
 export class LargeMessages {
   readonly #pool: MemoryPool;
+  readonly #connectionPool: MemoryPool;
   readonly #connection: ClientConnection;
   readonly #onWait: () => void;
   /** Size of the last result if it was large, else 0. It is the estimate for the next result. */
@@ -38,38 +47,50 @@ export class LargeMessages {
   #waits: AbortController | null = null;
 
   /** @param onWait Called before each wait for memory. */
-  constructor(pool: MemoryPool, connection: ClientConnection, onWait: () => void = () => {}) {
+  constructor(
+    { budgets, connection }: Pick<AcceptedClient, "budgets" | "connection">,
+    onWait: () => void = () => {},
+  ) {
     this.#onWait = onWait;
-    this.#pool = pool;
+    this.#pool = budgets.largeMessages;
+    this.#connectionPool = budgets.memory.pool("connections");
     this.#connection = connection;
   }
 
   /**
-   * Reads stored records. Their `release` function also releases the reservation.
+   * Reads stored records.
    *
+   * @param coveredBytes The size that the caller's own reservation covers.
    * @throws {UnavailableError} if the reservation times out.
    */
-  read<Result extends Entries>(read: () => Promise<Result>): Promise<Result> {
+  read<Result extends Entries>(
+    read: () => Promise<Result>,
+    coveredBytes: number = Infinity,
+  ): Promise<Admitted<Result>> {
+    const bytesOf = (found: Entries) => largeBytesOf(found, coveredBytes);
     const retry = async () => {
       const bytes = this.#lastBytes;
       this.#lastBytes = 0; // after a timeout, the next call measures its own result
-      const large = { read, bytesOf: largeBytesOf, discard, timeoutMs: REQUEST_TIMEOUT_MS };
+      const large = { read, bytesOf, discard, timeoutMs: REQUEST_TIMEOUT_MS };
       const { reservation, result } = await this.retry(large, bytes);
       this.#lastBytes = reservation?.bytes ?? 0;
       return withReservation(result, reservation);
     };
-    if (this.#lastBytes > 0) return retry();
+    if (this.#lastBytes > Math.min(coveredBytes, READ_BYTES_MAX)) return retry();
     return read().then((found) => {
-      if (largeBytesOf(found) === 0) return found;
-      this.#lastBytes = largeBytesOf(found);
-      return this.tryAdmit(found) ?? retry();
+      this.#lastBytes = bytesOf(found);
+      return this.tryAdmit(found, coveredBytes) ?? retry();
     });
   }
 
   /** Reserves memory for `found` without waiting. If none is available, releases the records and returns `null`. */
-  tryAdmit<Result extends Entries>(found: Result): Result | null {
-    if (largeBytesOf(found) === 0) return found;
-    const reservation = this.tryReserve(largeBytesOf(found));
+  tryAdmit<Result extends Entries>(
+    found: Result,
+    coveredBytes: number = Infinity,
+  ): Admitted<Result> | null {
+    const bytes = largeBytesOf(found, coveredBytes);
+    if (bytes === 0) return found;
+    const reservation = this.tryReserve(bytes);
     if (reservation !== null) return withReservation(found, reservation);
     discard(found);
     return null;
@@ -77,7 +98,12 @@ export class LargeMessages {
 
   /** Returns `null` if the caller would have to wait. */
   tryReserve(bytes: number): Reservation | null {
-    return this.#pool.tryReserve(bytes, this.#connection.claimant(sizeClassOf(bytes)));
+    const claimant = this.#connection.transferClaimant(bytes);
+    // An ordinary batch that exceeds a shrunk response competes with large messages only as a last resort.
+    const spare = bytes > READ_BYTES_MAX
+      ? null
+      : tryReserveSpare(this.#connectionPool, bytes, { ...claimant, trafficClass: 0 });
+    return spare ?? this.#pool.tryReserve(bytes, claimant);
   }
 
   /**
@@ -106,7 +132,7 @@ export class LargeMessages {
 
   #wait(bytes: number, timeoutMs: number): Promise<Reservation> {
     this.#onWait();
-    const claimant = this.#connection.claimant(sizeClassOf(bytes));
+    const claimant = this.#connection.transferClaimant(bytes);
     this.#waits ??= new AbortController();
     const signal = AbortSignal.any([this.#connection.closed, this.#waits.signal]);
     return this.#pool.reserve(bytes, { ...claimant, signal, timeoutMs });
@@ -132,19 +158,23 @@ export class LargeMessages {
   }
 }
 
-function largeBytesOf({ bytes }: Entries): number {
-  return bytes.length > READ_BYTES_MAX ? bytes.length : 0;
+function largeBytesOf({ bytes }: Entries, coveredBytes: number): number {
+  const bytesMax = Math.min(READ_BYTES_MAX, Math.max(WINDOW_BYTES_MIN, coveredBytes));
+  return bytes.length > bytesMax ? bytes.length : 0;
 }
 
 function discard(found: Entries): void {
   found.release?.();
 }
 
-function withReservation<Result extends Entries>(found: Result, held: Reservation | null): Result {
+function withReservation<Result extends Entries>(
+  found: Result,
+  held: Reservation | null,
+): Admitted<Result> {
   if (held === null) return found;
   const release = () => {
     found.release?.();
     held.release();
   };
-  return { ...found, release };
+  return { ...found, release, held: { reservation: held, releaseBuffer: found.release } };
 }

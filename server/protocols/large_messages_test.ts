@@ -4,7 +4,7 @@ import { SimClock } from "../../tests/sim/world/mod.ts";
 import { MemoryPool, READ_BYTES_MAX, REQUEST_TIMEOUT_MS, UnavailableError } from "../common/mod.ts";
 import type { Entries } from "../replication/mod.ts";
 import { LargeMessages } from "./large_messages.ts";
-import { idleConnection } from "../../tests/helpers/protocols/mod.ts";
+import { idleConnection, testBudgets } from "../../tests/helpers/protocols/mod.ts";
 
 const LONG_BYTES = 2 * READ_BYTES_MAX;
 const READERS = 20;
@@ -13,9 +13,14 @@ const CONCURRENCY = 4;
 
 const turn = () => new Promise((resolve) => setImmediate(resolve));
 
+function largeMessagesOf(largeMessages: MemoryPool): LargeMessages {
+  const budgets = testBudgets(new SimClock(), { largeMessages });
+  return new LargeMessages({ budgets, connection: idleConnection() });
+}
+
 Deno.test("LargeMessages.read() waits for memory for large messages, but not for small ones", async () => {
   const pool = new MemoryPool(4 / 3 * CONCURRENCY * LONG_BYTES + 1, new RealClock());
-  const sessions = Array.from({ length: READERS }, () => new LargeMessages(pool, idleConnection()));
+  const sessions = Array.from({ length: READERS }, () => largeMessagesOf(pool));
   const read = (lengthBytes: number) => (): Promise<Entries> =>
     Promise.resolve({ bytes: new Uint8Array(lengthBytes), count: 1 });
   const held: Entries[] = [];
@@ -27,7 +32,7 @@ Deno.test("LargeMessages.read() waits for memory for large messages, but not for
       await turn();
       assert.equal(held.length, Math.min(CONCURRENCY, READERS - done));
       assert.equal(
-        (await new LargeMessages(pool, idleConnection()).read(read(100))).bytes.length,
+        (await largeMessagesOf(pool).read(read(100))).bytes.length,
         100,
       );
       held.shift()!.release!();
@@ -39,7 +44,7 @@ Deno.test("LargeMessages.read() waits for memory for large messages, but not for
 
 Deno.test("LargeMessages releases its reservation after a failed read, and tryAdmit() returns null without memory", async () => {
   const pool = new MemoryPool(LONG_BYTES, new RealClock());
-  const session = new LargeMessages(pool, idleConnection());
+  const session = largeMessagesOf(pool);
   const large: Entries = { bytes: new Uint8Array(LONG_BYTES), count: 1 };
   const first = session.tryAdmit(large);
   assert.equal(session.tryAdmit(large), null);
@@ -55,10 +60,10 @@ Deno.test("LargeMessages.read() times out waiting for memory and unblocks the ne
   const read = (lengthBytes: number) => (): Promise<Entries> =>
     Promise.resolve({ bytes: new Uint8Array(lengthBytes), count: 1 });
   const other = pool.charge(1.6 * LONG_BYTES, { owner: "other" });
-  const session = new LargeMessages(pool, idleConnection());
+  const session = largeMessagesOf(pool);
   const failed = assert.rejects(session.read(read(2 * LONG_BYTES)), UnavailableError);
   await clock.runFor(REQUEST_TIMEOUT_MS / 2);
-  const small = new LargeMessages(pool, idleConnection()).read(read(LONG_BYTES));
+  const small = largeMessagesOf(pool).read(read(LONG_BYTES));
   await clock.settle(failed);
   other.resize(LONG_BYTES);
   (await clock.settle(small)).release!();

@@ -6,8 +6,8 @@
  * @module
  */
 
-import type { Clock, Scheduler } from "../../world/mod.ts";
-import { type MemoryPool, type Reservation, sizeClassOf } from "../common/mod.ts";
+import type { Scheduler } from "../../world/mod.ts";
+import type { MemoryPool, Reservation } from "../common/mod.ts";
 import { type ClientConnection, WRITE_CHUNK_BYTES } from "./client_connection.ts";
 import type { AcceptedClient } from "./session.ts";
 import { TransferWindow } from "./transfer_window.ts";
@@ -20,6 +20,8 @@ export const LARGE_REQUEST_BYTES_MIN: number = 1024 * 1024;
 const READ_MS = 0.5;
 /** Maximum duration of one wait for memory, in milliseconds. It is long, because the holders may be slow uploads. */
 const WAIT_MS_MAX = 300_000;
+/** Progress that keeps a sender from counting as stalled while it delays only its own user, in bytes. */
+const PROGRESS_BYTES = 32 * 1024;
 /** A request is buffered twice: in the read buffer, and in the pending append. */
 const COPIES = 2;
 
@@ -36,20 +38,16 @@ export interface PartialRequest {
 /** Owns the reservation for the large request that one connection is receiving. */
 export class LargeRequest {
   readonly #pool: MemoryPool;
-  readonly #clock: Clock;
   readonly #scheduler: Scheduler;
   readonly #connection: ClientConnection;
   readonly #window: TransferWindow;
   #reservation: Reservation | null = null;
   #receivedBytes = 0;
-  /** Time at which the request got its first memory. */
-  #startMs = 0;
 
   constructor(
     { budgets, clock, connection }: Pick<AcceptedClient, "budgets" | "clock" | "connection">,
   ) {
     this.#pool = budgets.largeRequests;
-    this.#clock = clock;
     this.#scheduler = budgets.scheduler;
     this.#connection = connection;
     this.#window = new TransferWindow(clock);
@@ -82,9 +80,10 @@ export class LargeRequest {
 
   #recordProgress(receivedBytes: number): void {
     if (this.#reservation === null || receivedBytes <= this.#receivedBytes) return;
-    const hasNewChunk = Math.floor(receivedBytes / WRITE_CHUNK_BYTES) >
-      Math.floor(this.#receivedBytes / WRITE_CHUNK_BYTES);
-    if (hasNewChunk) this.#connection.expectChunk(true);
+    const hasPassed = (stepBytes: number) =>
+      Math.floor(receivedBytes / stepBytes) > Math.floor(this.#receivedBytes / stepBytes);
+    if (hasPassed(PROGRESS_BYTES)) this.#connection.recordProgress();
+    if (hasPassed(WRITE_CHUNK_BYTES)) this.#connection.expectChunk(true);
     this.#window.add(receivedBytes - this.#receivedBytes);
     this.#receivedBytes = receivedBytes;
   }
@@ -92,12 +91,8 @@ export class LargeRequest {
   #reserve(bytes: number, claimBytes: number): Promise<void> | undefined {
     const connection = this.#connection;
     const wait = { signal: connection.closed, timeoutMs: WAIT_MS_MAX };
-    if (this.#reservation !== null) {
-      // The grace period keeps slow uploads from evicting each other.
-      const graceMs = this.#clock.nowMs() - this.#startMs;
-      return this.#reservation.grow(bytes, { ...wait, graceMs });
-    }
-    const claimant = { ...connection.claimant(sizeClassOf(claimBytes), COPIES), claimBytes };
+    if (this.#reservation !== null) return this.#reservation.grow(bytes, wait);
+    const claimant = { ...connection.transferClaimant(claimBytes, COPIES), claimBytes };
     const isLarge = claimBytes >= LARGE_REQUEST_BYTES_MIN;
     const immediate = isLarge ? null : this.#pool.tryReserve(bytes, claimant);
     if (immediate !== null) return void this.#onReserved(immediate);
@@ -109,7 +104,6 @@ export class LargeRequest {
 
   #onReserved(reservation: Reservation): void {
     this.#reservation = reservation;
-    this.#startMs = this.#clock.nowMs();
     this.#connection.expectChunk(true);
   }
 

@@ -84,7 +84,7 @@ export class ResponseMemory {
     if (this.#holder === null) {
       // Only a blocked write is a stall. A healthy stream holds its reservation for hours.
       const holder = this.#connection.holder();
-      this.#holder = { ...holder, stalledMs: () => holder.stalledMs(0) };
+      this.#holder = { ...holder, stalledMs: () => holder.stalledMs(0, true) };
     }
     return { owner: this.#connection.user, holder: this.#holder };
   }

@@ -57,19 +57,25 @@ export async function sendHttpOn(
   connection: Connection,
   request: HttpRequest,
   // deno-lint-ignore no-explicit-any -- as from JSON.parse(); the tests assert its shape
-): Promise<{ status: number; json: any; head: string }> {
+): Promise<{ status: number; json: any; head: string; bodyBytes: number }> {
   const headers = { ...request.headers, connection: "close" };
   await connection.write(encodeHttpRequest({ ...request, headers }));
   const into = new Uint8Array(4096), decoder = new TextDecoder();
-  let text = "";
+  let text = "", receivedBytes = 0;
   for (let count; (count = await connection.read(into)) !== null;) {
+    receivedBytes += count;
     text += decoder.decode(into.subarray(0, count), { stream: true });
-    if (text.includes("text/event-stream\r\n")) break; // an event stream never ends
+    if (receivedBytes < 2 * into.length && text.includes("text/event-stream\r\n")) break; // an event stream never ends
   }
   connection.close();
   const [head = "", body = ""] = text.split("\r\n\r\n");
   const json = /^content-type: .*json/m.test(head) ? JSON.parse(body) : null;
-  return { status: Number(head.split(" ")[1]), json, head };
+  return {
+    status: Number(head.split(" ")[1]),
+    json,
+    head,
+    bodyBytes: receivedBytes - head.length - 4,
+  };
 }
 
 /** Reads up to `count` committed messages of a partition, starting at `offset`. Returns `null` on an error. */

@@ -9,7 +9,7 @@ import assert from "node:assert/strict";
 import { KafkaConnection } from "../../server/protocols/kafka/client/mod.ts";
 import { type Connection, sleep } from "../../world/mod.ts";
 import { producedBatch } from "../helpers/records/mod.ts";
-import { connectTo, sendHttpOn } from "./http_client.ts";
+import { connectTo, encodeHttpRequest, sendHttpOn } from "./http_client.ts";
 import type { SmallNode } from "./small_node.ts";
 
 const MIB = 1024 * 1024;
@@ -68,7 +68,10 @@ export class MemoryLoad {
   /** Sends an HTTP request that must succeed. */
   async http(line: string, { bytes = 0, bytesPerSecond = Infinity } = {}): Promise<void> {
     const request = { line, body: new Uint8Array(bytes) };
-    const { json, status } = await sendHttpOn(await this.#connect(bytesPerSecond), request);
+    const { json, status } = await sendHttpOn(
+      await this.#connect(bytesPerSecond),
+      request,
+    );
     assert.equal(status, 200, `${line}: ${json?.detail}`);
   }
 
@@ -77,20 +80,22 @@ export class MemoryLoad {
     return this.http("POST /v1/topics/uploads/messages", { bytes, bytesPerSecond });
   }
 
-  /** Produces one message over Kafka's protocol. */
+  /** Produces messages one at a time over Kafka's protocol. */
   produce(
     bytes: number,
-    { bytesPerSecond = Infinity, index = 0, topic = "uploads" } = {},
+    { bytesPerSecond = Infinity, count = 1, index = 0, topic = "uploads" } = {},
   ): Promise<void> {
     return this.withKafka(async (kafka) => {
       const records = producedBatch({ values: ["x".repeat(bytes)] });
       const topicData = [{ name: topic, partitionData: [{ index, records }] }];
-      const { responses } = await kafka.ask("Produce", 7, {
-        acks: -1,
-        timeoutMs: 30_000,
-        topicData,
-      });
-      assert.equal(responses[0]!.partitionResponses[0]!.errorCode, 0);
+      for (let left = count; left > 0; left--) {
+        const { responses } = await kafka.ask("Produce", 7, {
+          acks: -1,
+          timeoutMs: 30_000,
+          topicData,
+        });
+        assert.equal(responses[0]!.partitionResponses[0]!.errorCode, 0);
+      }
     }, bytesPerSecond);
   }
 
@@ -110,6 +115,15 @@ export class MemoryLoad {
       (kafka) => fetch(kafka, request).then(() => fetch(kafka, request)),
       bytesPerSecond,
     );
+  }
+
+  /** Like {@link download}, over HTTP. */
+  async downloadByHttp(offset: number, bytesPerSecond: number): Promise<void> {
+    const request = { line: `GET /v1/topics/uploads/batches?offset=${offset}&maxBytes=1` };
+    const connection = await this.#connect(bytesPerSecond);
+    await connection.write(encodeHttpRequest(request));
+    const { bodyBytes, head } = await sendHttpOn(connection, { line: "GET /live" });
+    assert.ok(bodyBytes > Number(/^content-length: (\d+)/m.exec(head)![1]), "disconnected");
   }
 
   /** Long-polls the first partitions of `busy` for `waitMs`. Returns the number of requests that this took. */

@@ -112,14 +112,29 @@ Deno.test("Slow consumers don't shrink the fetches of a fast one", () =>
     await slow;
   }));
 
-Deno.test("Slow consumers of large batches are disconnected before a fast one", () =>
+Deno.test("Slow HTTP consumers of large batches are disconnected before a fast one", () =>
   run(256, async (load) => {
     const { clock } = load.small;
     for (const bytes of [750_000, 1_000_000]) await load.produce(bytes);
     const slow = times(60, async (index) => {
       await sleep(clock, 100 * index);
-      return await load.download(0, SLOW_BYTES_PER_SECOND / 2).then(() => true, () => false);
+      return await load.downloadByHttp(0, SLOW_BYTES_PER_SECOND / 2).then(() => true, () => false);
     });
-    for (const endMs = clock.nowMs() + 6000; clock.nowMs() < endMs;) await load.download(1, 10e6);
+    for (const endMs = clock.nowMs() + 6000; clock.nowMs() < endMs;) {
+      await load.downloadByHttp(1, 10e6);
+    }
     assert.ok((await slow).includes(false), "the buffers were full");
+  }));
+
+Deno.test("Very slow producers all succeed, and don't delay a new one once they are known", () =>
+  run(256, async (load) => {
+    const work = times(10, () => load.produce(900_000, { bytesPerSecond: 50_000, count: 3 }));
+    await sleep(load.small.clock, 60_000);
+    await probeDuring(load, { work, probe: () => load.produce(600_000) });
+  }));
+
+Deno.test("Consumers whose batches don't fit into memory together wait, and stay connected", () =>
+  run(256, async (load) => {
+    await load.produce(950_000);
+    assert.ok(Math.min(...await times(50, () => load.download(0, 2e6))) > 950_000);
   }));

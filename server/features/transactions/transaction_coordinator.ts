@@ -11,7 +11,7 @@
  * @module
  */
 
-import { type Clock, type Logger, LogLimiter, type Timer } from "../../../world/mod.ts";
+import { type Clock, type Logger, LogLimiter, sleep, type Timer } from "../../../world/mod.ts";
 import {
   type BackgroundJob,
   type BackgroundJobs,
@@ -61,7 +61,9 @@ import {
 } from "./transactional_id.ts";
 
 /** Minimum time to retain the id of an HTTP request, with its idempotency key, in milliseconds. */
-const RESERVED_RETENTION_MS_MIN = 5 * 60_000;
+const RESERVED_RETENTION_MS_MIN = 60_000;
+/** Delay of a new idempotency key when its share is full, in milliseconds. It is below the request timeout. */
+const RESERVED_DELAY_MS_MAX = 2000;
 /** Maximum number of expired ids per append. This many ids fit into an append even with maximum-length names. */
 const EXPIRY_BATCH_SIZE = 4000;
 /** Maximum wait for the id's previous transaction to complete, in milliseconds. Waiting saves the client a retry. */
@@ -241,7 +243,20 @@ export class TransactionCoordinator {
       );
     }
     const started = await this.#change(transactionalId, (id, now) => id.start(start, now));
+    const delayMs = start.isIdempotent && started.result === null
+      ? this.#keyDelayMs(transactionalId)
+      : 0;
+    if (delayMs > 0) await sleep(this.#deps.clock, delayMs);
     return { transactionalId, ...started };
+  }
+
+  /** Slows down an owner whose idempotency keys arrive faster than they expire, so that its share doesn't fill up. */
+  #keyDelayMs(name: string): number {
+    const { ids, ids: { shares } } = this.#term, share = ids.get(name)?.share;
+    if (share === undefined) return 0;
+    const used = shares.usedBy(share), free = Math.max(0, shares.capacityFor(share));
+    const excess = Math.max(0, (used - free) / (used + free));
+    return Math.floor(RESERVED_DELAY_MS_MAX * excess ** 3);
   }
 
   /**

@@ -484,14 +484,23 @@ Deno.test("TransactionCoordinator uses the lower bound of the current time for a
   assert.equal(await world.stateOf(), "open");
 });
 
-Deno.test("TransactionCoordinator retains the ids of HTTP requests for five minutes when their share is full", async () => {
+Deno.test("TransactionCoordinator retains the ids of HTTP requests for a minute when their share is full", async () => {
   const world = new World({ memoryBytesMax: 4600 });
   for (const key of "abcde") await world.init(`$${key}`);
-  await world.pass(290_000);
+  await world.pass(50_000);
   await assert.rejects(world.init("$f"), ShareFullError);
   await world.pass(20_000);
   await world.init("$f");
   assert.deepEqual(await world.names(), ["$e", "$f"]);
+});
+
+Deno.test("TransactionCoordinator slows down idempotency keys instead of rejecting them", async () => {
+  const world = new World({ memoryBytesMax: 400_000 });
+  const start = { owner: "ann", timeoutMs: 10_000, isIdempotent: true };
+  for (let key = 0; key < 1000; key++) {
+    await world.clock.settle(world.coordinator.init(`$${key}`, start));
+  }
+  assert.ok((await world.names()).length < 500, "the keys don't fit at the same time");
 });
 
 Deno.test("TransactionCoordinator limits a user to a fair share of a partition's open transactions", async () => {

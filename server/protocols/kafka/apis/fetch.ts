@@ -15,7 +15,7 @@ import {
   type LeadershipCheck,
   WouldBlockError,
 } from "../../../replication/mod.ts";
-import { UNRESERVED_READ_BYTES } from "../../mod.ts";
+import { type Admitted, UNRESERVED_READ_BYTES } from "../../mod.ts";
 import { type ApiSchema, lengthOf } from "../codec/mod.ts";
 import {
   api,
@@ -398,16 +398,33 @@ class FetchRound implements PollResult {
   /** Returns `null` if there is no memory for a large batch, or "notYet" if the data is still in flight. */
   async #readBatches(
     read: () => Promise<FetchedMessages>,
-  ): Promise<FetchedMessages | "notYet" | null> {
+    leftBytes: number,
+  ): Promise<Admitted<FetchedMessages> | "notYet" | null> {
     const { large } = this.#call.memory;
     try {
       // ⛔ Don't wait for memory while holding batches, because two clients could deadlock.
-      return this.bytes === 0 ? await large.read(read) : large.tryAdmit(await read());
+      return this.bytes === 0
+        ? await large.read(read, leftBytes)
+        : large.tryAdmit(await read(), leftBytes);
     } catch (error) {
       if (!(error instanceof WouldBlockError)) throw error;
       this.arrivals.add(error.arrival);
       return "notYet";
     }
+  }
+
+  /** Keeps the memory that a read's records need in the response. */
+  #keep(
+    { bytes: { buffer }, held, release }: Admitted<FetchedMessages>,
+    { isCopied, length }: { isCopied: boolean; length: number },
+  ): void {
+    if (held === undefined) this.#retainedBytes += isCopied ? length : buffer.byteLength;
+    if (release === undefined) return;
+    if (!isCopied) return void this.borrowed.push({ release, buffer });
+    // ⛔ Release the buffer of copied records now, because the client may stall.
+    if (held === undefined) return release();
+    held.releaseBuffer?.();
+    this.borrowed.push({ release: held.reservation.release, buffer: undefined });
   }
 
   /** Reads one partition. */
@@ -429,7 +446,9 @@ class FetchRound implements PollResult {
     // and skip the same batches, which could livelock.
     const isNonBlocking = abortedReads === 0, isZoneLocal = this.#zone?.isLocal ?? false;
     const all = { offset, count, maxBytes, isNonBlocking, isZoneLocal, ...this.#isolation };
-    const batches = isFull ? null : await this.#readBatches(() => broker.fetch(partition, all));
+    const batches = isFull
+      ? null
+      : await this.#readBatches(() => broker.fetch(partition, all), leftBytes);
     const isSkipped = batches === null || batches === "notYet";
     const found = !isSkipped ? batches : await broker.fetch(partition, { ...all, count: 0 });
     const { firstOffset = offset, leaderEpoch = 0, release, startOffset = -1 } = found;
@@ -475,13 +494,7 @@ class FetchRound implements PollResult {
         mayKeepBuffer({ buffer, length }, responses.bytes - this.#retainedBytes);
       if (!mayRetain) records = [concatBytes(records)];
     }
-    const isBorrowed = records[0]?.buffer === buffer;
-    const isLargeMessage = found.bytes.length > READ_BYTES_MAX;
-    if (!isLargeMessage) this.#retainedBytes += isBorrowed ? buffer.byteLength : length;
-    // ⛔ Release the buffer of copied records now, because the client may stall. A large message keeps its reservation.
-    if (release !== undefined && (isBorrowed || isLargeMessage)) {
-      this.borrowed.push({ release, buffer: isBorrowed ? buffer : undefined });
-    } else release?.();
+    this.#keep(found, { isCopied: records[0]?.buffer !== buffer, length });
     this.bytes += length;
     this.hasMore ||= batches === null || (found.count > 0 && next < visibleEnd);
     if (batches !== "notYet") this.targets.push({ partition, offset: next, isUncommitted });

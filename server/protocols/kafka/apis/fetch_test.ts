@@ -76,7 +76,7 @@ Deno.test("Fetch doesn't pin a large buffer for a few messages that the client m
       if (isPooled) assert.equal(held, 0, `${kind}: the read buffer is held`);
       send();
       assert.equal(held, isPooled ? 0 : 1, "it is given back once");
-      assert.equal(budgets.responses.usedBytes, 50_000);
+      assert.equal(budgets.memory.pool("connections").usedBytes, 0);
     }
   }
 });
