@@ -289,7 +289,7 @@ Deno.test("planServe() reads the bucket and its settings", () => {
   throws(() => bucketOf("/mnt/a"), /or file:\/\/\/mnt\/a\./);
   throws(() => bucketOf("s3://backups/../a"), /such as s3:\/\/backups\/prod/);
   throws(
-    () => bucketOf("s3://backups", { WALRUS_BACKUP_RETENTION_MS: "7d" }),
+    () => bucketOf("s3://backups", { WALRUS_BACKUP_RETENTION_MS: "7 days" }),
     /expected an integer/,
   );
 });
