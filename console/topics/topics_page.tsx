@@ -139,7 +139,7 @@ function CreateTopicDialog({ onClose }: { onClose: () => void }): JSX.Element {
           onText={(text) => setPartitions(Number(text))}
         />
       </Field>
-      <Field label="Retention" hint="Minimum time to retain a message before it is deleted.">
+      <Field label="Retention" hint="Time after which a message is deleted.">
         <Select options={RETENTION_DAYS} value={days} onChange={setDays} />
       </Field>
     </RequestDialog>

@@ -129,8 +129,8 @@ export const durability: Field<Durability | null> = orNull(
 );
 
 /**
- * The minimum amount of data to retain for a topic. A sealed segment is deleted once the remaining segments satisfy all
- * limits. `null` disables a limit. If no limit is set, all data is retained.
+ * The retention limits of a topic. A sealed segment is deleted once any limit is exceeded.
+ * `null` disables a limit. If no limit is set, all data is retained.
  */
 export interface Retention {
   /** Payload bytes. */

@@ -96,21 +96,24 @@ export const TOPIC_SETTINGS = defineSettings("topic", {
     name: "retention.ms",
     type: retentionLimit(milliseconds(-1)),
     default: -1,
-    description: "Minimum time to retain a message, or -1 for no time limit.",
+    description:
+      "Age at which a sealed segment is deleted, or -1 for no time limit. One exceeded limit is enough.",
     nodeDefault: "log.retention.ms",
   },
   retentionBytes: {
     name: "retention.bytes",
     type: retentionLimit(byteCount(-1)),
     default: -1,
-    description: "Minimum number of bytes to retain in each partition, or -1 for no size limit.",
+    description:
+      "Size of a partition above which its oldest segments are deleted, or -1 for no size limit.",
     nodeDefault: "log.retention.bytes",
   },
   retentionEntries: {
     name: "retention.entries",
     type: retentionLimit(integer(-1)),
     default: -1,
-    description: "Minimum number of messages to retain in each partition, or -1 for no limit.",
+    description:
+      "Number of messages in a partition above which its oldest segments are deleted, or -1 for no limit.",
   },
   remoteStorageEnable: {
     name: "remote.storage.enable",

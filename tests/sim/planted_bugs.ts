@@ -454,8 +454,8 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "a topic retains all messages within its retention limits",
     edits: [{
       file: "server/replication/leader/retention.ts",
-      from: "messagesLeft >= (entries ?? 0)",
-      to: "messagesLeft >= (entries ?? 0) / 2",
+      from: "messagesLeft >= (entries ?? Infinity)",
+      to: "messagesLeft >= (entries ?? Infinity) / 2",
     }],
     scenario: "retention",
   },

@@ -66,22 +66,25 @@ Deno.test("An idle topic retains its messages for about retention.ms, and create
   finish();
 });
 
-Deno.test("A slow topic with retention.ms and retention.entries creates no tiny segments", async () => {
-  const { ask, clock, connectKafka, machines } = await startedCluster("two promises", {
-    shape: { monitorCheckMs: 300, maxSegmentEntries: 1_000_000 },
+Deno.test("One exceeded limit deletes messages, although the other limit is not reached", async () => {
+  const { administer, ask, clock, connectKafka, finish } = await startedCluster("two limits", {
+    shape: { monitorCheckMs: 300 },
   });
-  assert.equal(await ask("REGISTER t retention_ms=5000 retention_entries=10"), "OK");
-  for (let i = 0; i < 45; i++) {
-    assert.equal(await ask("PUT t entry"), "OK");
-    await clock.runFor(2500);
+  await administer((broker) => broker.changeNodeSettings(0, { "log.retention.ms": "7d" }));
+  const kafka = await connectKafka(), sealed = 2 * ENTRIES_PER_SEGMENT;
+  for (
+    const [topic, settings, logStartOffset] of [
+      ["time", "retention.ms=3s retention.bytes=1GiB", sealed + 1],
+      ["size", "retention.ms=7d retention.bytes=1", sealed],
+      ["default", "retention.bytes=0", sealed],
+    ] as const
+  ) {
+    assert.equal(await ask(`REGISTER ${topic} ${settings}`), "OK");
+    for (let i = 0; i <= sealed; i++) assert.equal(await ask(`PUT ${topic} entry`), "OK");
+    await clock.runFor(8000);
+    assert.deepEqual(await kafka.offsets(topic), [logStartOffset, sealed + 1], topic);
   }
-  const { segments } = machines[0]!.node!.inspect().metadata.partitions.get("t")!;
-  assert.ok(segments[0]!.number > 1, "something was trimmed");
-  assert.ok(segments.length <= 3, `${segments.length} segments`);
-  for (const { count } of segments) assert.ok(count === null || count <= 11, `${count} messages`);
-  const [first, next] = await (await connectKafka()).offsets("t");
-  assert.ok(Number(next) - Number(first) >= 10, "it keeps as many as promised");
-  for (const machine of machines) machine.kill();
+  finish();
 });
 
 Deno.test("Restarts do not extend retention.ms on a single node", async () => {

@@ -200,13 +200,11 @@ export class TopicAdmin {
     const segment = this.#deps.groundTruth.segment(topic.name, open.number);
     const appended = segment?.records.filter((record) => record > 0).length ?? 0;
     const left = open.baseOffset + appended - firstOffset;
-    if (entries !== null && left < entries) {
-      return `keeps ${left} entries instead of ${entries}`;
-    }
+    // One exceeded limit is enough. The ground truth has no sizes, so a size limit justifies any trim.
+    if (bytes !== null || left >= (entries ?? Infinity)) return null;
+    if (ms === null) return `keeps ${left} entries instead of ${entries}`;
     const { clock } = this.#deps;
-    if (ms === null || clock.wallMs() - Math.floor(clock.nowMs()) !== this.#wallStartMs) {
-      return null;
-    }
+    if (clock.wallMs() - Math.floor(clock.nowMs()) !== this.#wallStartMs) return null;
     // Clock skew can make a segment's timestamp slightly late. But all later segments were sealed after it.
     const newest = removed.at(-1)!;
     const behind = topic.segments.filter(({ number }) => number > newest.number);

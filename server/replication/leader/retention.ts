@@ -81,9 +81,9 @@ export function entryBytesOf(
 }
 
 /**
- * Returns the number of the first segment to retain. The oldest segments can be deleted if the remaining ones satisfy
- * every retention limit. A partition without limits retains all segments. A segment without a seal timestamp expires
- * with the next segment.
+ * Returns the number of the first segment to retain. As in Kafka, one exceeded limit is enough to delete a segment: it
+ * is old enough, or the newer segments reach the limit for bytes or messages. A segment without a seal timestamp
+ * expires with the next segment.
  */
 export function firstRetained(partition: PartitionInfo, view: RetentionView): number {
   const { bytes, ms, entries } = view.retention ?? retentionOf(partition.topic);
@@ -98,9 +98,10 @@ export function firstRetained(partition: PartitionInfo, view: RetentionView): nu
   for (let i = partition.segments.length - 2; i >= 0; i--) {
     const segment = partition.segments[i]!;
     if (segment.sealedMs > 0) sealedMs = Math.min(sealedMs, segment.sealedMs);
-    const isKept = bytesLeft >= (bytes ?? 0) && messagesLeft >= (entries ?? 0) &&
-      (ms === null || view.wallMs - sealedMs >= ms);
-    if (!isKept) first = segment.number;
+    const isExpired = bytesLeft >= (bytes ?? Infinity) || messagesLeft >= (entries ?? Infinity) ||
+      view.wallMs - sealedMs >= (ms ?? Infinity);
+    if (isExpired) break;
+    first = segment.number;
     const { bytes: all, length, count } = segment;
     bytesLeft += entryBytesOf({ bytes: all!, length: length!, count: count! });
     messagesLeft += count!;
@@ -108,15 +109,12 @@ export function firstRetained(partition: PartitionInfo, view: RetentionView): nu
   return Math.max(first, oldest);
 }
 
-/** Returns the number of the first segment to retain locally. As in Kafka, each local limit applies independently. */
+/** Returns the number of the first segment to retain locally. */
 export function firstRetainedLocally(partition: PartitionInfo, view: RetentionView): number {
-  const { bytes, ms } = localRetentionOf(partition.topic) ?? KEEP_ALL;
-  const first = Math.max(
-    firstRetained(partition, { ...view, retention: { ...KEEP_ALL, bytes } }),
-    firstRetained(partition, { ...view, retention: { ...KEEP_ALL, ms } }),
-  );
+  const retention = localRetentionOf(partition.topic) ?? KEEP_ALL;
+  const first = firstRetained(partition, { ...view, retention });
   // A burst can fill a segment far beyond the limit. Offload it now, because no newer data may arrive to displace it.
-  const oversizeBytes = 2 * Math.max(bytes ?? Infinity, LOCAL_SEAL_BYTES_MIN);
+  const oversizeBytes = 2 * Math.max(retention.bytes ?? Infinity, LOCAL_SEAL_BYTES_MIN);
   const isOversize = (segmentOf(partition, first)?.bytes ?? 0) > oversizeBytes;
   return isOversize ? partition.segments.find(({ number }) => number > first)!.number : first;
 }
@@ -174,21 +172,6 @@ function firstVisible({ deleteRecordsOffset, segments }: PartitionInfo): number 
   // If no messages were deleted, this is the first segment, even if it is empty.
   return (segments[0]!.baseOffset < deleteRecordsOffset ? segments.find(isVisible) : segments[0])!
     .number;
-}
-
-/**
- * Whether to seal an open segment that is `retention.ms` old. Only sealed segments can be deleted, and a low-traffic
- * partition may take years to fill one.
- *
- * The segment must already reach the retention limits for bytes and messages. Otherwise sealing would allow no
- * deletion, and a slow partition would get a new segment every few messages.
- */
-export function shouldSealByAge(
-  retention: Retention,
-  { openBytes, openEntries }: OpenSize,
-): boolean {
-  const { bytes, entries } = retention;
-  return openEntries >= (entries ?? 0) && openBytes >= (bytes ?? 0);
 }
 
 /**

@@ -42,14 +42,14 @@ Deno.test("firstRetained() drops a segment when its seal is old enough", () => {
   assert.equal(firstRetained(partitionWith(counts, { ms: 9 * SEGMENT_MS + 1 }), view), 1);
 });
 
-Deno.test("firstRetained() satisfies several limits together", () => {
+Deno.test("firstRetained() needs only one exceeded limit", () => {
   const counts = [10, 10, 10];
-  assert.equal(firstRetained(partitionWith(counts, { ms: SEGMENT_MS, entries: 16 }), view), 2);
-  assert.equal(firstRetained(partitionWith(counts, { ms: 9 * SEGMENT_MS, entries: 5 }), view), 2);
+  assert.equal(firstRetained(partitionWith(counts, { ms: SEGMENT_MS, bytes: 1e9 }), view), 4);
+  assert.equal(firstRetained(partitionWith(counts, { ms: 1e9, bytes: 150 }), view), 3);
 });
 
-Deno.test("firstRetained() drops as many segments as all limits allow", () => {
-  const promise = (max: number) => fc.option(fc.integer({ min: 1, max }), { nil: null });
+Deno.test("firstRetained() drops as many segments as the strictest limit demands", () => {
+  const promise = (max: number) => fc.option(fc.integer({ min: 0, max }), { nil: null });
   const retention = fc.record({ bytes: promise(400), ms: promise(12_000), entries: promise(40) });
   fc.assert(
     fc.property(
@@ -64,12 +64,12 @@ Deno.test("firstRetained() drops as many segments as all limits allow", () => {
           const entries = left.reduce((sum, { count }) => sum + count!, view.openEntries);
           const youngestGone = partition.segments.find(({ number }) => number === first - 1)
             ?.sealedMs;
-          return entries >= (promises.entries ?? 0) && 10 * entries >= (promises.bytes ?? 0) &&
-            (promises.ms === null || view.wallMs - youngestGone! >= promises.ms);
+          return entries >= (promises.entries ?? Infinity) ||
+            10 * entries >= (promises.bytes ?? Infinity) ||
+            view.wallMs - youngestGone! >= (promises.ms ?? Infinity);
         };
-        const isNothingPromised = Object.values(promises).every((value) => value === null);
         let expected = 1;
-        for (let first = 2; first <= counts.length + 1 && !isNothingPromised; first++) {
+        for (let first = 2; first <= counts.length + 1; first++) {
           if (holds(first)) expected = first;
         }
         assert.equal(firstRetained(partition, view), expected);

@@ -35,7 +35,6 @@ import {
   localSealAgeMs,
   openAgeMsMax,
   type OpenSize,
-  shouldSealByAge,
   shouldSealBySize,
   shouldSealForState,
   type Unpinning,
@@ -353,8 +352,7 @@ export class Segments {
     const open = openSizeOf(segment);
     // Always call `isOlderThan`: it records when the first message arrived.
     const retention = retentionOf(partition.topic);
-    const isOld = segment.isOlderThan(retention.ms ?? Infinity, dateMs) &&
-      shouldSealByAge(retention, open);
+    const isOld = segment.isOlderThan(retention.ms ?? Infinity, dateMs);
     const isOversize = shouldSealBySize(partition, open);
     const hasBucket = this.#context.storedLogs !== undefined;
     const ageMsMax = Math.min(
