@@ -4,15 +4,16 @@
  * @module
  */
 
-import { TOPIC_DEFAULTS } from "../server/broker/mod.ts";
 import { NODE_SETTINGS, type Setting, variableOf } from "../server/common/mod.ts";
-import { TOPIC_SETTINGS } from "../server/metadata/mod.ts";
+import { CLUSTER_SETTINGS, TOPIC_SETTINGS } from "../server/metadata/mod.ts";
 import { GROUP_SETTINGS } from "../server/features/queues/mod.ts";
 import { PROCESS_SETTINGS } from "./process_settings.ts";
 
 /** Returns all settings, ordered by scope. Settings that `walrus serve` reads at startup have a `variable`. */
 export function allSettings(): (Setting & { readonly variable?: string })[] {
-  const dynamic = [TOPIC_SETTINGS, GROUP_SETTINGS, TOPIC_DEFAULTS].flatMap(Object.values<Setting>);
-  const atStart = [NODE_SETTINGS, PROCESS_SETTINGS].flatMap(Object.values<Setting>);
+  const dynamic = [TOPIC_SETTINGS, GROUP_SETTINGS].flatMap(Object.values<Setting>);
+  const atStart = [CLUSTER_SETTINGS, NODE_SETTINGS, PROCESS_SETTINGS].flatMap(
+    Object.values<Setting>,
+  );
   return [...dynamic, ...atStart.map((row) => ({ ...row, variable: variableOf(row) }))];
 }

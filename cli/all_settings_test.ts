@@ -10,8 +10,14 @@ Deno.test("allSettings() have unique names in Kafka's style, descriptions, and v
     assert.match(name, /^[a-z\d]+(\.[a-z\d]+)*$/);
     assert.match(description, /\.$/, name);
     if (name.endsWith(".ms")) assert.equal(type.unit, "milliseconds", name);
+    if (setting.scope !== "process") {
+      assert.notEqual(setting.kafka, undefined, `${name} must declare whether Kafka has it`);
+    }
     if (text === undefined) {
-      assert.equal(variable, undefined, `a node must start without ${name}`);
+      assert.ok(
+        variable === undefined || (setting.scope === "cluster" && !setting.safest),
+        `a node must start without ${name}`,
+      );
     } else {
       assert.ok(type.isValid(text), name);
       assert.deepEqual(type.decode(text), setting.default, name);

@@ -24,7 +24,7 @@ const CHUNK_BYTES = 1024 * 1024;
 /** Configuration of the worker. */
 export interface BucketSettings {
   url: string;
-  /** Upload rate limit, or 0 for no limit. */
+  /** Upload rate limit. 0 pauses the uploads of messages. */
   bytesPerSecond: number;
   /** Data directory that contains the logs. */
   dataDir: string;
@@ -64,7 +64,7 @@ export interface OpenBucket extends Required<ObjectStore> {
 export function openBucket(
   url: string,
   source: WorkerSource = workerInSource,
-  { bytesPerSecond = 0, dataDir = "." } = {},
+  { bytesPerSecond = Infinity, dataDir = "." } = {},
 ): OpenBucket {
   const thread = new BucketThread({ url, bytesPerSecond, dataDir }, source);
   const proxyFor = (method: BucketMethod) => <Result>(...args: unknown[]) =>

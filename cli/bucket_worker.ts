@@ -88,6 +88,11 @@ class BucketWorker {
     if (method === "review") return await store.review?.(args[0]) ?? [];
     if (method === "deleteVersions") return await store.deleteVersions?.(args[0]);
     if (method !== "buildObject") return await Reflect.apply(store[method], store, args);
+    if (this.#settings.bytesPerSecond === 0) {
+      throw new ObjectStoreError("invalid", "uploads are paused by backup.bytes.per.second=0", {
+        advice: "Restart the node with a higher rate, or with -1 for no limit",
+      });
+    }
     const fingerprint = { lengthBytes: -1, checksum: 0 };
     const plan = { ...args[0], fingerprint, steps: this.#stream(id) };
     await objectBuilderOf({ store: { put }, readFile, crc32c, clock: this.#clock })(plan, args[1])

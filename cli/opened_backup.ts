@@ -100,7 +100,7 @@ export function warningsOf({ cursors, partitions }: RestorePlan): string[] {
     ),
     ...formatLimited(
       excluded,
-      ({ info }) => `${info.name} was not backed up, because it has remote.storage.enable=false`,
+      ({ info }) => `${info.name} was not backed up, because it has backup.enable=false`,
     ),
   ].map((text) => `NOTE ${text}\n`);
 }

@@ -26,6 +26,11 @@ import {
   type ValuesOf,
   variableOf,
 } from "../server/common/mod.ts";
+import { CLUSTER_SETTINGS, topicDefaultsIn } from "../server/metadata/cluster_settings.ts";
+import {
+  validateMessageSize,
+  validateSettingsConsistency,
+} from "../server/metadata/topic_settings.ts";
 import { readJoinToken } from "../server/cluster/membership/cluster_keys.ts";
 import { type LogThreshold, TrustedProxies } from "../world/real/mod.ts";
 import { type Address, isLoopback } from "../world/mod.ts";
@@ -98,7 +103,7 @@ export interface ServePlan {
   config: NodeConfig;
   /** `null` selects a temporary directory, which is removed when the node stops. */
   dataDir: string | null;
-  /** `null` disables backups. `bytesPerSecond` is the upload rate limit, or 0 for no limit. */
+  /** `null` disables backups. `bytesPerSecond` is the upload rate limit. */
   bucket: { url: string; bytesPerSecond: number } | null;
   /** Proxies that are trusted to report client addresses, or `null` if there are none. */
   proxies: TrustedProxies | null;
@@ -165,7 +170,7 @@ export function makeServeCommand(): Command {
     .option("--log-file <path>", "log to this file instead of stderr")
     .addOption(makeOption("--log-format <format>", "format").choices(LOG_FORMATS).default("text"))
     .option("--audit-log <path>", "log changes to users, topics and nodes")
-    .addOption(configOption("set a node setting (see man walrus)"))
+    .addOption(configOption("node or cluster setting (see man walrus)"))
     // Flags of the original Walrus. Its first node can list its peers. Here, each peer registers when it joins.
     .addOption(
       new Option("--initial-peer <host:port>", "ignored; nodes join with --join").hideHelp(),
@@ -287,14 +292,13 @@ export function planServe(flags: ServeFlags, environment: Environment): ServePla
     );
   }
   const isDev = flags.dev === true;
-  const configured = {
+  const configured: SettingValues = {
     ...isDev && { [NODE_SETTINGS.groupInitialDelayMs.name]: "0" },
-    ...configuredValues(NODE_SETTINGS, flags, environment),
+    ...configuredValues({ ...NODE_SETTINGS, ...CLUSTER_SETTINGS }, flags, environment),
   };
   const settings = valuesOf(NODE_SETTINGS, configured);
   checkTimeouts(settings);
   const hasEntryLimit = NODE_SETTINGS.maxSegmentEntries.name in configured;
-  const bucket = { everyMs: settings.backupIntervalMs, keepMs: settings.backupRetentionMs };
   const { disableUring, logThreshold } = PROCESS_SETTINGS;
   const processValues = configuredValues({ disableUring, logThreshold }, null, environment);
   return {
@@ -311,7 +315,7 @@ export function planServe(flags: ServeFlags, environment: Environment): ServePla
       ...(flags.joinToken !== undefined && { joinToken: flags.joinToken }),
       bootstrapWaitMs: bootstrapWaitMs(flags, raftAdvertiseHost),
       ...(!hasEntryLimit && { maxTextSegmentEntries: TEXT_SEGMENT_ENTRIES_DEFAULT }),
-      ...(flags.bucket !== undefined && { bucket }),
+      clusterSettings: clusterSettingsIn(configured),
       hasPublicMetrics: flags.publicMetrics === true,
       version: VERSION,
     },
@@ -421,6 +425,19 @@ function checkTimeouts({ failureTimeoutMs, repairAfterMs }: NodeSettingValues): 
   );
 }
 
+/** Returns the cluster settings among the configured values. @throws {UsageError} if they are contradictory. */
+function clusterSettingsIn(configured: SettingValues): SettingValues {
+  try {
+    const defaults = topicDefaultsIn(configured);
+    validateSettingsConsistency(defaults);
+    validateMessageSize(defaults, valueOf(NODE_SETTINGS.maxFrameBytes, configured));
+  } catch (error) {
+    throw error instanceof InvalidSettingError ? new UsageError(`${error.message}.`) : error;
+  }
+  const names: string[] = Object.values(CLUSTER_SETTINGS).map(({ name }) => name);
+  return Object.fromEntries(Object.entries(configured).filter(([name]) => names.includes(name)));
+}
+
 function checkDev(flags: ServeFlags): void {
   if (flags.dev !== true) {
     if (flags.nodeId !== undefined) return;
@@ -468,10 +485,13 @@ function configuredValues(
     return Object.fromEntries(
       Object.values(table).flatMap((setting) => {
         const flag = setting.hasFlag ? flags?.[optionOf(setting).attributeName()] : undefined;
-        const [name, value] = typeof flag === "string"
-          ? [flagOf(setting), flag]
-          : [variableOf(setting), config[setting.name] ?? environment(variableOf(setting))];
-        return value ? [[setting.name, parseValue(setting.type, { name, value })]] : [];
+        const [name, value] = typeof flag === "string" ? [flagOf(setting), flag] : [
+          variableOf(setting),
+          config[setting.name] ?? (environment(variableOf(setting)) || undefined),
+        ];
+        return value !== undefined
+          ? [[setting.name, parseValue(setting.type, { name, value })]]
+          : [];
       }),
     );
   } catch (error) {

@@ -37,7 +37,6 @@ Deno.test("planServe() applies the documented defaults", () => {
     isAutoCreateForText: false,
     groupInitialDelayMs: 3000,
     transactionTimeoutMsMax: 900_000,
-    transactionalIdExpiryMs: 604_800_000,
     join: null,
     bootstrapWaitMs: 500,
     replicationFactor: 3,
@@ -267,24 +266,22 @@ Deno.test("planServe() requires both the certificate and the key", () => {
 Deno.test("planServe() reads the bucket and its settings", () => {
   const bucketOf = (url: string, environment = {}) => {
     const { bucket, config } = plan(["--node-id", "1", "--bucket", url], environment);
-    return { ...bucket, ...config.bucket };
+    return { ...bucket, ...config.clusterSettings };
   };
   deepStrictEqual(bucketOf("s3://backups/prod/"), {
     url: "s3://backups/prod",
-    bytesPerSecond: 0,
-    everyMs: 60_000,
-    keepMs: 7 * 86_400_000,
+    bytesPerSecond: Number.MAX_SAFE_INTEGER,
   });
   const set = {
     WALRUS_BACKUP_INTERVAL_MS: "2000",
-    WALRUS_BACKUP_RETENTION_MS: "3600000",
+    WALRUS_BACKUP_RETENTION_MS: "1h",
     WALRUS_BACKUP_BYTES_PER_SECOND: "3000000",
   };
   deepStrictEqual(bucketOf("file:///mnt/nas", set), {
     url: "file:///mnt/nas",
     bytesPerSecond: 3_000_000,
-    everyMs: 2000,
-    keepMs: 3_600_000,
+    "backup.interval.ms": "2000",
+    "backup.retention.ms": "3600000",
   });
   throws(() => bucketOf("/mnt/a"), /or file:\/\/\/mnt\/a\./);
   throws(() => bucketOf("s3://backups/../a"), /such as s3:\/\/backups\/prod/);
@@ -292,4 +289,27 @@ Deno.test("planServe() reads the bucket and its settings", () => {
     () => bucketOf("s3://backups", { WALRUS_BACKUP_RETENTION_MS: "7 days" }),
     /expected an integer/,
   );
+});
+
+Deno.test("planServe() reads and validates topic defaults", () => {
+  const settingsOf = (...values: string[]) =>
+    plan(["--dev", ...values.flatMap((value) => ["--config", value])]).config.clusterSettings;
+  deepStrictEqual(settingsOf("log.retention.ms=7d", "log.cleanup.policy="), {
+    "log.retention.ms": "604800000",
+    "log.cleanup.policy": "",
+  });
+  throws(() => settingsOf("message.max.bytes=2MiB", "socket.request.max.bytes=1MiB"), /exceeds/);
+});
+
+Deno.test("planServe() reads -1 as no limit and 0 as a pause, for all rates", () => {
+  const names = ["segment.move", "log.cleaner.io.max", "scrub", "backup"];
+  for (const [text, rate] of [["-1", Number.MAX_SAFE_INTEGER], ["0", 0]]) {
+    const flags = names.flatMap((name) => ["--config", `${name}.bytes.per.second=${text}`]);
+    partialDeepStrictEqual(plan(["--dev", ...flags]).config, {
+      moveBytesPerSecond: rate,
+      compactionBytesPerSecond: rate,
+      scrubBytesPerSecond: rate,
+      backupBytesPerSecond: rate,
+    });
+  }
 });

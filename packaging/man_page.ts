@@ -82,7 +82,7 @@ export function manPage(program: Command): string {
   }
   const variables = allSettings().flatMap((setting) => {
     const { description, name, scope, type, variable } = setting;
-    const config = scope === "node" ? `, also --config ${name}` : "";
+    const config = scope !== "process" ? `, also --config ${name}` : "";
     const value = [defaultTextOf(setting) || "none", type.unit ?? ""].join(" ").trim();
     const text = `For walrus serve${config}. ${description} Default: ${value}.`;
     return variable === undefined ? [] : [[variable, text] as const];

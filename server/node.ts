@@ -25,6 +25,7 @@ import {
   CLIENT_DRAIN_TIMEOUT_MS,
   DirectoryRejectedError,
   DRAIN_TIMEOUT_MS,
+  DURABILITY,
   type FailureTimeouts,
   failureTimeoutsOf,
   HANDOVER_TIMEOUT_MS,
@@ -433,6 +434,7 @@ class RunningNode implements Node {
       ...(config.machine !== undefined && { machine: config.machine }),
       nodeEpoch: this.#epochs.current,
       publicKey: this.#secret.publicKey,
+      settings: { ...config.clusterSettings, fsync: DURABILITY.encode(config.durability) },
     };
     const mayBootstrap = this.#identity.clusterId === null && config.join === null;
     this.#clients.startGate.close(mayBootstrap ? config.bootstrapWaitMs ?? 0 : 0);
@@ -578,7 +580,7 @@ class RunningNode implements Node {
   /** Warns if a restored cluster runs without a backup, which is probably an oversight. */
   async #warnIfNoBackup(): Promise<void> {
     if (!this.#identity.awaitsBucket) return;
-    if (this.#config.bucket === undefined) {
+    if (this.#world.objectStore === undefined) {
       return this.#logger.log("warn", "restored cluster has no backup: start it with --bucket");
     }
     delete this.#identity.awaitsBucket;

@@ -47,7 +47,7 @@ import {
   Volumes,
 } from "./cluster/mod.ts";
 import type { DecompressionBudget } from "./records/mod.ts";
-import { serveStatus } from "./reports/mod.ts";
+import { serveStatus, settingConflictLogger } from "./reports/mod.ts";
 import { type Change, Metadata, segmentOf, serveMetadata } from "./metadata/mod.ts";
 import { type Endpoints, PROTOCOL_VERSION, type RpcServer } from "./rpc/mod.ts";
 import {
@@ -276,7 +276,9 @@ export class Services {
     });
     const scrub = new Scrub({
       ...base,
-      bytesPerSecond: config.scrubBytesPerSecond === -1 ? undefined : config.scrubBytesPerSecond,
+      bytesPerSecond: config.scrubBytesPerSecond === "auto"
+        ? undefined
+        : config.scrubBytesPerSecond,
       isSealed: (target) => {
         const partition = machine.state.partitions.get(target.partition);
         return (partition && segmentOf(partition, target.segment))?.count !== null;
@@ -388,6 +390,7 @@ export class Services {
       { metadataChanged: () => takeovers.changed() },
       queues,
       { metadataChanged: (change) => this.#notifyCluster(change) },
+      { metadataChanged: settingConflictLogger(base) },
       ...all,
     ];
     this.#stopOrder = [

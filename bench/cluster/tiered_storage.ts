@@ -70,7 +70,7 @@ async function measure(
   { clientPorts: [port], nodes: [node] }: RunningCluster,
   proxy: { requests: number },
 ): Promise<void> {
-  const topics = { disk: "remote_storage_enable=false", bucket: "local_retention_bytes=0" };
+  const topics = { disk: "backup.enable=false", bucket: "local_retention_bytes=0" };
   const count = megabytes * 1e6 / messageBytes;
   for (const [topic, setting] of Object.entries(topics)) {
     await requestOnce(port!, `REGISTER ${topic} segment_bytes=${SEGMENT_BYTES} ${setting}`);

@@ -256,10 +256,10 @@ function connectAll(nodes: RunningCluster["nodes"], stack: AsyncDisposableStack)
 async function catchUp({ clientPorts, nodes }: RunningCluster): Promise<void> {
   await using stack = new AsyncDisposableStack();
   const clients = await connectAll(nodes, stack), client = clients[0]!;
-  const register = async (remoteStorageEnable: boolean) => {
+  const register = async (backupEnable: boolean) => {
     for (let n = 0; n < TOPICS; n++) {
       await client.register(`t${n}`, {
-        settings: { "remote.storage.enable": remoteStorageEnable },
+        settings: { "backup.enable": backupEnable },
       });
     }
   };

@@ -93,10 +93,10 @@ function retentionText({ bytes: size, messages, ms }: Topic["retention"]): strin
   return limits.length === 0 ? "unlimited" : limits.join(", ");
 }
 
-const DAY_MS = 86_400_000;
 /** Retention times that the form offers. */
 const RETENTION_DAYS = [
-  ["", "Forever"],
+  ["", "Cluster default"],
+  ["-1", "Forever"],
   ["1", "1 day"],
   ...["7", "30", "90", "365"].map((days) => [days, `${days} days`] as const),
 ] as const;
@@ -106,7 +106,7 @@ function CreateTopicDialog({ onClose }: { onClose: () => void }): JSX.Element {
   const [name, setName] = useState("");
   const [partitions, setPartitions] = useState(1);
   const [days, setDays] = useState("");
-  const settings = days === "" ? {} : { "retention.ms": `${Number(days) * DAY_MS}` };
+  const settings = days === "" ? {} : { "retention.ms": days === "-1" ? days : `${days}d` };
   return (
     <RequestDialog
       title="New topic"

@@ -370,7 +370,7 @@ Deno.test("authorizedBroker() doesn't auto-create topics for a producer that may
 });
 
 Deno.test("authorizedBroker().register() requires the alter ACL only if it changes the topic", async () => {
-  const existing = { partitions: [1, 2], settings: { "retention.ms": "5" } };
+  const existing = { partitions: [1, 2], ownSettings: { "retention.ms": "5" } };
   const inner: Broker = new Proxy(recording([]), {
     get: (target, name: keyof Broker) =>
       name === "describeTopic" ? () => Promise.resolve(existing) : target[name],
@@ -439,7 +439,7 @@ Deno.test("authorizedBroker() also names the next ACL that a denied consumer wil
 
 Deno.test("authorizedBroker().register() doesn't let the create ACL alter an existing topic", async () => {
   const reached: string[] = [];
-  const existing = { partitions: [1], settings: {} };
+  const existing = { partitions: [1], ownSettings: {} };
   const inner: Broker = new Proxy(recording(reached), {
     get: (target, name: keyof Broker) =>
       name === "describeTopic" ? () => Promise.resolve(existing) : target[name],

@@ -701,7 +701,7 @@ async function forAuthorized<Item>(
 /** Whether `REGISTER` would change the topic. */
 function isChange(existing: TopicDescription, { partitions, settings }: NewTopic): boolean {
   return (partitions ?? 0) > existing.partitions.length ||
-    changesSettings(existing.settings, settings);
+    changesSettings(existing.ownSettings, settings);
 }
 
 function changedAcls(action: string, user: string, acls: readonly AclBinding[]): AuditedChange[] {

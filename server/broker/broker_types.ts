@@ -55,7 +55,10 @@ export interface TopicDescription {
   readonly name: string;
   readonly topicId: string;
   readonly replicationFactor: number;
+  /** The values in effect, including the cluster's topic defaults. */
   readonly settings: SettingValues;
+  /** The values that were set on the topic. */
+  readonly ownSettings: SettingValues;
   /** Ordered by partition index. */
   readonly partitions: readonly PartitionDescription[];
 }

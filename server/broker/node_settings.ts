@@ -2,7 +2,7 @@
  * The effective settings of a running node. In order of precedence: the node's dynamic value, the cluster-wide dynamic
  * value, the static value, the default. Metadata stores the dynamic values.
  *
- * ⛔ Topic defaults are copied into a topic at creation. Otherwise one command could delete messages from all topics.
+ * Cluster settings have the same value on all nodes. See `metadata/cluster_settings.ts`.
  *
  * @module
  */
@@ -26,33 +26,28 @@ import {
   type SettingChanges,
   type SettingTable,
   type SettingValues,
+  valueOf,
   variableOf,
 } from "../common/mod.ts";
 import {
+  ALL_NODES,
+  CLUSTER_SETTINGS,
+  clusterSettingsOf,
+  inheritsDefaults,
+  isBackedUp,
   type Metadata,
   SEGMENT_BYTES_MIN,
   segmentBytesOf,
+  TOPIC_DEFAULTS,
   TOPIC_SETTINGS,
+  topicDefaultsIn,
+  validateMessageSize,
+  validateSettingsConsistency,
 } from "../metadata/mod.ts";
 import type { TopicDescription } from "./broker_types.ts";
-import { withSettings } from "./topic_settings.ts";
+import { flushLimitsOf, withSettings } from "./topic_settings.ts";
 
-/** The node id that selects the cluster-wide settings. */
-export const ALL_NODES = 0;
-
-/** The node settings that are defaults for new topics, keyed by topic setting name. They have no static value. */
-export const TOPIC_DEFAULTS: SettingTable = Object.fromEntries(
-  Object.values<Setting>(TOPIC_SETTINGS).flatMap((setting) =>
-    setting.nodeDefault === undefined ? [] : [[setting.name, {
-      name: setting.nodeDefault,
-      scope: "node",
-      // "No limit" is stored explicitly, because it overrides the cluster-wide value.
-      type: { ...setting.type, normalize: undefined },
-      default: setting.default,
-      description: `Default ${setting.name} for new topics.`,
-    }]]
-  ),
-);
+export { ALL_NODES };
 
 const NODE_ID = { type: integer(1, NODE_ID_MAX), description: "The node's id.", isReadOnly: true };
 /** Read-only settings that Kafka tools expect in a broker's configuration. */
@@ -63,7 +58,7 @@ const DERIVED = defineSettings("node", {
 });
 
 /** The settings that a request can change. */
-export const SETTABLE_NODE_SETTINGS: SettingTable = { ...NODE_SETTINGS, ...TOPIC_DEFAULTS };
+export const SETTABLE_NODE_SETTINGS: SettingTable = { ...NODE_SETTINGS, ...CLUSTER_SETTINGS };
 
 /** Resolves, describes and changes node settings. Components read their effective values here. */
 export class NodeSettings {
@@ -88,24 +83,58 @@ export class NodeSettings {
     return value as NodeSettingValues[Key];
   }
 
-  /** The default settings of a new topic. */
-  get newTopicDefaults(): SettingChanges {
-    const { nodeSettings } = this.#metadata.state;
-    const values = { ...nodeSettings.get(ALL_NODES), ...nodeSettings.get(this.#config.nodeId) };
-    const entries = Object.entries(TOPIC_DEFAULTS)
-      .map(([ofTopic, { name }]) => [ofTopic, values[name] ?? null] as const);
-    return parseSettings(TOPIC_SETTINGS, entries);
+  /** Returns the value of a cluster setting. The local startup value applies only while metadata is empty. */
+  ofCluster(key: keyof typeof CLUSTER_SETTINGS): number {
+    const { state } = this.#metadata;
+    const values = state.nodes.size > 0 ? clusterSettingsOf(state) : this.#config.clusterSettings;
+    return valueOf(CLUSTER_SETTINGS[key], values ?? {});
+  }
+
+  /** @throws {InvalidSettingError} if the nodes can't provide what these topic settings ask for. */
+  validateForTopic(requested: SettingChanges): void {
+    validateMessageSize(requested, this.get("maxFrameBytes"));
+    for (const [name, limit] of Object.entries(this.#flushLimits(requested))) {
+      if (Number(requested[name] ?? limit) >= Number(limit)) continue;
+      const fsync = requested["fsync"] ? `fsync=${requested["fsync"]}` : "the fsync of the nodes";
+      throw new InvalidSettingError(
+        `${name}=${
+          requested[name]
+        } asks for more syncs than ${fsync} provides: omit it, or create the topic with fsync=each`,
+      );
+    }
+  }
+
+  /** A topic without its own `fsync` can have replicas on any node, so the weakest node counts. */
+  #flushLimits({ fsync }: SettingChanges): SettingValues {
+    if (fsync) return flushLimitsOf([DURABILITY.decode(fsync)]);
+    const others = [...this.#metadata.state.nodes.values()]
+      .map(({ settings = {} }) => valueOf(NODE_SETTINGS.durability, settings));
+    return flushLimitsOf([this.get("durability"), ...others]);
   }
 
   /** Describes the settings of a topic. */
-  ofTopic({ partitions, settings }: TopicDescription): DescribedSetting[] {
+  ofTopic(topic: TopicDescription): DescribedSetting[] {
+    const { ownSettings, partitions, settings } = topic;
+    const { nodeSettings, startupSettings } = this.#metadata.state;
     const replicas = Math.min(...partitions.map(({ replicas }) => replicas.length));
-    const majority = `${majorityOf(replicas)}`;
-    // Tools derive the fault tolerance from this setting. Report the majority, even if a lower value was requested.
-    const { "min.insync.replicas": inSync, ...others } = settings;
+    const majority = `${majorityOf(replicas)}`, flushLimits = this.#flushLimits(settings);
+    // Tools derive the fault tolerance from these settings, so report what is true instead of what was requested.
+    const isTrue = ([name, value]: [string, string]) =>
+      name === "min.insync.replicas"
+        ? value === majority
+        : !(name in flushLimits) || Number(value) >= Number(flushLimits[name]);
     return describeSettings(TOPIC_SETTINGS, {
-      topic: inSync === majority ? settings : others,
-      default: { ...this.#topicDefaults(settings), "min.insync.replicas": majority },
+      topic: Object.fromEntries(Object.entries(ownSettings).filter(isTrue)),
+      ...inheritsDefaults(topic) && {
+        cluster: topicDefaultsIn(nodeSettings.get(ALL_NODES) ?? {}),
+        static: topicDefaultsIn(startupSettings.resolved),
+      },
+      default: {
+        ...this.#topicDefaults(settings),
+        ...flushLimits,
+        "min.insync.replicas": majority,
+        "remote.storage.enable": `${isBackedUp(topic)}`,
+      },
     });
   }
 
@@ -126,6 +155,7 @@ export class NodeSettings {
     const cluster = await this.#dynamicValues(ALL_NODES);
     const replicas = this.#metadata.state.replicasFor(this.get("replicationFactor", node));
     const statics: Record<string, string> = {
+      ...this.#metadata.state.startupSettings.resolved,
       "broker.id": `${node}`,
       "node.id": `${node}`,
       "min.insync.replicas": `${majorityOf(replicas)}`,
@@ -159,9 +189,24 @@ export class NodeSettings {
         } and restart the node`,
       );
     }
-    const before = await this.#dynamicValues(node);
+    const shared = Object.values(CLUSTER_SETTINGS).find(({ name }) =>
+      typeof changes[name] === "string"
+    );
+    if (shared !== undefined && node !== ALL_NODES) {
+      throw new InvalidSettingError(
+        `${shared.name} has one value for the whole cluster: set it with --entity-default, not for node ${node}`,
+      );
+    }
+    const before = await this.#dynamicValues(node), settings = withSettings(before, changes);
+    if (shared !== undefined) {
+      const defaults = topicDefaultsIn({
+        ...this.#metadata.state.startupSettings.resolved,
+        ...settings,
+      });
+      validateSettingsConsistency(defaults);
+      validateMessageSize(defaults, this.get("maxFrameBytes"));
+    }
     if (validateOnly) return;
-    const settings = withSettings(before, changes);
     const command = { kind: "configureNodes" as const, node, before, settings };
     await this.#metadata.propose(command);
   }

@@ -15,6 +15,7 @@
 import { capacityIn } from "../quotas/mod.ts";
 import { type Clock, type Logger, sleep } from "../../world/mod.ts";
 import {
+  defaultTextOf,
   DURABILITY,
   InvalidPartitionsError,
   InvalidReplicationFactorError,
@@ -25,6 +26,7 @@ import {
   RejectedError,
   REPLICATION_FACTOR_MAX,
   type SettingChanges,
+  type SettingValues,
   ShareFullError,
   TopicExistsError,
   UnknownTopicError,
@@ -33,6 +35,7 @@ import {
   type Assignments,
   type Command,
   type CommandOf,
+  effectiveSettingsOf,
   isCompacted,
   isFolded,
   isInternal,
@@ -41,9 +44,11 @@ import {
   MetadataState,
   openSegmentOf,
   segmentAt,
-  TOPIC_SETTINGS,
+  TOPIC_DEFAULTS,
+  topicDefaultsOf,
   type TopicIds,
   type TopicInfo,
+  validateSettingsConsistency,
 } from "../metadata/mod.ts";
 import type { NewTopic } from "./broker_types.ts";
 import type { NodeSettings } from "./node_settings.ts";
@@ -52,7 +57,6 @@ import {
   settingsOf,
   validateMinInSyncReplicas,
   validateReadOnlySettings,
-  validateSettingsConsistency,
   withSettings,
 } from "./topic_settings.ts";
 import type { Placer } from "../cluster/placement/mod.ts";
@@ -72,7 +76,7 @@ export interface TopicAdminDeps {
   logger: Logger;
   metadata: Pick<Metadata, "propose" | "refresh" | "state">;
   topicIds: TopicIds;
-  defaults: Pick<NodeSettings, "get" | "newTopicDefaults">;
+  defaults: Pick<NodeSettings, "get" | "validateForTopic">;
   placer: Pick<Placer, "placeFirst">;
   /** Fetches the high watermark from the partition's leader. */
   endOf: (partition: string) => Promise<number>;
@@ -130,7 +134,7 @@ export class TopicAdmin {
       validateReadOnlySettings(existing, settings);
       const count = partitions ?? existing.partitions.length;
       if (count < existing.partitions.length) throw partitionCountError(existing, count);
-      if (count > existing.partitions.length || changesSettings(settingsOf(existing), settings)) {
+      if (count > existing.partitions.length || changesSettings(existing.ownSettings, settings)) {
         authorize?.("alter");
       }
       await this.#proposeSettings(existing, settings);
@@ -356,17 +360,19 @@ export class TopicAdmin {
     }
     // A restore must also work in a cluster with fewer nodes.
     if (!isImport) {
+      defaults.validateForTopic(settings);
       validateMinInSyncReplicas(settings, metadata.state.replicasFor(replicationFactor));
     }
     validatePartitionCount(partitions);
     if (!isInternal(topic)) validateTopicName(topic);
     // Check before the costly placement, because a client may retry in a tight loop.
     this.#requireCapacity({ name: topic, owner }, partitions);
-    // A default retention must not delete from internal topics or dead-letter topics.
-    const isOwn = isInternal(topic) || settings[TOPIC_SETTINGS.acceptsDeadLetters.name] === "true";
-    // ⛔ M10. Metadata stores "no limit" as "not set", so a default retention would delete the restored messages.
-    const inherited = isOwn || isImport ? {} : defaults.newTopicDefaults;
-    if (!isImport) validateSettingsConsistency(withSettings(inherited, settings));
+    const inherited = topicDefaultsOf(metadata.state);
+    // ⛔ M10. A default retention of this cluster must not delete the restored messages.
+    const ownSettings = withSettings(isImport ? builtInValuesOf(inherited) : {}, settings);
+    if (!isImport) {
+      validateSettingsConsistency(effectiveSettingsOf({ name: topic, ownSettings }, inherited));
+    }
     return {
       kind: "createTopic",
       topic,
@@ -374,7 +380,7 @@ export class TopicAdmin {
       durability: settings["fsync"] ? DURABILITY.decode(settings["fsync"]) : null,
       partitions: placer.placeFirst({ assigned, name: topic, partitions, replicationFactor }),
       firstSegment: metadata.state.firstSegmentOf(topic),
-      settings: withSettings(inherited, settings),
+      settings: ownSettings,
       owner,
     };
   }
@@ -412,12 +418,25 @@ export class TopicAdmin {
   ): Promise<void> {
     const { metadata } = this.#deps;
     validateMinInSyncReplicas(requested, metadata.state.replicasFor(topic.replicationFactor));
-    const { topicEpoch, name, settings: before } = topic;
+    const { topicEpoch, name, ownSettings: before } = topic;
     const settings = withSettings(before, requested);
-    validateSettingsConsistency(settings);
+    this.#deps.defaults.validateForTopic({
+      ...requested,
+      fsync: settingsOf(topic)["fsync"] ?? null,
+    });
+    validateSettingsConsistency(
+      effectiveSettingsOf({ name, ownSettings: settings }, topicDefaultsOf(metadata.state)),
+    );
     if (validateOnly || !changesSettings(before, requested)) return;
     await metadata.propose({ kind: "changeSettings", topic: name, topicEpoch, before, settings });
   }
+}
+
+/** Returns the values that these settings have in a cluster without topic defaults. */
+function builtInValuesOf(defaults: SettingValues): SettingChanges {
+  return Object.fromEntries(
+    Object.keys(defaults).map((name) => [name, defaultTextOf(TOPIC_DEFAULTS[name]!) ?? null]),
+  );
 }
 
 function partitionCountError(
@@ -441,7 +460,7 @@ function matchesCommand(topic: TopicInfo, command: CommandOf<"createTopic">): bo
   const textOf = (
     { durability, replicationFactor, settings, partitions }: TopicInfo | CommandOf<"createTopic">,
   ) => JSON.stringify([durability, replicationFactor, settings, partitions.length]);
-  return textOf(topic) === textOf(command);
+  return textOf({ ...topic, settings: topic.ownSettings }) === textOf(command);
 }
 
 /** Kafka's name for the offsets topic. Kafka clients treat a topic of this name as internal. */

@@ -36,6 +36,7 @@ export function topicDescriptionOf(
     topicId,
     replicationFactor: topic.replicationFactor,
     settings: settingsOf(topic),
+    ownSettings: settingsOf(topic, topic.ownSettings),
     partitions: topic.partitions.map((partition) => {
       const { leader, replicas } = openSegmentOf(partition);
       return {

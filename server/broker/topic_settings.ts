@@ -8,12 +8,13 @@
  */
 
 import { majorityOf } from "../../raft/mod.ts";
+import type { Durability } from "../../storage/mod.ts";
 import {
   DURABILITY,
   InvalidSettingError,
+  LONG_MAX,
   type SettingChanges,
   type SettingValues,
-  valueOf,
 } from "../common/mod.ts";
 import { TOPIC_SETTINGS, type TopicInfo } from "../metadata/mod.ts";
 
@@ -28,14 +29,16 @@ export function validateMinInSyncReplicas(requested: SettingChanges, replicas: n
   );
 }
 
-/** @throws {InvalidSettingError} if the settings of one topic contradict each other. */
-export function validateSettingsConsistency(settings: SettingValues): void {
-  const min = valueOf(TOPIC_SETTINGS.compactionLagMsMin, settings);
-  const max = valueOf(TOPIC_SETTINGS.compactionLagMsMax, settings);
-  if (min <= max) return;
-  throw new InvalidSettingError(
-    `min.compaction.lag.ms=${min} exceeds max.compaction.lag.ms=${max}: change one of them`,
+/** Returns the lowest `flush.messages` and `flush.ms` that all of these `fsync` policies satisfy. */
+export function flushLimitsOf(policies: readonly Durability[]): SettingValues {
+  const ms = Math.max(
+    ...policies.map((each) => each === "each" ? 0 : each === "none" ? Infinity : each.ms),
   );
+  const { flushMessages, flushMs } = TOPIC_SETTINGS;
+  return {
+    [flushMessages.name]: ms === 0 ? "1" : LONG_MAX,
+    [flushMs.name]: flushMs.type.encode(ms),
+  };
 }
 
 /** Returns the values that metadata stores after the changes, sorted by name. */
@@ -53,7 +56,11 @@ export function changesSettings(settings: SettingChanges, changes: SettingChange
 }
 
 /** Returns all settings of a topic, in the form that a request to create an identical topic has. */
-export function settingsOf({ durability, replicationFactor, settings }: TopicInfo): SettingValues {
+export function settingsOf(
+  topic: TopicInfo,
+  settings: SettingValues = topic.settings,
+): SettingValues {
+  const { durability, replicationFactor } = topic;
   const fsync = durability !== null && { fsync: DURABILITY.encode(durability) };
   return { ...settings, "replication.factor": `${replicationFactor}`, ...fsync };
 }

@@ -1,15 +1,19 @@
 import assert from "node:assert/strict";
 import { describeSettings, InvalidSettingError, parseSettings } from "../common/mod.ts";
-import { isCompacted, retentionOf, TOPIC_SETTINGS, type TopicInfo } from "../metadata/mod.ts";
 import {
-  validateReadOnlySettings,
+  isCompacted,
+  retentionOf,
+  TOPIC_SETTINGS,
+  type TopicInfo,
   validateSettingsConsistency,
-  withSettings,
-} from "./topic_settings.ts";
+} from "../metadata/mod.ts";
+import { validateReadOnlySettings, withSettings } from "./topic_settings.ts";
 
 const DEFAULTS = {
   fsync: "each",
   "replication.factor": "3",
+  "flush.messages": "1",
+  "flush.ms": "0",
   "min.insync.replicas": "2",
   "segment.bytes": `${2 ** 30}`,
   "max.message.bytes": `${2 ** 23}`,
@@ -75,15 +79,18 @@ Deno.test("parseSettings() accepts values that match the fixed behavior, and rej
 });
 
 Deno.test("parseSettings() resets any setting to its default", () => {
-  assert.deepEqual(kafka({ "remote.log.copy.disable": null }), {});
+  assert.deepEqual(kafka({ "message.format.version": null }), {});
   assert.throws(() => kafka({ "remote.log.copy.disable": "true" }), InvalidSettingError);
 });
 
 Deno.test("parseSettings() follows Kafka's limits: -1 is unlimited, and 0 is the minimum", () => {
-  const changes = kafka({ "retention.ms": "-1", "retention.bytes": "0" });
-  assert.deepEqual(changes, { "retention.ms": null, "retention.bytes": "1" });
-  // Debezium creates its topic for the schema history with this.
-  assert.deepEqual(kafka({ "retention.ms": "9223372036854775807" }), { "retention.ms": null });
+  // Debezium creates its topic for the schema history with the second value.
+  for (const unlimited of ["-1", "9223372036854775807"]) {
+    const requested = { "retention.ms": unlimited, "retention.bytes": "0" };
+    const settings = withSettings({}, kafka(requested));
+    assert.deepEqual(settings, requested);
+    assert.deepEqual(retentionOf({ settings }), { bytes: 0, entries: null, ms: null });
+  }
 });
 
 Deno.test("parseSettings() rejects numbers that are too large for Kafka", () => {

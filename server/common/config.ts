@@ -12,11 +12,14 @@ import type { Passwords } from "./passwords.ts";
 import {
   BOOLEAN,
   byteCount,
-  bytesPerSecond,
   defineSettings,
   DURABILITY,
   integer,
   milliseconds,
+  RATE,
+  type SettingType,
+  type SettingValues,
+  UNLIMITED_RATE,
   type ValuesOf,
 } from "./setting.ts";
 
@@ -67,8 +70,8 @@ export interface NodeConfig
   bootstrapWaitMs?: number;
   /** A smaller message limit for segments that `PUT` appends to, as in the original Walrus. Default: none. */
   maxTextSegmentEntries?: number;
-  /** Backup settings for `World.objectStore`. Default: no bucket. */
-  bucket?: BucketConfig;
+  /** The cluster settings given at startup. ⛔ The values in effect are in metadata (cluster_settings.ts). */
+  clusterSettings?: SettingValues;
   /** Memory budget of the process, in bytes (memory_budget.ts). Default: 4 GiB. */
   memoryBytes?: number;
   /** The passwords that authenticate clients and other nodes. They can change at run time. Default: none. */
@@ -87,14 +90,6 @@ export interface NodeConfig
   version: string;
   /** Internal limits that have no flag. Simulations lower them so that each limit is reached. */
   bounds?: NodeBounds;
-}
-
-/** See {@link NodeConfig.bucket}. */
-export interface BucketConfig {
-  /** Interval between backup cycles, in milliseconds. */
-  everyMs: number;
-  /** How long the bucket retains data that was deleted in the cluster, in milliseconds. */
-  keepMs: number;
 }
 
 /** Returns the addresses given with `--join`, excluding the node's own. */
@@ -244,9 +239,19 @@ export const CONSUME_ENTRIES_MAX = 4096;
 
 const INT_MAX = 2 ** 31 - 1;
 
+const SCRUB_RATE: SettingType<number | "auto"> = {
+  ...RATE,
+  validValues: `auto, ${RATE.validValues}`,
+  isValid: (text) => text === "auto" || RATE.isValid(text),
+  decode: (text) => text === "auto" ? text : RATE.decode(text),
+  encode: (value) => value === "auto" ? value : RATE.encode(value),
+};
+
 /**
  * The node settings. `walrus serve` reads each from `--config` or its environment variable, and stores it under its key
  * in {@link NodeConfig}. Kafka's config APIs can change a setting at run time unless it is read-only.
+ *
+ * ⛔ Nodes may differ in these settings. A setting that decides how long shared data exists is a cluster setting.
  */
 export const NODE_SETTINGS = defineSettings("node", {
   autoCreateTopics: {
@@ -255,6 +260,7 @@ export const NODE_SETTINGS = defineSettings("node", {
     default: true,
     description:
       "Whether to create a topic automatically when a Kafka or HTTP client first uses it.",
+    kafka: { default: "true" },
   },
   numPartitions: {
     name: "num.partitions",
@@ -262,12 +268,14 @@ export const NODE_SETTINGS = defineSettings("node", {
     default: 1,
     description: "Default number of partitions for new topics.",
     hasFlag: true,
+    kafka: { default: "1" },
   },
   replicationFactor: {
     name: "default.replication.factor",
     type: integer(1, REPLICATION_FACTOR_MAX),
     default: 3,
     description: "Default replication factor for new topics.",
+    kafka: { default: "1", difference: "With fewer nodes, replicas are added as nodes join." },
   },
   durability: {
     name: "fsync",
@@ -276,6 +284,7 @@ export const NODE_SETTINGS = defineSettings("node", {
     description: "When to fsync: each (every append), none (never) or <n>ms (at an interval).",
     isReadOnly: true,
     hasFlag: true,
+    kafka: null,
   },
   maxFrameBytes: {
     name: "socket.request.max.bytes",
@@ -283,13 +292,16 @@ export const NODE_SETTINGS = defineSettings("node", {
     default: MAX_FRAME_BYTES_MAX,
     description: "Maximum size of a client request.",
     isReadOnly: true,
+    kafka: { default: "104857600", difference: "Can only be lowered." },
   },
   maxSegmentBytes: {
     name: "max.segment.bytes",
     type: byteCount(1),
     default: 1024 ** 3,
-    description: "Size at which a segment is sealed, unless its topic sets segment.bytes.",
+    description:
+      "Size at which a segment is sealed, unless segment.bytes or log.segment.bytes is set.",
     isReadOnly: true,
+    kafka: null,
   },
   maxSegmentEntries: {
     name: "max.segment.entries",
@@ -299,6 +311,7 @@ export const NODE_SETTINGS = defineSettings("node", {
     description:
       "Number of messages at which a segment is sealed. If unset, segments that PUT writes to are sealed at 1000000.",
     isReadOnly: true,
+    kafka: null,
   },
   groupInitialDelayMs: {
     name: "group.initial.rebalance.delay.ms",
@@ -306,18 +319,14 @@ export const NODE_SETTINGS = defineSettings("node", {
     default: 3000,
     description:
       "Time to wait for more members before a new group's first rebalance. 0 with --dev.",
+    kafka: { default: "3000" },
   },
   transactionTimeoutMsMax: {
     name: "transaction.max.timeout.ms",
     type: milliseconds(1, INT_MAX),
     default: 900_000,
     description: "Maximum transaction timeout that a producer may request.",
-  },
-  transactionalIdExpiryMs: {
-    name: "transactional.id.expiration.ms",
-    type: milliseconds(900_000, INT_MAX),
-    default: 604_800_000,
-    description: "Time after which an idle transactional id expires.",
+    kafka: { default: "900000" },
   },
   monitorCheckMs: {
     name: "monitor.check.ms",
@@ -325,6 +334,7 @@ export const NODE_SETTINGS = defineSettings("node", {
     default: 10_000,
     description: "Interval between background checks, such as the retention check.",
     isReadOnly: true,
+    kafka: null,
   },
   failureTimeoutMs: {
     name: "failure.timeout.ms",
@@ -334,6 +344,7 @@ export const NODE_SETTINGS = defineSettings("node", {
       "Time without contact after which a node is failed over. The timeouts for elections, leases, " +
       "connections and stalled disks scale with it. Use the same value on all nodes.",
     isReadOnly: true,
+    kafka: null,
   },
   repairAfterMs: {
     name: "repair.after.ms",
@@ -343,6 +354,7 @@ export const NODE_SETTINGS = defineSettings("node", {
     description:
       "Time that a node must be unreachable before its replicas are re-created elsewhere.",
     isReadOnly: true,
+    kafka: null,
   },
   balanceAfterMs: {
     name: "balance.after.ms",
@@ -351,46 +363,40 @@ export const NODE_SETTINGS = defineSettings("node", {
     default: 120_000,
     description: "Delay after a node starts or stops before leaders and segments are rebalanced.",
     isReadOnly: true,
+    kafka: null,
   },
   moveBytesPerSecond: {
     name: "segment.move.bytes.per.second",
-    type: bytesPerSecond(0),
+    type: RATE,
     default: 30_000_000,
-    description: "Maximum rate for moving sealed segments to this node. 0 disables moves.",
+    description: "Maximum rate for moving sealed segments to this node.",
+    kafka: null,
   },
   compactionBytesPerSecond: {
     name: "log.cleaner.io.max.bytes.per.second",
-    type: bytesPerSecond(0),
+    type: RATE,
     default: 50_000_000,
-    description: "Maximum read rate of the log cleaner. 0 disables compaction.",
+    description: "Maximum read rate of the log cleaner.",
+    kafka: {
+      default: "1.7976931348623157E308",
+      difference: "Counts only reads. 0 pauses compaction, and -1 means no limit.",
+    },
   },
   scrubBytesPerSecond: {
     name: "scrub.bytes.per.second",
-    type: bytesPerSecond(-1),
-    default: -1,
-    description: "Read rate of the scrub. -1 spreads a full scrub over 14 days. 0 disables it.",
+    type: SCRUB_RATE,
+    default: "auto",
+    description: "Read rate of the scrub. With auto, a full scrub takes at most 14 days.",
     isReadOnly: true,
-  },
-  backupIntervalMs: {
-    name: "backup.interval.ms",
-    type: milliseconds(1000),
-    default: 60_000,
-    description: "Interval between backup cycles.",
-    isReadOnly: true,
-  },
-  backupRetentionMs: {
-    name: "backup.retention.ms",
-    type: milliseconds(0),
-    default: 7 * 86_400_000,
-    description: "Time to retain data in the bucket after it is deleted from the cluster.",
-    isReadOnly: true,
+    kafka: null,
   },
   backupBytesPerSecond: {
     name: "backup.bytes.per.second",
-    type: bytesPerSecond(0),
-    default: 0,
-    description: "Maximum rate of this node's uploads to the bucket. 0 means unlimited.",
+    type: RATE,
+    default: UNLIMITED_RATE,
+    description: "Maximum rate of this node's uploads to the bucket.",
     isReadOnly: true,
+    kafka: null,
   },
 });
 

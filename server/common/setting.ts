@@ -9,6 +9,7 @@
  * | --------- | ------------------------------------------ |
  * | `topic`   | `server/metadata/topic_settings.ts`        |
  * | `group`   | `server/features/queues/queue_settings.ts` |
+ * | `cluster` | `server/metadata/cluster_settings.ts`      |
  * | `node`    | `server/common/config.ts`                  |
  * | `process` | `cli/process_settings.ts`                  |
  *
@@ -33,8 +34,16 @@ export interface SettingType<Value> {
   /** Converts a valid string. */
   decode(text: string): Value;
   encode(value: Value): string;
-  /** Returns the canonical form of a valid string, or `null` to unset the setting. Default: stored unchanged. */
-  readonly normalize?: ((text: string) => string | null) | undefined;
+  /** Returns the canonical form of a valid string. Default: stored unchanged. */
+  readonly normalize?: ((text: string) => string) | undefined;
+}
+
+/** A setting in Kafka. The table of differences is generated from it, and a nightly test compares it with Kafka. */
+export interface KafkaSetting {
+  /** Kafka's default. */
+  readonly default: string;
+  /** How Walrus differs, apart from the default. */
+  readonly difference?: string;
 }
 
 /** The definition of a setting. */
@@ -42,7 +51,7 @@ export interface Setting<Value = unknown> {
   /** Kafka's name, or a name in its style. It is the same in all protocols, in metadata and in errors. */
   readonly name: string;
   /** The entity that the setting applies to. A `process` setting is an environment variable that is not reported. */
-  readonly scope: "group" | "node" | "process" | "topic";
+  readonly scope: "cluster" | "group" | "node" | "process" | "topic";
   readonly type: SettingType<Value>;
   /** Absent if the default depends on the node or the cluster, in which case the description explains it. */
   readonly default?: Value;
@@ -51,8 +60,12 @@ export interface Setting<Value = unknown> {
   readonly isReadOnly?: boolean;
   /** Whether the setting has no effect. It is accepted and reported only because Kafka tools copy and compare it. */
   readonly isIgnored?: boolean;
-  /** Topic settings only: the name of the node setting that provides the default for new topics. */
-  readonly nodeDefault?: string;
+  /** The setting of this name in Kafka, or `null` if there is none. Only `process` settings may omit it. */
+  readonly kafka?: KafkaSetting | null;
+  /** Topic settings only: the name of the cluster setting that applies to topics without a value of their own. */
+  readonly clusterDefault?: string;
+  /** For a cluster-wide value that deletes data: returns a value that retains all that either argument retains. */
+  readonly safest?: (a: string, b: string) => string;
   /** Node settings only: whether `walrus serve` has a dedicated flag in addition to `--config`. See {@link flagOf}. */
   readonly hasFlag?: boolean;
 }
@@ -159,9 +172,21 @@ export function byteCount(min: number, max?: number): SettingType<number> {
   return { ...integer(min, max), unit: "bytes" };
 }
 
-/** An {@link integer} rate. */
-export function bytesPerSecond(min: number): SettingType<number> {
-  return { ...integer(min), unit: "bytes per second" };
+/** The decoded value of a rate of -1. It is finite, so that it needs no special case in arithmetic or JSON. */
+export const UNLIMITED_RATE = Number.MAX_SAFE_INTEGER;
+
+/** The type of all rate limits for background work. */
+export const RATE: SettingType<number> = {
+  ...integer(-1),
+  unit: "bytes per second",
+  validValues: "a positive integer, 0 to pause, or -1 for no limit",
+  decode: (text) => text === "-1" ? UNLIMITED_RATE : Number(text),
+  encode: (value) => value === UNLIMITED_RATE ? "-1" : `${value}`,
+};
+
+/** Returns the larger of two limits, where -1 means no limit. See {@link Setting.safest}. */
+export function largerLimit(a: string, b: string): string {
+  return a === "-1" || (b !== "-1" && Number(a) >= Number(b)) ? a : b;
 }
 
 /** The type of strings that satisfy a validator. */

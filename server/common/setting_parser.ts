@@ -35,8 +35,7 @@ export function parseSettings(
   for (const [name, value] of entries) {
     const type = settings.find((setting) => setting.name === name)?.type;
     if (type !== undefined) {
-      const text = value === null ? null : parseValue(type, { name, value: `${value}` });
-      changes[name] = text !== null && type.normalize ? type.normalize(text) : text;
+      changes[name] = value === null ? null : parseValue(type, { name, value: `${value}` });
     } else if (value !== null) {
       // Resetting an unknown setting is not an error, because MirrorMaker resets every Kafka setting.
       const supported = settings.flatMap((setting) => setting.isIgnored ? [] : setting.name).join(
@@ -65,7 +64,7 @@ export function parseValue(
   const text = (type.name === "boolean" ? value.toLowerCase() : value).trim();
   const units = type.unit && (type.unit === "milliseconds" ? DURATION_UNITS : SIZE_UNITS);
   const plain = units ? withoutUnit(text, units) : text;
-  if (type.isValid(plain)) return plain;
+  if (type.isValid(plain)) return type.normalize?.(plain) ?? plain;
   const hint = units ? ` (${type.unit}, or add a unit: ${Object.keys(units).join(", ")})` : "";
   throw new InvalidSettingError(
     `invalid value "${value}" for ${name}: expected ${type.validValues}${hint}`,

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { InvalidSettingError } from "./errors.ts";
-import { byteCount, bytesPerSecond, integer, milliseconds, type SettingType } from "./setting.ts";
+import { byteCount, integer, milliseconds, RATE, type SettingType } from "./setting.ts";
 import { parseValue } from "./setting_parser.ts";
 
 const parse = (type: SettingType<number>, value: string) => parseValue(type, { name: "x", value });
@@ -13,7 +13,7 @@ Deno.test("parseValue() converts durations and sizes with units to plain numbers
     ["604800000", "43200000", "3960000", "300000", "30000", "1", "7", "-1"],
   );
   assert.equal(parse(byteCount(0), "10GiB"), "10737418240");
-  assert.equal(parse(bytesPerSecond(0), "30MB"), "30000000");
+  assert.equal(parse(RATE, "30MB"), "30000000");
 });
 
 Deno.test("parseValue() rejects a unit that is ambiguous, of another kind, or out of range", () => {

@@ -73,6 +73,8 @@ export interface NodeInfo {
   nodeEpoch: string;
   /** Key that new cluster secrets are encrypted with (`sealed_secret.ts`). Absent until a restored node starts. */
   publicKey?: string;
+  /** The startup values that concern other nodes: cluster settings and `fsync`. Default: none. */
+  settings?: SettingValues;
 }
 
 /** The SCRAM keys that verify a password for one mechanism. They don't reveal the password. */
@@ -89,6 +91,15 @@ export function clientAddressOf(node: NodeInfo, listener: number): Address {
   return node.otherClientAddresses?.[listener - 1] ?? first;
 }
 
+/** Codec for settings, as a list of name-value pairs. */
+export const topicSettings: Field<SettingValues> = mapped(
+  list(struct({ name: string, value: string })),
+  {
+    from: (settings) => Object.entries(settings).map(([name, value]) => ({ name, value })),
+    to: (pairs) => Object.fromEntries(pairs.map(({ name, value }) => [name, value])),
+  },
+);
+
 /** Codec for {@link NodeInfo}. Snapshots and join requests also use it. */
 export const nodeInfo: Field<NodeInfo> = mapped(
   struct<Required<NodeInfo>>({
@@ -103,14 +114,23 @@ export const nodeInfo: Field<NodeInfo> = mapped(
     machine: string,
     publicKey: string,
     otherClientAddresses: list(struct<Address>({ host: string, port: u32 })),
+    settings: topicSettings,
   }),
   {
-    from: (node) => ({ zone: "", machine: "", publicKey: "", otherClientAddresses: [], ...node }),
-    to: ({ otherClientAddresses: others, machine, publicKey, zone, ...node }) => ({
+    from: (node) => ({
+      zone: "",
+      machine: "",
+      publicKey: "",
+      otherClientAddresses: [],
+      settings: {},
+      ...node,
+    }),
+    to: ({ otherClientAddresses: others, machine, publicKey, settings, zone, ...node }) => ({
       ...node,
       ...zone !== "" && { zone },
       ...machine !== "" && { machine },
       ...publicKey !== "" && { publicKey },
+      ...Object.keys(settings).length > 0 && { settings },
       ...others.length > 0 && { otherClientAddresses: others },
     }),
   },
@@ -142,15 +162,6 @@ export interface Retention {
 
 /** Unlimited retention. */
 export const KEEP_ALL: Retention = { bytes: null, ms: null, entries: null };
-
-/** Codec for settings, as a list of name-value pairs. */
-export const topicSettings: Field<SettingValues> = mapped(
-  list(struct({ name: string, value: string })),
-  {
-    from: (settings) => Object.entries(settings).map(([name, value]) => ({ name, value })),
-    to: (pairs) => Object.fromEntries(pairs.map(({ name, value }) => [name, value])),
-  },
-);
 
 /** Codec for a user's SCRAM credentials. */
 export const credentials: Field<readonly ScramCredential[]> = list(struct<ScramCredential>({
@@ -197,7 +208,7 @@ export interface FirstNodes {
 const segmentNodes: Field<readonly FirstNodes[]> = dictionaryList(mapped(
   struct<Required<FirstNodes>>({ leader: u32, replicas: nodeIds, assigned: nodeIds }),
   {
-    from: (nodes: FirstNodes) => ({ assigned: [], ...nodes }),
+    from: (nodes: FirstNodes) => ({ assigned: [], settings: {}, ...nodes }),
     to: ({ assigned, ...nodes }) => assigned.length > 0 ? { ...nodes, assigned } : nodes,
   },
 ));

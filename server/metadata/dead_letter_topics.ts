@@ -20,7 +20,7 @@ import { TOPIC_SETTINGS } from "./topic_settings.ts";
 /** Name prefix of dead-letter topics. */
 export const DEAD_LETTER_PREFIX = "dlq.";
 /** The setting that excludes a topic from the backup. */
-export const NOT_BACKED_UP: SettingValues = { "remote.storage.enable": "false" };
+export const NOT_BACKED_UP: SettingValues = { "backup.enable": "false" };
 
 const TOPIC_NAME_CHARS_MAX = 249;
 const HASH_CHARS = 24;
@@ -58,7 +58,8 @@ export function inheritBackupSetting(
   for (const queue of queues.of(source.name).values()) {
     const topic = topics.get(defaultDeadLetterTopicOf(queue));
     if (!topic || !valueOf(TOPIC_SETTINGS.acceptsDeadLetters, topic.settings)) continue;
-    if (TOPIC_SETTINGS.remoteStorageEnable.name in topic.settings) continue;
+    if (TOPIC_SETTINGS.backupEnable.name in topic.settings) continue;
+    topic.ownSettings = { ...topic.ownSettings, ...NOT_BACKED_UP };
     topic.settings = { ...topic.settings, ...NOT_BACKED_UP };
     changed.push(topic);
   }

@@ -12,6 +12,8 @@ export type Change =
   | { kind: "node"; id: number }
   /** Queues were created, deleted or reconfigured. */
   | { kind: "queues" }
+  /** The value of a cluster-wide setting changed. */
+  | { kind: "settings" }
   /** The cluster secret was rotated. */
   | { kind: "secret" }
   /** A topic's replication factor or assignments changed. Emitted after the `partition` changes. */

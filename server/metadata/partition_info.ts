@@ -74,6 +74,9 @@ export interface TopicInfo {
    * topic from a deleted topic of the same name.
    */
   readonly topicEpoch: number;
+  /** The values that were set on the topic. */
+  ownSettings: SettingValues;
+  /** The values in effect: `ownSettings` over the cluster's topic defaults. Derived, and not stored. */
   settings: SettingValues;
   /** See `createTopic` in command.ts. */
   readonly owner: string;

@@ -25,7 +25,8 @@ import {
   u32,
   u64,
 } from "../../world/mod.ts";
-import { Counts } from "../common/mod.ts";
+import { Counts, type SettingValues } from "../common/mod.ts";
+import { effectiveSettingsOf, topicDefaultsOf } from "./cluster_settings.ts";
 import {
   acls,
   credentials,
@@ -99,6 +100,7 @@ const HEAD = struct({
   expectedNodes: u32,
   removed: setOf(string),
   nodeSettings: mapOf(u32, topicSettings),
+  startupSettings: struct({ resolved: topicSettings, agreed: topicSettings }),
   secret: struct({ generation: u32, rotation: bytes, isDue: bool }),
   backup: struct<BackupHistory>({
     suffix: string,
@@ -114,13 +116,13 @@ const HEAD = struct({
 /** The dictionary of node epochs and bucket prefixes. It follows the queues and precedes the topics. */
 const DICTIONARY = list(string);
 
-const TOPIC: Field<Omit<TopicInfo, "leads" | "partitions">> = struct({
+const TOPIC: Field<Omit<TopicInfo, "leads" | "partitions" | "settings">> = struct({
   name: string,
   replicationFactor: u32,
   reassignments: u32,
   durability,
   topicEpoch: u32,
-  settings: topicSettings,
+  ownSettings: topicSettings,
   owner: string,
   earlierCounts: list(struct<EarlierCount>({ partitions: u32, untilMs: u64 })),
 });
@@ -335,7 +337,7 @@ export function* decodeSnapshotInSteps(bytes: Uint8Array): Generator<void, Metad
   state.queues.lastId = lastId;
   for (const queue of queues) state.queues.add(queue);
   for (const entry of settings) state.queues.addSettings(entry);
-  const context = { epochs: DICTIONARY.read(reader), state };
+  const context = { epochs: DICTIONARY.read(reader), state, topicDefaults: topicDefaultsOf(state) };
   let pausedBytes = reader.remainingBytes;
   for (let left = reader.u32(); left > 0; left--) {
     for (const _partition of readTopic(reader, context)) {
@@ -351,6 +353,7 @@ export function* decodeSnapshotInSteps(bytes: Uint8Array): Generator<void, Metad
 interface Context {
   epochs: readonly string[];
   state: MetadataState;
+  topicDefaults: SettingValues;
 }
 
 /** Reads a topic into the state. Yields after each partition. */
@@ -358,7 +361,8 @@ function* readTopic(reader: ByteReader, context: Context): Generator<void> {
   const { state } = context;
   const fields = TOPIC.read(reader);
   const { topicEpoch, name } = fields;
-  const topic: TopicInfo = { ...fields, partitions: [], leads: new Counts() };
+  const settings = effectiveSettingsOf(fields, context.topicDefaults);
+  const topic: TopicInfo = { ...fields, settings, partitions: [], leads: new Counts() };
   state.topics.set(name, topic);
   const count = reader.u32();
   for (let index = 0; index < count; index++) {

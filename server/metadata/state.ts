@@ -27,6 +27,14 @@ import {
   type NodeInfo,
   type Retention,
 } from "./command.ts";
+import {
+  clusterSettingsOf,
+  effectiveSettingsOf,
+  resolveStartupSettings,
+  type StartupSettings,
+  topicDefaultsIn,
+  topicDefaultsOf,
+} from "./cluster_settings.ts";
 import { withEpochStart } from "./leader_epochs.ts";
 import { inheritBackupSetting } from "./dead_letter_topics.ts";
 import { applyFold } from "./folds.ts";
@@ -64,6 +72,13 @@ export const DELETED_NAMES_MAX = 10_000;
 const INTERNED_SETS_MAX = 65_536;
 /** Maximum length of `TopicInfo.earlierCounts`. */
 const EARLIER_COUNTS_MAX = 8;
+/** The commands that can change the value of a cluster setting. */
+const SETTING_COMMANDS: readonly Command["kind"][] = [
+  "configureNodes",
+  "expectNodes",
+  "registerNode",
+  "removeNode",
+];
 const LEADER_NOT_REPLICA = "the leader of a segment must be one of its replicas";
 
 /** The cluster's nodes, topics, partitions and users as of the last applied command. Owned by `MetadataMachine`. */
@@ -95,6 +110,7 @@ export class MetadataState {
   readonly queues: QueueTable = new QueueTable();
   /** Dynamic settings by node id. Id 0 holds the cluster-wide defaults. See `broker/node_settings.ts`. */
   readonly nodeSettings: Map<number, SettingValues> = new Map();
+  startupSettings: StartupSettings = { resolved: {}, agreed: {} };
   backup: BackupHistory = NEW_BACKUP_HISTORY;
   secret: SecretState = FIRST_SECRET;
   /** The metadata version of new commands and snapshots. Only commands and snapshots change it. */
@@ -103,7 +119,9 @@ export class MetadataState {
 
   /** Applies a command, and appends its changes to `changes`. */
   apply(command: Command, changes: Change[]): Outcome {
+    const settings = SETTING_COMMANDS.includes(command.kind) ? clusterSettingsOf(this) : null;
     const reason = this.#apply(command, changes);
+    if (settings !== null && reason === null) this.#updateClusterSettings(settings, changes);
     return reason === null ? { ok: true } : { ok: false, reason };
   }
 
@@ -191,6 +209,18 @@ export class MetadataState {
     return null;
   }
 
+  #updateClusterSettings(before: SettingValues, changes: Change[]): void {
+    this.startupSettings = resolveStartupSettings(this);
+    if (JSON.stringify(before) === JSON.stringify(clusterSettingsOf(this))) return;
+    changes.push({ kind: "settings" });
+    const defaults = topicDefaultsOf(this);
+    if (JSON.stringify(defaults) === JSON.stringify(topicDefaultsIn(before))) return;
+    for (const topic of this.topics.values()) {
+      topic.settings = effectiveSettingsOf(topic, defaults);
+      reportNewSettings(topic, changes);
+    }
+  }
+
   #raiseFormat(format: number, changes: Change[]): string | null {
     this.format = format;
     // The new version may have additional registration fields, so nodes may need to register again.
@@ -239,7 +269,11 @@ export class MetadataState {
       reassignments: 0,
       durability,
       topicEpoch: firstSegment,
-      settings,
+      ownSettings: settings,
+      settings: effectiveSettingsOf(
+        { name: command.topic, ownSettings: settings },
+        topicDefaultsOf(this),
+      ),
       owner,
       partitions: [],
       earlierCounts: [],
@@ -479,12 +513,10 @@ export class MetadataState {
     const topic = this.topics.get(command.topic);
     if (topic?.topicEpoch !== command.topicEpoch) return null;
     const { before, settings: wanted } = command;
-    topic.settings = mergeSettings(topic.settings, { before, wanted });
-    const changed = [topic, ...inheritBackupSetting(this, topic)];
-    for (const { index, name, segments } of changed.flatMap(({ partitions }) => partitions)) {
-      // The new settings may require local replicas of offloaded segments, so report those partitions as changed.
-      if (index > 0 && !segments.some(isOffloaded)) continue;
-      changes.push({ kind: "partition", partition: name, segment: null });
+    topic.ownSettings = mergeSettings(topic.ownSettings, { before, wanted });
+    topic.settings = effectiveSettingsOf(topic, topicDefaultsOf(this));
+    for (const each of [topic, ...inheritBackupSetting(this, topic)]) {
+      reportNewSettings(each, changes);
     }
     return null;
   }
@@ -629,6 +661,14 @@ export class MetadataState {
       replicaChanges: 0,
       timestampMsMax: -1,
     };
+  }
+}
+
+function reportNewSettings({ partitions }: TopicInfo, changes: Change[]): void {
+  for (const { index, name, segments } of partitions) {
+    // The new settings may require local replicas of offloaded segments, so report those partitions as changed.
+    if (index > 0 && !segments.some(isOffloaded)) continue;
+    changes.push({ kind: "partition", partition: name, segment: null });
   }
 }
 

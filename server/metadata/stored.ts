@@ -22,9 +22,9 @@ import { foldedRangeOf, segmentOf } from "./segment_lookup.ts";
 import type { MetadataState } from "./state.ts";
 import { TOPIC_SETTINGS } from "./topic_settings.ts";
 
-/** Whether the topic is uploaded if the cluster has a bucket (`remote.storage.enable`). */
+/** Whether the topic is uploaded if the cluster has a bucket (`backup.enable`). */
 export function isBackedUp({ settings }: Pick<TopicInfo, "settings">): boolean {
-  return valueOf(TOPIC_SETTINGS.remoteStorageEnable, settings);
+  return valueOf(TOPIC_SETTINGS.backupEnable, settings);
 }
 
 /** Whether the segment exists only in the bucket. */
@@ -53,7 +53,9 @@ export function localRetentionOf(topic: Pick<TopicInfo, "name" | "settings">): R
   const limitOf = (value: number) => value >= 0 ? value : null;
   const bytes = limitOf(valueOf(TOPIC_SETTINGS.localRetentionBytes, topic.settings));
   const ms = limitOf(valueOf(TOPIC_SETTINGS.localRetentionMs, topic.settings));
-  const isLimited = (bytes !== null || ms !== null) && isBackedUp(topic) && !isInternal(topic.name);
+  const isLimited = (bytes !== null || ms !== null) &&
+    valueOf(TOPIC_SETTINGS.remoteStorageEnable, topic.settings) && isBackedUp(topic) &&
+    !isInternal(topic.name);
   return isLimited ? { ...KEEP_ALL, bytes, ms } : null;
 }
 

@@ -16,10 +16,14 @@ import {
   DURABILITY,
   explicitValueOf,
   integer,
+  InvalidSettingError,
+  largerLimit,
   LONG_MAX,
+  MAX_FRAME_BYTES_MAX,
   milliseconds,
   REPLICATION_FACTOR_MAX,
   type Setting,
+  type SettingChanges,
   type SettingType,
   type SettingValues,
   stringType,
@@ -53,24 +57,52 @@ const CLEANUP_POLICY: SettingType<string> = {
     (text) => /^(|compact|delete|compact,delete)$/.test(sortedList(text)),
   ),
   name: "list",
-  normalize: (text) => sortedList(text) === "delete" ? null : sortedList(text),
+  normalize: sortedList,
 };
 
-/** A retention limit. "No limit" is stored as unset, and 0 as the smallest limit. */
-function retentionLimit(type: SettingType<number>): SettingType<number> {
-  const normalize = (text: string) =>
-    text === "-1" || text === LONG_MAX ? null : text === "0" ? "1" : text;
-  return { ...type, isValid: (text) => text === LONG_MAX || type.isValid(text), normalize };
+/** Returns the cleanup policies that are in both lists. Each policy deletes messages that the other one retains. */
+function commonPolicies(a: string, b: string): string {
+  return a.split(",").filter((policy) => b.split(",").includes(policy)).join();
 }
 
+/** A Kafka setting that has no effect. `value` is Kafka's default. */
 function ignored<Value>(
   name: string,
   type: SettingType<Value>,
   value: Value,
 ): Omit<Setting, "scope"> {
   const description = "Accepted for compatibility with Kafka. It has no effect.";
-  return { name, type, default: value, description, isIgnored: true };
+  const kafka = { default: type.encode(value), difference: "Has no effect." };
+  return { name, type, default: value, description, isIgnored: true, kafka };
 }
+
+/** A Kafka setting that accepts only Kafka's default, so that a complete topic definition can be copied. */
+function defaultOnly<Value>(
+  name: string,
+  { reason, type, value }: { reason: string; type: SettingType<Value>; value: Value },
+): Omit<Setting, "scope"> {
+  const only = type.encode(value), validValues = `${only || "an empty list"} (${reason})`;
+  return {
+    ...ignored(name, { ...type, validValues, isValid: (text) => text === only }, value),
+    kafka: { default: only, difference: `Accepts only the default: ${reason}.` },
+  };
+}
+
+const NO_THROTTLE = {
+  type: { ...stringType("a list", () => true), name: "list" },
+  value: "",
+  reason: "segment.move.bytes.per.second throttles reassignments",
+} as const;
+const NO_COPY_LAG = {
+  type: milliseconds(0),
+  value: 0,
+  reason: "sealed segments are uploaded immediately",
+};
+const NO_REMOTE_SWITCH = {
+  type: BOOLEAN,
+  value: false,
+  reason: "remote.storage.enable=false stops offloading and restores the local copies",
+};
 
 /** All settings of topics. */
 export const TOPIC_SETTINGS = defineSettings("topic", {
@@ -79,53 +111,82 @@ export const TOPIC_SETTINGS = defineSettings("topic", {
     type: integer(1, REPLICATION_FACTOR_MAX),
     description: "Number of replicas of each segment. Only a reassignment changes it.",
     isReadOnly: true,
+    kafka: null,
   },
   fsync: {
     name: "fsync",
     type: DURABILITY,
     description: "When a replica syncs an append to disk. Default: the node's fsync.",
     isReadOnly: true,
+    kafka: null,
   },
   minInSyncReplicas: {
     name: "min.insync.replicas",
     type: integer(1, 9),
     description:
       "Number of replicas that must store a message before it is acknowledged. Always a majority.",
+    kafka: {
+      default: "1",
+      difference:
+        "Always a majority of the replicas. A lower value is reported as the majority, and a higher one is rejected.",
+    },
   },
   retentionMs: {
     name: "retention.ms",
-    type: retentionLimit(milliseconds(-1)),
+    type: milliseconds(-1, Infinity),
     default: -1,
     description:
       "Age at which a sealed segment is deleted, or -1 for no time limit. One exceeded limit is enough.",
-    nodeDefault: "log.retention.ms",
+    clusterDefault: "log.retention.ms",
+    safest: largerLimit,
+    kafka: {
+      default: "604800000",
+      difference: "Counts from the seal of a segment, not from the timestamps of its messages.",
+    },
   },
   retentionBytes: {
     name: "retention.bytes",
-    type: retentionLimit(byteCount(-1)),
+    type: byteCount(-1, Infinity),
     default: -1,
     description:
       "Size of a partition above which its oldest segments are deleted, or -1 for no size limit.",
-    nodeDefault: "log.retention.bytes",
+    clusterDefault: "log.retention.bytes",
+    safest: largerLimit,
+    kafka: { default: "-1" },
   },
   retentionEntries: {
     name: "retention.entries",
-    type: retentionLimit(integer(-1)),
+    type: integer(-1, Infinity),
     default: -1,
     description:
       "Number of messages in a partition above which its oldest segments are deleted, or -1 for no limit.",
+    kafka: null,
+  },
+  backupEnable: {
+    name: "backup.enable",
+    type: BOOLEAN,
+    default: true,
+    description: "Whether the topic is uploaded to the cluster's bucket, if it has one.",
+    kafka: null,
   },
   remoteStorageEnable: {
     name: "remote.storage.enable",
     type: BOOLEAN,
     default: true,
-    description: "Whether the topic is uploaded to the cluster's bucket, if it has one.",
+    description:
+      "Whether segments beyond the local retention are offloaded. It doesn't affect the backup.",
+    kafka: {
+      default: "false",
+      difference:
+        "Offloading requires backup.enable and a local retention limit. Disabling it restores the local copies.",
+    },
   },
   localRetentionMs: {
     name: "local.retention.ms",
     type: milliseconds(-2, Infinity),
     default: -2,
     description: "Time to retain uploaded segments on local disks, or -2 or -1 for no limit.",
+    kafka: { default: "-2" },
   },
   localRetentionBytes: {
     name: "local.retention.bytes",
@@ -133,12 +194,17 @@ export const TOPIC_SETTINGS = defineSettings("topic", {
     default: -2,
     description:
       "Bytes of uploaded segments to retain locally per partition, or -2 or -1 for no limit.",
+    kafka: { default: "-2" },
   },
   segmentBytes: {
     name: "segment.bytes",
     type: byteCount(SEGMENT_BYTES_MIN),
     description: "Size at which a segment is sealed. Default: the node's max.segment.bytes.",
-    nodeDefault: "log.segment.bytes",
+    clusterDefault: "log.segment.bytes",
+    kafka: {
+      default: "1073741824",
+      difference: "The default is max.segment.bytes (1 GiB), or 32 MiB for a compacted topic.",
+    },
   },
   segmentMs: {
     name: "segment.ms",
@@ -146,34 +212,45 @@ export const TOPIC_SETTINGS = defineSettings("topic", {
     default: 7 * 24 * HOUR_MS,
     description:
       "Maximum age of an open segment. The default applies only to compacted or backed-up topics.",
-    nodeDefault: "log.roll.ms",
+    clusterDefault: "log.roll.ms",
+    kafka: {
+      default: "604800000",
+      difference: "The default applies only to compacted or backed-up topics.",
+    },
   },
   maxMessageBytes: {
     name: "max.message.bytes",
-    type: byteCount(1),
+    type: byteCount(1, MAX_FRAME_BYTES_MAX),
     description: "Maximum size of a record batch. Default: the node's socket.request.max.bytes.",
-    nodeDefault: "message.max.bytes",
+    clusterDefault: "message.max.bytes",
+    kafka: {
+      default: "1048588",
+      difference: "The default is socket.request.max.bytes (16 MiB). A higher value is rejected.",
+    },
   },
   timestampType: {
     name: "message.timestamp.type",
     type: choice("CreateTime", "LogAppendTime"),
     default: "CreateTime",
     description: "Whether a message's timestamp is its creation time or the log append time.",
-    nodeDefault: "log.message.timestamp.type",
+    clusterDefault: "log.message.timestamp.type",
+    kafka: { default: "CreateTime" },
   },
   timestampAfterMsMax: {
     name: "message.timestamp.after.max.ms",
     type: DURATION,
     default: HOUR_MS,
     description: "Maximum time by which a message's timestamp may be ahead of the node's clock.",
-    nodeDefault: "log.message.timestamp.after.max.ms",
+    clusterDefault: "log.message.timestamp.after.max.ms",
+    kafka: { default: "3600000" },
   },
   timestampBeforeMsMax: {
     name: "message.timestamp.before.max.ms",
     type: DURATION,
     default: Infinity,
     description: "Maximum time by which a message's timestamp may be behind the node's clock.",
-    nodeDefault: "log.message.timestamp.before.max.ms",
+    clusterDefault: "log.message.timestamp.before.max.ms",
+    kafka: { default: LONG_MAX },
   },
   cleanupPolicy: {
     name: "cleanup.policy",
@@ -181,35 +258,49 @@ export const TOPIC_SETTINGS = defineSettings("topic", {
     default: "delete",
     description:
       "The policy delete applies the retention limits, and compact retains the latest value of each key.",
-    nodeDefault: "log.cleanup.policy",
+    clusterDefault: "log.cleanup.policy",
+    safest: commonPolicies,
+    kafka: {
+      default: "delete",
+      difference:
+        "Compaction retains keyless messages from before it was enabled, and walrus cli check reports them.",
+    },
   },
   deleteRetentionMs: {
     name: "delete.retention.ms",
     type: DURATION,
     default: 24 * HOUR_MS,
     description: "Time to retain a tombstone after compaction has removed its key's older values.",
-    nodeDefault: "log.cleaner.delete.retention.ms",
+    clusterDefault: "log.cleaner.delete.retention.ms",
+    safest: largerLimit,
+    kafka: { default: "86400000" },
   },
   compactionLagMsMin: {
     name: "min.compaction.lag.ms",
     type: DURATION,
     default: 0,
     description: "Minimum time for which a message remains uncompacted.",
-    nodeDefault: "log.cleaner.min.compaction.lag.ms",
+    clusterDefault: "log.cleaner.min.compaction.lag.ms",
+    safest: largerLimit,
+    kafka: { default: "0" },
   },
   compactionLagMsMax: {
     name: "max.compaction.lag.ms",
     type: DURATION,
     default: Infinity,
     description: "Maximum time before a message is compacted, regardless of the dirty ratio.",
-    nodeDefault: "log.cleaner.max.compaction.lag.ms",
+    clusterDefault: "log.cleaner.max.compaction.lag.ms",
+    safest: largerLimit,
+    kafka: { default: LONG_MAX },
   },
   dirtyRatioMin: {
     name: "min.cleanable.dirty.ratio",
     type: RATIO,
     default: 0.5,
     description: "Fraction of uncompacted bytes in a partition at which compaction starts.",
-    nodeDefault: "log.cleaner.min.cleanable.ratio",
+    clusterDefault: "log.cleaner.min.cleanable.ratio",
+    safest: largerLimit,
+    kafka: { default: "0.5" },
   },
   // ⛔ Without this opt-in, the owner of any queue could write to any dead-letter topic.
   acceptsDeadLetters: {
@@ -217,12 +308,39 @@ export const TOPIC_SETTINGS = defineSettings("topic", {
     type: BOOLEAN,
     default: false,
     description: "Whether queues may use this topic as their dead-letter topic.",
+    kafka: {
+      default: "false",
+      difference: "Such a topic doesn't use the cluster's topic defaults.",
+    },
   },
   autoCreateQueues: {
     name: "auto.create.queues.enable",
     type: BOOLEAN,
     default: true,
     description: "Whether a queue is created automatically on a worker's first request.",
+    kafka: null,
+  },
+  flushMessages: {
+    name: "flush.messages",
+    type: integer(1, Infinity),
+    description:
+      "Maximum number of messages between syncs. A limit requires fsync=each. Default: derived from fsync.",
+    kafka: {
+      default: LONG_MAX,
+      difference:
+        "Rejected if fsync is weaker than the value. It doesn't change when replicas sync.",
+    },
+  },
+  flushMs: {
+    name: "flush.ms",
+    type: DURATION,
+    description:
+      "Maximum time between syncs. The topic's fsync must satisfy it. Default: derived from fsync.",
+    kafka: {
+      default: LONG_MAX,
+      difference:
+        "Rejected if fsync is weaker than the value. It doesn't change when replicas sync.",
+    },
   },
   compressionType: ignored(
     "compression.type",
@@ -232,13 +350,26 @@ export const TOPIC_SETTINGS = defineSettings("topic", {
   gzipLevel: ignored("compression.gzip.level", COMPRESSION_LEVEL, -1),
   lz4Level: ignored("compression.lz4.level", COMPRESSION_LEVEL, 9),
   zstdLevel: ignored("compression.zstd.level", COMPRESSION_LEVEL, 3),
-  uncleanElection: ignored("unclean.leader.election.enable", {
-    ...BOOLEAN,
-    validValues: "false (unclean leader election is not supported)",
-    isValid: (text) => text === "false",
-  }, false),
-  flushMessages: ignored("flush.messages", integer(1, Infinity), 1),
-  flushMs: ignored("flush.ms", DURATION, Infinity),
+  uncleanElection: defaultOnly("unclean.leader.election.enable", {
+    type: BOOLEAN,
+    value: false,
+    reason: "unclean leader election is not supported",
+  }),
+  remoteCopyDisable: defaultOnly("remote.log.copy.disable", NO_REMOTE_SWITCH),
+  remoteDeleteOnDisable: defaultOnly("remote.log.delete.on.disable", NO_REMOTE_SWITCH),
+  remoteCopyLagMs: defaultOnly("remote.copy.lag.ms", NO_COPY_LAG),
+  remoteCopyLagBytes: defaultOnly("remote.copy.lag.bytes", {
+    ...NO_COPY_LAG,
+    type: byteCount(-1),
+    value: -1,
+  }),
+  decompressedBytesMax: defaultOnly("max.decompressed.message.bytes", {
+    type: byteCount(1),
+    value: 2_147_483_639,
+    reason: "a lower limit applies to all topics",
+  }),
+  leaderThrottle: defaultOnly<string>("leader.replication.throttled.replicas", NO_THROTTLE),
+  followerThrottle: defaultOnly<string>("follower.replication.throttled.replicas", NO_THROTTLE),
   preallocate: ignored("preallocate", BOOLEAN, false),
   segmentJitterMs: ignored("segment.jitter.ms", DURATION, 0),
   segmentIndexBytes: ignored("segment.index.bytes", byteCount(0, Infinity), 10 * 1024 * 1024),
@@ -260,10 +391,14 @@ export function hasAppendTime(settings: SettingValues): boolean {
 
 /** Returns the configured retention limits, regardless of the cleanup policy. */
 export function retentionIn(settings: SettingValues): Retention {
+  const limitOf = (setting: Setting<number>) => {
+    const limit = explicitValueOf(setting, settings);
+    return limit === -1 || limit === Infinity ? null : limit;
+  };
   return {
-    bytes: explicitValueOf(TOPIC_SETTINGS.retentionBytes, settings),
-    ms: explicitValueOf(TOPIC_SETTINGS.retentionMs, settings),
-    entries: explicitValueOf(TOPIC_SETTINGS.retentionEntries, settings),
+    bytes: limitOf(TOPIC_SETTINGS.retentionBytes),
+    ms: limitOf(TOPIC_SETTINGS.retentionMs),
+    entries: limitOf(TOPIC_SETTINGS.retentionEntries),
   };
 }
 
@@ -271,4 +406,33 @@ export function retentionIn(settings: SettingValues): Retention {
 export function segmentBytesOf(topic: Topic, nodeBytes: number): number {
   return explicitValueOf(TOPIC_SETTINGS.segmentBytes, topic.settings) ??
     (isCompacted(topic) ? Math.min(nodeBytes, COMPACTED_SEGMENT_BYTES) : nodeBytes);
+}
+
+/** @throws {InvalidSettingError} if the settings of one topic contradict each other. */
+export function validateSettingsConsistency(settings: SettingValues): void {
+  if (
+    settings[TOPIC_SETTINGS.remoteStorageEnable.name] === "true" &&
+    !valueOf(TOPIC_SETTINGS.backupEnable, settings)
+  ) {
+    throw new InvalidSettingError(
+      "remote.storage.enable=true requires backup.enable=true, because only uploaded segments are offloaded: change one of them",
+    );
+  }
+  const min = valueOf(TOPIC_SETTINGS.compactionLagMsMin, settings);
+  const max = valueOf(TOPIC_SETTINGS.compactionLagMsMax, settings);
+  if (min <= max) return;
+  throw new InvalidSettingError(
+    `min.compaction.lag.ms=${min} exceeds max.compaction.lag.ms=${max}: change one of them`,
+  );
+}
+
+/** @throws {InvalidSettingError} if the topic settings allow a batch that doesn't fit in a request. */
+export function validateMessageSize(settings: SettingChanges, requestBytesMax: number): void {
+  const { clusterDefault, name } = TOPIC_SETTINGS.maxMessageBytes;
+  if (Number(settings[name] ?? 0) <= requestBytesMax) return;
+  throw new InvalidSettingError(
+    `${name} or ${clusterDefault} of ${
+      settings[name]
+    } exceeds socket.request.max.bytes=${requestBytesMax}: use a lower value`,
+  );
 }

@@ -14,10 +14,14 @@ import type { MisplacedCount } from "./misplaced_segments.ts";
 import type { NodeStatus } from "./node_status.ts";
 import type { ClusterOverview, PartitionHealth } from "./overview_report.ts";
 import { type ClusterProblem, listNames, NAMED_MAX, storageFailureOf } from "./problem.ts";
+import { settingProblem } from "./setting_problems.ts";
 
 /** Input of {@link problemsOf}. */
-export interface ClusterView
-  extends Pick<ClusterOverview, "expectedNodes" | "misplaced" | "notBackedUp" | "unhealthy"> {
+export interface ClusterView extends
+  Pick<
+    ClusterOverview,
+    "expectedNodes" | "misplaced" | "notBackedUp" | "settingConflicts" | "unhealthy"
+  > {
   /** The status of the queried node. */
   readonly queriedNode: NodeStatus;
   readonly nodes: readonly NodeReport[];
@@ -48,6 +52,7 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
     ...queriedNode.raftLeader === null ? [] : all.flatMap(jobProblems),
     ...queriedNode.bucket ? exclusionProblems(view.notBackedUp) : [],
     ...lossProblems(unhealthy),
+    ...view.settingConflicts.map(settingProblem),
     ...limitProblems(all),
     ...all.flatMap(rebalanceProblems),
     ...all.flatMap(compactionProblems),
@@ -167,7 +172,7 @@ function exclusionProblems({ count, names }: ClusterView["notBackedUp"]): Cluste
   const listed = listNames(names, { total: count, max: names.length });
   return [{
     severity: "note",
-    text: `excluded from the backup by remote.storage.enable=false: ${listed}`,
+    text: `excluded from the backup by backup.enable=false: ${listed}`,
     advice:
       "A restore will not recover their messages. To include them, change the setting to true",
   }];

@@ -24,3 +24,4 @@ export * from "./shared_reports.ts";
 export * from "./state_report.ts";
 export * from "./topics_report.ts";
 export * from "./transactions_report.ts";
+export { settingConflictLogger } from "./setting_problems.ts";

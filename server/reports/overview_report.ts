@@ -16,6 +16,8 @@ import {
   openSegmentOf,
   type PartitionInfo,
   type SegmentInfo,
+  type SettingConflict,
+  settingConflictsOf,
   totalSegmentsOf,
 } from "../metadata/mod.ts";
 import { MisplacedSegments, type PlacementView } from "./misplaced_segments.ts";
@@ -51,7 +53,8 @@ export interface ClusterOverview {
   readonly isRestored: boolean;
   /** See `MetadataState.expectedNodes`. */
   readonly expectedNodes: number;
-  /** The number of topics with `remote.storage.enable=false`, and the first few names. */
+  readonly settingConflicts: readonly SettingConflict[];
+  /** The number of topics with `backup.enable=false`, and the first few names. */
   readonly notBackedUp: { readonly count: number; readonly names: readonly string[] };
 }
 
@@ -111,6 +114,7 @@ export async function overviewReport(
     isRestored,
     misplaced: misplaced.counts,
     expectedNodes: state.expectedNodes,
+    settingConflicts: settingConflictsOf(state),
     notBackedUp: { count: notBackedUp.size, names: [...notBackedUp].slice(0, UNHEALTHY_MAX) },
     unhealthy: [...urgent, ...lossy].slice(0, UNHEALTHY_MAX),
     unhealthyCount: urgentCount + lossyCount,

@@ -16,7 +16,7 @@ export async function allMetrics(): Promise<
   const folder = await Deno.makeTempDir();
   try {
     await using started = await startTestNode(
-      { bucket: { everyMs: 60_000, keepMs: 60_000 } },
+      {},
       { objectStore: new DirectoryStore(folder) },
     );
     const registry = started.node.metrics;

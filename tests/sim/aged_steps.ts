@@ -98,7 +98,7 @@ export class AgedSteps {
 
   async #fillDisks(): Promise<void> {
     const first = this.#old[0]!, partition = this.#partitions[0]!;
-    const settings = { "remote.storage.enable": "false" };
+    const settings = { "backup.enable": "false" };
     await this.#insist(first, (broker) => broker.register("filler", { partitions: 1, settings }));
     for (const { drive } of this.#old) drive.capacityBytes = drive.usedBytes;
     const fill = (broker: Broker) => broker.openAppends().append("filler", FILLER);

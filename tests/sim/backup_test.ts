@@ -162,7 +162,7 @@ Deno.test("Backup: a node's partitions share one object, and a large chunk gets 
   const { ask, backedUp, finish, names, newest, write } = await setUp("shared", "partitions=30", {
     pieceBytes: 2000,
   });
-  assert.equal(await ask("REGISTER off remote_storage_enable=false"), "OK");
+  assert.equal(await ask("REGISTER off backup.enable=false"), "OK");
   await backedUp();
   for (let at = 1; at < 30; at++) await write(1, { name: `t/${at}` });
   await write(1, { key: "k".repeat(3000) });
@@ -233,14 +233,14 @@ Deno.test("Backup: a segment that is corrupt on all nodes becomes a hole, and re
 Deno.test("Backup: restore points of other topics continue during the initial upload of a large topic", async () => {
   const cluster = await setUp("joins", "", { silentMs: 2000, sharedBytes: 500, pieceBytes: 200 });
   const { administer, ask, backedUp, bucket, clock, inspect, newest, until, write } = cluster;
-  assert.equal(await ask("REGISTER large remote_storage_enable=false"), "OK");
+  assert.equal(await ask("REGISTER large backup.enable=false"), "OK");
   await write(400, { name: "large" });
   await backedUp();
   bucket.intercept = ({ kind, name }) =>
     kind === "put" && name.includes("/large~")
       ? new Promise((resolve) => clock.after(2500, () => resolve(undefined)))
       : undefined;
-  await administer((broker) => broker.changeSettings("large", { "remote.storage.enable": "true" }));
+  await administer((broker) => broker.changeSettings("large", { "backup.enable": "true" }));
   await write(1);
   await clock.runFor(8000);
   assert.deepEqual([await newest(), inspect().backup!.silent], ["partial 400", ["large"]]);

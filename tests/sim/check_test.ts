@@ -146,7 +146,7 @@ Deno.test("check passes on a single node, and lists the topics that are excluded
   assert.match(await cluster.check(), /^warning the backup has no known restore point yet/);
   await cluster.wait(3 * BUCKET.everyMs);
   assert.equal(await cluster.check(), "");
-  assert.equal(await cluster.ask("REGISTER cards remote_storage_enable=false"), "OK");
+  assert.equal(await cluster.ask("REGISTER cards backup.enable=false"), "OK");
   assert.match(await cluster.check(), /^note excluded from the backup by .*enable=false: cards\. /);
   cluster.finish();
 });
@@ -166,4 +166,39 @@ Deno.test("check fails if a node has no bucket configured after a rolling restar
   assert.ok(statuses.every(({ uptimeMs: ms }) => ms > 10 * CYCLE_MS && ms < 120_000));
   assert.deepEqual([3_000_000, 3_600_000].map(severityAfter), ["note", "warning"]);
   cluster.finish();
+});
+
+Deno.test("check reports nodes with a shorter backup retention, and none of them deletes restore points", async () => {
+  const bucketBounds = { cycleMsMax: 2000, sweepEveryMs: 2000 };
+  const cluster = await setUp("shorter retention", "", { bucket: BUCKET, bucketBounds, nodes: 3 });
+  const { bucket, clock, machines } = cluster;
+  const restorePoints = () => bucket.names().filter((name) => name.includes("/restore-points/"));
+  await cluster.wait(3 * CYCLE_MS);
+  const [oldest] = restorePoints();
+  for (const machine of machines.slice(0, 2)) {
+    machine.settings = {
+      clusterSettings: {
+        "backup.interval.ms": `${CYCLE_MS}`,
+        "backup.retention.ms": "0",
+        "log.retention.ms": "1",
+      },
+    };
+    machine.kill();
+    machine.start();
+    await clock.runUntil(() => machine.state === "up", UNTIL);
+  }
+  // Stop the only node with the long retention, so that another one is the planner.
+  await clock.runFor(5 * CYCLE_MS);
+  machines[2]!.kill();
+  await clock.runFor(30 * CYCLE_MS);
+  assert.equal(restorePoints()[0], oldest);
+  assert.match(await cluster.check(), /warning the cluster uses -1 for log.retention.ms/);
+  assert.match(
+    await cluster.check(),
+    /note the cluster uses 3600000 for backup.retention.ms, but node 1 was started with 0/,
+  );
+  await cluster.call((broker) => broker.changeNodeSettings(0, { "backup.retention.ms": "1s" }));
+  await clock.runUntil(() => restorePoints()[0] !== oldest, UNTIL);
+  assert.match(await cluster.check(), /note the cluster uses 1000 for backup.retention.ms/);
+  for (const machine of machines.slice(0, 2)) machine.kill();
 });

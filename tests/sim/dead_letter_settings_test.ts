@@ -8,7 +8,7 @@ import assert from "node:assert/strict";
 import { messagesOf } from "../../server/records/mod.ts";
 import { setUp as setUpQueues } from "./queues/directed.ts";
 
-const PRIVATE = "remote_storage_enable=false";
+const PRIVATE = "backup.enable=false";
 const SECRET = "private-4711";
 const DAY_MS = 86_400_000;
 const DECODER = new TextDecoder();
@@ -55,8 +55,8 @@ Deno.test("A queue's default dead-letter topic is excluded from the backup when 
   const cluster = await setUp("later", "");
   await cluster.reject("public-4711");
   assert.ok(cluster.isInBucket("public-4711"));
-  await cluster.call((broker) => broker.changeSettings("t", { "remote.storage.enable": "false" }));
-  const { "remote.storage.enable": isBackedUp, "retention.ms": ms } = await cluster.settingsOf(
+  await cluster.call((broker) => broker.changeSettings("t", { "backup.enable": "false" }));
+  const { "backup.enable": isBackedUp, "retention.ms": ms } = await cluster.settingsOf(
     "dlq.t.q",
   );
   assert.deepEqual([isBackedUp, ms], ["false", undefined]);
@@ -76,7 +76,7 @@ Deno.test("A shared dead-letter topic that is backed up gets no copy of a messag
   await cluster.reject(SECRET);
   assert.equal(cluster.isInBucket(SECRET), false);
   assert.deepEqual(await cluster.letter("dlq.all", 0), { value: null, isOmitted: true });
-  assert.equal((await cluster.settingsOf("dlq.all"))["remote.storage.enable"], undefined);
+  assert.equal((await cluster.settingsOf("dlq.all"))["backup.enable"], undefined);
   const { redriven: sent } = await cluster.call(({ queues }) =>
     queues.redriveMessages({ queue: "q", topic: "t" })
   );

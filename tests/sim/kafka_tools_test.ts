@@ -226,8 +226,10 @@ Deno.test("Dynamic broker settings apply without a restart, and per-node values 
   const made = [await create("a"), await create("b", { "retention.ms": "-1" }, {}, "n2")];
   assert.deepEqual(made.map((it) => [it.numPartitions, it.replicationFactor]), [[3, 1], [5, 1]]);
   assert.equal(await text("REGISTER c"), "OK");
-  const kept = ["a", "b", "c", "old"].map((name) => state().topics.get(name)!.settings);
-  assert.deepEqual(kept, [{ "retention.ms": "7000" }, {}, { "retention.ms": "7000" }, {}]);
+  const kept = ["a", "b", "c", "old"].map((name) =>
+    state().topics.get(name)!.settings["retention.ms"]
+  );
+  assert.deepEqual(kept, ["7000", "-1", "7000", "7000"]);
   const used = async () => {
     const request = { topics: [{ name: "used" }], allowAutoTopicCreation: true };
     return (await ask("Metadata", 9, request)).topics[0]!.partitions.length;

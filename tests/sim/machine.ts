@@ -296,7 +296,13 @@ export class Machine {
       ...movesEagerly && { moveBytesPerSecond: shape.moveBytesPerSecond! },
       maxFrameBytes: 1024 * 1024,
       version: "simulated",
-      ...(shape.bucket && { bucket: shape.bucket }),
+      ...(shape.bucket &&
+        {
+          clusterSettings: {
+            "backup.interval.ms": `${shape.bucket.everyMs}`,
+            "backup.retention.ms": `${shape.bucket.keepMs}`,
+          },
+        }),
       bounds: {
         storage: shape.storage,
         ...movesEagerly && { rebalance: { afterMs: 0, imbalanceBytesMin: 0 } },

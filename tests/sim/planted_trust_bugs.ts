@@ -76,7 +76,7 @@ export const PLANTED_TRUST_BUGS: Readonly<Record<string, PlantedBug>> = {
     "none of the cluster's defaults",
   ], {
     file: "server/broker/topic_admin.ts",
-    from: "isOwn || isImport ? {}",
-    to: "isOwn ? {}",
+    from: "isImport ? builtInValuesOf(inherited)",
+    to: "false ? builtInValuesOf(inherited)",
   }),
 };

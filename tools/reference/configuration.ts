@@ -18,15 +18,16 @@ export function settingSections(): Record<string, string> {
     blocks(...settings.filter((one) => !one.isIgnored && isIncluded(one)).map(settingSection));
   const ignored = settings.filter(({ isIgnored }) => isIgnored);
   const topicDefaults = new Map(
-    settings.flatMap(({ name, nodeDefault }) => nodeDefault ? [[nodeDefault, name]] : []),
+    settings.flatMap(({ name, clusterDefault }) => clusterDefault ? [[clusterDefault, name]] : []),
   );
-  const isTopicDefault = ({ name, scope, variable }: Setting) =>
-    scope === "node" && variable === undefined && topicDefaults.has(name);
+  const isTopicDefault = ({ name }: Setting) => topicDefaults.has(name);
   return {
     "flags": flagTable(),
-    "node-settings": describe((one) => one.scope === "node" && !isTopicDefault(one)),
+    "kafka-differences": differenceTable(settings.filter((one) => !isTopicDefault(one))),
+    "node-settings": describe(({ scope }) => scope === "node"),
+    "cluster-settings": describe((one) => one.scope === "cluster" && !isTopicDefault(one)),
     "topic-defaults": table(
-      ["Node setting", "Topic setting"],
+      ["Cluster setting", "Topic setting"],
       settings.filter(isTopicDefault).map((
         { name },
       ) => [code(name), code(topicDefaults.get(name)!)]),
@@ -36,6 +37,23 @@ export function settingSections(): Record<string, string> {
     "group-settings": describe(({ scope }) => scope === "group"),
     "ignored-settings": ignored.map(({ name, scope }) => `- ${code(name)} (${scope})`).join("\n"),
   };
+}
+
+/** Lists each setting with Kafka's name whose default or behavior differs. */
+function differenceTable(settings: readonly Setting[]): string {
+  const cell = (text: string) =>
+    text === LONG_MAX ? "unlimited" : text === "" ? "none" : code(text);
+  const rows = settings.flatMap((setting) => {
+    const { clusterDefault, kafka, name } = setting, own = defaultTextOf(setting);
+    if (!kafka || (kafka.default === own && kafka.difference === undefined)) return [];
+    return [[
+      [name, ...clusterDefault ? [clusterDefault] : []].map(code).join(", "),
+      cell(kafka.default),
+      own === undefined ? "derived" : own === kafka.default ? "the same" : cell(own),
+      withCode(kafka.difference ?? ""),
+    ]];
+  });
+  return table(["Setting", "Kafka's default", "Default here", "Difference"], rows);
 }
 
 function flagTable(): string {
@@ -49,16 +67,16 @@ function flagTable(): string {
 }
 
 function settingSection(setting: Setting): string {
-  const { description, hasFlag, isReadOnly, name, nodeDefault, scope, type, variable } = setting;
+  const { description, hasFlag, isReadOnly, name, clusterDefault, scope, type, variable } = setting;
   const facts = {
     "Default": defaultOf(setting),
     "Valid values": withCode(type.validValues)
       .replace(new RegExp(`from (-?\\d+) to (${LONG_MAX}|${Number.MAX_SAFE_INTEGER})`), "≥ $1"),
     "Unit": type.unit,
-    "Default for new topics": nodeDefault && `the node setting ${code(nodeDefault)}`,
+    "Cluster-wide default": clusterDefault && code(clusterDefault),
     "Update mode": scope === "node" && (isReadOnly ? "read-only" : "dynamic"),
     "Flag": hasFlag && code(flagOf(setting)),
-    "Environment variable": scope === "node" && variable && code(variable),
+    "Environment variable": scope !== "process" && variable && code(variable),
   };
   return blocks(
     `### ${code(scope === "process" ? variable! : name)}`,

@@ -80,7 +80,8 @@ export class Backup {
   /** Time at which this node started or the backup moved to another prefix. */
   #startedMs: number;
   #timer: Timer | null = null;
-  #planning: { planner: Planner; tenure: string; end: Timer | null } | null = null;
+  #planning: { planner: Planner; settings: string; tenure: string; end: Timer | null } | null =
+    null;
   /** On the Raft leader: the current planner, and the number of earlier appointments in this term. */
   #appointment = { node: 0, term: 0, count: 0, sweepsAtOnce: false };
   #wasUnshared = false;
@@ -133,10 +134,15 @@ export class Backup {
   ];
 
   constructor(deps: BackupDeps) {
-    const { config, self } = deps;
+    const { config, self, settings } = deps;
     this.context = {
       ...deps,
-      ...config.bucket!,
+      get everyMs() {
+        return settings.ofCluster("backupIntervalMs");
+      },
+      get keepMs() {
+        return settings.ofCluster("backupRetentionMs");
+      },
       ...BUCKET_BOUNDS,
       ...config.bounds?.bucket,
       writer: writerOf(self),
@@ -159,6 +165,16 @@ export class Backup {
     this.#timer?.cancel();
     this.#deferredDeletes?.end.cancel();
     this.#endPlanning();
+  }
+
+  /** ⛔ Stops a planner with outdated settings, including its sweep. The next appointment starts a new one. */
+  settingsChanged(): void {
+    if (this.#planning?.settings !== this.#plannerSettings) this.#endPlanning();
+  }
+
+  /** The cluster settings that a planner copies, for comparison. */
+  get #plannerSettings(): string {
+    return `${this.context.everyMs} ${this.context.keepMs}`;
   }
 
   /** The backup status, from metadata and from the Raft leader's latest report. */
@@ -312,6 +328,7 @@ export class Backup {
         sweepsAtOnce,
         applied: () => raft.status.applied,
       }),
+      settings: this.#plannerSettings,
       tenure,
       end: null,
     };

@@ -8,7 +8,6 @@ import type { LogStore } from "../../../storage/mod.ts";
 import type { ObjectStore } from "../../../world/mod.ts";
 import {
   type BucketBounds,
-  type BucketConfig,
   CallTimeoutError,
   RejectedError,
   REQUEST_TIMEOUT_MS,
@@ -167,7 +166,11 @@ export interface BackupDeps
 }
 
 /** Dependencies and settings shared by all backup and tiered storage components of a node. */
-export interface BackupContext extends BackupDeps, BucketConfig, BucketBounds {
+export interface BackupContext extends BackupDeps, BucketBounds {
+  /** The cluster's `backup.interval.ms`. A planner has a copy, and is replaced when the value changes. */
+  readonly everyMs: number;
+  /** The cluster's `backup.retention.ms`. A planner has a copy of it too. */
+  readonly keepMs: number;
   /** See `writerOf()`. */
   readonly writer: string;
   readonly call: CallNode;

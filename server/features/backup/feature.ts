@@ -20,7 +20,7 @@ export type BucketCode = typeof Code;
 export interface BucketWorld {
   /** The backup module, preloaded because a simulation can't await an import. By default it loads on demand. */
   bucketCode?: BucketCode;
-  /** The object store for `config.bucket`. Default: none. */
+  /** The object store of the bucket. Default: none. */
   objectStore?: ObjectStore;
   /** Builds backup objects on the object store's thread. By default the node's thread builds them. */
   buildObject?: Code.ObjectBuilder;
@@ -55,9 +55,15 @@ export function openBucket(
   context: BaseContext,
   { code, world }: { code: BucketCode; world: BucketWorld },
 ): Bucket {
-  const { cache, clock, config, crc32c, jobs, metadata, store: { readFile } } = context;
+  const { cache, clock, crc32c, jobs, metadata, settings, store: { readFile } } = context;
   const store = world.objectStore!;
-  const guard = new code.BucketGuard({ ...context, store, everyMs: config.bucket!.everyMs });
+  const guard = new code.BucketGuard({
+    ...context,
+    store,
+    get everyMs() {
+      return settings.ofCluster("backupIntervalMs");
+    },
+  });
   const objects = { store: guard.store, crc32c, sha256: world.sha256 };
   const reads = code.bucketReadsOf({
     ...objects,
@@ -73,7 +79,7 @@ export function openBucket(
 /** Creates the backup and tiered storage of a node. */
 export function backupFeature(context: NodeContext, bucket: Bucket | undefined): BackupFeature {
   if (bucket === undefined) return withoutBucket(context);
-  const { config } = context, { buildObject, code, guard, objects } = bucket;
+  const { settings } = context, { buildObject, code, guard, objects } = bucket;
   const backup = new code.Backup({
     ...context,
     ...objects,
@@ -91,10 +97,16 @@ export function backupFeature(context: NodeContext, bucket: Bucket | undefined):
     start: () => [guard, backup, tiers].forEach((component) => component.start()),
     metadataChanged(change) {
       if (change === null || change.kind === "node") guard.nodesChanged();
+      if (change === null || change.kind === "settings") backup.settingsChanged();
     },
     stop: () => [guard, backup, tiers].forEach((component) => component.stop()),
     report: () => ({ ...guard.health, ...backup.status }),
-    forCompaction: { everyMs: config.bucket!.everyMs, upload: (log) => backup.uploadNewLog(log) },
+    forCompaction: {
+      get everyMs() {
+        return settings.ofCluster("backupIntervalMs");
+      },
+      upload: (log) => backup.uploadNewLog(log),
+    },
     isDeleteDeferred: (name) => backup.isDeleteDeferred(name),
   };
 }

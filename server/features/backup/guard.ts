@@ -72,7 +72,7 @@ export interface BucketGuardDeps {
   isLive: (node: number) => boolean;
   clock: Clock;
   logger: Logger;
-  /** See `BucketConfig`. */
+  /** The current `backup.interval.ms`. */
   everyMs: number;
 }
 

@@ -248,7 +248,10 @@ export class Sweeper {
    * a cycle in progress could have older metadata.
    */
   async #expireRestorePoints(nowMs: number): Promise<FoldedLogs | null> {
-    const { prefix, keepMs, cycleMsMax, store } = this.#context;
+    const { prefix, keepMs, cycleMsMax, metadata, store } = this.#context;
+    // ⛔ Stale metadata may lack a longer backup retention. Applying that change cancels this sweep.
+    await metadata.refresh();
+    this.#throwIfCancelled();
     const restorePoints = await listRestorePoints(store, prefix);
     // ⛔ M5. Any cycle that can still write a restore point started after this limit. The last use of that cycle's
     // snapshot was also after the limit.

@@ -20,7 +20,13 @@ import type {
   SettingValues,
   TransactionalWrite,
 } from "../../common/mod.ts";
-import type { Change, Metadata, MetadataMachine, NodeInfo } from "../../metadata/mod.ts";
+import type {
+  Change,
+  CLUSTER_SETTINGS,
+  Metadata,
+  MetadataMachine,
+  NodeInfo,
+} from "../../metadata/mod.ts";
 import type { Metrics } from "../../metrics/mod.ts";
 import type { RangeCache, Routes, Takeovers, WatermarkWatcher } from "../../partitions/mod.ts";
 import type { StorageQuotas } from "../../quotas/mod.ts";
@@ -66,7 +72,10 @@ export interface BaseContext extends NodeComponents {
   readonly nodeId: number;
   readonly nodeEpoch: string;
   readonly clusterId: string;
-  readonly settings: { get<Key extends keyof NodeSettingValues>(key: Key): NodeSettingValues[Key] };
+  readonly settings: {
+    get<Key extends keyof NodeSettingValues>(key: Key): NodeSettingValues[Key];
+    ofCluster(key: keyof typeof CLUSTER_SETTINGS): number;
+  };
   readonly clock: ClusterClock;
   readonly random: Random;
   readonly crc32c: Crc32c;

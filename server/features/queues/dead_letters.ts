@@ -51,7 +51,7 @@ const READ_GAP_OFFSETS_MAX = 256;
 /** Minimum retention that a dead-letter topic inherits, in milliseconds. Operators need time to notice a failure. */
 const RETENTION_MS_MIN = 14 * 86_400_000;
 /** Value of the `omitted` header, for a dead letter that must not contain a copy of its message. */
-const OMIT_REASON = "the source topic has remote.storage.enable=false, and this topic is backed up";
+const OMIT_REASON = "the source topic has backup.enable=false, and this topic is backed up";
 const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder();
 

@@ -37,7 +37,7 @@ export function transactionsFeature(
     memoryBytesMax: memory.bytesOf("transactionalIds"),
     producerIds: new TransactionalProducerIds(clusterId, random),
     timeoutMsMax,
-    idExpiryMs: () => settings.get("transactionalIdExpiryMs"),
+    idExpiryMs: () => settings.ofCluster("transactionalIdExpiryMs"),
   });
   memory.observe("transactionalIds", () => coordinator.usedBytes);
   const calls = new TransactionCalls({ coordinator, partitions, ensureOffsetsTopic, routes });

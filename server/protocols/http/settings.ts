@@ -29,7 +29,7 @@ export function settingsJson(settings: readonly DescribedSetting[]): Setting[] {
   return settings.filter(({ setting }) => !setting.isIgnored).map(({ setting, synonyms }) => ({
     name: setting.name,
     value: synonyms[0]!.value,
-    default: synonyms.at(-1)!.value,
+    default: synonyms.find(({ source }) => source !== setting.scope)!.value,
     unit: setting.type.unit ?? null,
     description: setting.description,
     isReadOnly: setting.isReadOnly === true,

@@ -2,7 +2,7 @@
  * Parses the settings in `REGISTER <topic> partitions=12 retention.ms=86400000`.
  *
  * The text protocol also accepts aliases, which only this file handles: `rf` is `replication.factor`, and `_` may replace
- * `.`. With the underscore spelling, a retention of 0 means unlimited.
+ * `.`.
  *
  * @module
  */
@@ -30,7 +30,7 @@ export function parseTopicSettings(text: string): NewTopic {
       partitions = Number(parseValue(integer(1, PARTITIONS_MAX), { name, value }));
     } else {
       const setting = name === "rf" ? "replication.factor" : name.replaceAll("_", ".");
-      entries.push([setting, name.startsWith("retention_") && value === "0" ? "-1" : value]);
+      entries.push([setting, value]);
     }
   }
   return { partitions, settings: parseSettings(TOPIC_SETTINGS, entries) };

@@ -50,14 +50,14 @@ Deno.test("parseTopicSettings() names the invalid setting", () => {
   }
 });
 
-Deno.test("parseTopicSettings() parses retention limits, where 0 means unlimited", () => {
+Deno.test("parseTopicSettings() parses retention limits, where 0 is the lowest limit", () => {
   const { settings } = parseTopicSettings("retention_bytes=1000 retention_ms=0 rf=1");
   assert.deepEqual(settings, {
     "retention.bytes": "1000",
-    "retention.ms": null,
+    "retention.ms": "0",
     "replication.factor": "1",
   });
   // With Kafka's spelling, the value has Kafka's meaning.
-  assert.deepEqual(parseTopicSettings("retention.ms=0").settings, { "retention.ms": "1" });
-  assert.deepEqual(parseTopicSettings("retention_ms=-1").settings, { "retention.ms": null });
+  assert.deepEqual(parseTopicSettings("retention.ms=0").settings, { "retention.ms": "0" });
+  assert.deepEqual(parseTopicSettings("retention_ms=-1").settings, { "retention.ms": "0" });
 });

@@ -19,11 +19,11 @@ shows() {
 }
 
 nodes() {
-  shows Completed configs brokers --entity-default --alter --add-config log.roll.ms=7000000 &&
-    shows Completed configs brokers --entity-name 1 --alter --add-config log.roll.ms=8000000 &&
-    shows 'DYNAMIC_BROKER_CONFIG:log.roll.ms=8000000, DYNAMIC_DEFAULT_BROKER_CONFIG:log.roll.ms=7000000' configs brokers --describe &&
-    shows Completed configs brokers --entity-name 1 --alter --delete-config log.roll.ms &&
-    shows Completed configs brokers --entity-default --alter --delete-config log.roll.ms &&
+  shows Completed configs brokers --entity-default --alter --add-config transaction.max.timeout.ms=7000000 &&
+    shows Completed configs brokers --entity-name 1 --alter --add-config transaction.max.timeout.ms=8000000 &&
+    shows 'DYNAMIC_BROKER_CONFIG:transaction.max.timeout.ms=8000000, DYNAMIC_DEFAULT_BROKER_CONFIG:transaction.max.timeout.ms=7000000' configs brokers --describe &&
+    shows Completed configs brokers --entity-name 1 --alter --delete-config transaction.max.timeout.ms &&
+    shows Completed configs brokers --entity-default --alter --delete-config transaction.max.timeout.ms &&
     shows 'unsupported setting num.io.threads' configs brokers --entity-default --alter --add-config num.io.threads=9
 }
 

@@ -259,6 +259,7 @@ export class MemoryBroker implements Partial<Broker> {
       name,
       topicId,
       settings: settings as TopicDescription["settings"],
+      ownSettings: settings as TopicDescription["settings"],
       replicationFactor: Number(settings["replication.factor"] ?? 1),
       partitions: partitions.map((_, index) => ({
         index,
@@ -323,6 +324,8 @@ export class MemoryBroker implements Partial<Broker> {
       "replication.factor": "1",
       "fsync": "each",
       "segment.bytes": "1000000000",
+      "flush.messages": "1",
+      "flush.ms": "0",
       "max.message.bytes": "1000000",
       "min.insync.replicas": "1",
     };

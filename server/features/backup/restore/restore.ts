@@ -193,6 +193,8 @@ function snapshotFor(state: MetadataState, { incarnation, nodeId: id }: Identity
     table.clear();
   }
   for (const node of state.nodeSettings.keys()) if (node !== 0) state.nodeSettings.delete(node);
+  // ⛔ The old nodes no longer count, but what any of them retained must not be deleted.
+  state.startupSettings = { ...state.startupSettings, agreed: state.startupSettings.resolved };
   state.nodes.set(id, {
     id,
     incarnation,

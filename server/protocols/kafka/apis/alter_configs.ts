@@ -20,7 +20,7 @@ import { nodeOf, RESOURCE, unknownResource } from "./describe_configs.ts";
 /** Kafka's config operations. `append` and `subtract` add and remove elements of a list. */
 const OPERATION = { set: 0, delete: 1, append: 2, subtract: 3 } as const;
 
-/** Replication throttle settings. They cannot be set, but tools may delete them, as `--verify` does. */
+/** Replication throttle settings. They cannot be set, but tools may clear them, as `--verify` does. */
 const THROTTLE = /^((leader|follower)\.replication\.throttled\.|replica\.alter\.log\.dirs\.io\.)/;
 
 const CONFIG_CHANGE = {
@@ -125,7 +125,7 @@ function changedValue(
   settings: readonly DescribedSetting[],
 ): string | null {
   if (configOperation === OPERATION.delete || value === null) return null;
-  if (THROTTLE.test(name)) {
+  if (THROTTLE.test(name) && value !== "") {
     throw new KafkaError(
       "INVALID_CONFIG",
       `${name} is not supported: replication is throttled automatically, so reassign without a throttle`,
@@ -138,5 +138,5 @@ function changedValue(
   }
   const tokens = value.split(",");
   const others = current.synonyms[0]!.value.split(",").filter((token) => !tokens.includes(token));
-  return [...others, ...configOperation === OPERATION.append ? tokens : []].join() || null;
+  return [...others, ...configOperation === OPERATION.append ? tokens : []].filter(Boolean).join();
 }

@@ -1,0 +1,158 @@
+/**
+ * The settings that govern shared data, and therefore have one value in the whole cluster. No I/O.
+ *
+ * A dynamic value has precedence. Otherwise the value follows from the startup values that the nodes register:
+ *
+ * - ⛔ A setting that deletes data has the value that retains the most (`Setting.safest`). Any node can become a
+ *   partition leader or the backup planner, so one misconfigured node would otherwise delete for all.
+ * - Any other setting keeps its value until all nodes agree on a new one.
+ *
+ * @module
+ */
+
+import {
+  defaultTextOf,
+  defineSettings,
+  largerLimit,
+  milliseconds,
+  type Setting,
+  type SettingTable,
+  type SettingValues,
+  valueOf,
+} from "../common/mod.ts";
+import type { TopicInfo } from "./partition_info.ts";
+import { isInternal } from "./partition_name.ts";
+import type { MetadataState } from "./state.ts";
+import { TOPIC_SETTINGS } from "./topic_settings.ts";
+
+/** The node id that selects the cluster-wide dynamic settings. */
+export const ALL_NODES = 0;
+
+/** The cluster settings that are defaults for topics, keyed by the name of the topic setting. */
+export const TOPIC_DEFAULTS: SettingTable = Object.fromEntries(
+  Object.values<Setting>(TOPIC_SETTINGS).flatMap(({ clusterDefault, ...setting }) =>
+    clusterDefault === undefined ? [] : [[setting.name, {
+      ...setting,
+      name: clusterDefault,
+      scope: "cluster",
+      description: `The ${setting.name} of all topics without a value of their own.`,
+    }]]
+  ),
+);
+
+/** All cluster settings. */
+export const CLUSTER_SETTINGS = defineSettings("cluster", {
+  backupIntervalMs: {
+    name: "backup.interval.ms",
+    type: milliseconds(1000),
+    default: 60_000,
+    description: "Interval between backup cycles.",
+    kafka: null,
+  },
+  backupRetentionMs: {
+    name: "backup.retention.ms",
+    type: milliseconds(0),
+    default: 7 * 86_400_000,
+    description: "Time to retain data in the bucket after it is deleted from the cluster.",
+    safest: largerLimit,
+    kafka: null,
+  },
+  transactionalIdExpiryMs: {
+    name: "transactional.id.expiration.ms",
+    type: milliseconds(900_000, 2 ** 31 - 1),
+    default: 604_800_000,
+    description: "Time after which an idle transactional id expires.",
+    safest: largerLimit,
+    kafka: { default: "604800000" },
+  },
+  ...TOPIC_DEFAULTS,
+});
+
+/** The cluster's values that follow from the nodes' startup values. ⛔ Copy on write. */
+export interface StartupSettings {
+  /** The values that apply unless there is a dynamic one. */
+  readonly resolved: SettingValues;
+  /** The last values that all nodes had in common. */
+  readonly agreed: SettingValues;
+}
+
+/** A cluster setting whose value differs from the startup value of some nodes. `undefined` stands for "not set". */
+export interface SettingConflict {
+  readonly name: string;
+  readonly value: string | undefined;
+  /** Whether a dynamic value overrides the startup values. */
+  readonly isDynamic: boolean;
+  readonly nodes: readonly { readonly id: number; readonly value: string | undefined }[];
+}
+
+type State = Pick<MetadataState, "expectedNodes" | "nodes" | "nodeSettings" | "startupSettings">;
+
+/** Returns the cluster-wide values in effect. */
+export function clusterSettingsOf({ nodeSettings, startupSettings }: State): SettingValues {
+  return { ...startupSettings.resolved, ...nodeSettings.get(ALL_NODES) };
+}
+
+/** Returns the startup settings after a change to the nodes. */
+export function resolveStartupSettings(state: State): StartupSettings {
+  const resolved: Record<string, string> = {}, agreed: Record<string, string> = {};
+  for (const setting of Object.values<Setting>(CLUSTER_SETTINGS)) {
+    const { name, safest } = setting, byDefault = defaultTextOf(setting);
+    const given = Array.from(state.nodes.values(), ({ settings }) => settings?.[name]);
+    const values = given.map((value) => value ?? byDefault);
+    const last = state.startupSettings.agreed[name];
+    // ⛔ To retain less than was agreed, every node must say so. A forgotten flag is not enough, and neither is the
+    // first node of a restored cluster.
+    const isComplete = given.length >= Math.max(1, state.expectedNodes) &&
+      !given.includes(undefined);
+    const candidates = isComplete ? values : [...values, last ?? byDefault];
+    const wanted = safest ? candidates.reduce((a, b) => safest(a!, b!)) : values[0];
+    const isAgreed = values.every((value) => value === wanted);
+    const value = isAgreed ? given[0] : safest ? wanted : last;
+    const nowAgreed = isAgreed ? value : last;
+    if (value !== undefined) resolved[name] = value;
+    if (nowAgreed !== undefined) agreed[name] = nowAgreed;
+  }
+  return { resolved, agreed };
+}
+
+/** Returns the settings in which a node's startup value is not in effect. */
+export function settingConflictsOf(state: State): SettingConflict[] {
+  const values = clusterSettingsOf(state);
+  return Object.values<Setting>(CLUSTER_SETTINGS).flatMap((setting) => {
+    const { name } = setting, byDefault = defaultTextOf(setting), value = values[name] ?? byDefault;
+    const isDynamic = state.nodeSettings.get(ALL_NODES)?.[name] !== undefined;
+    const nodes = Array.from(
+      state.nodes.values(),
+      ({ id, settings }) => ({ id, value: settings?.[name] }),
+    )
+      .filter((node) => (node.value ?? (isDynamic ? value : byDefault)) !== value);
+    return nodes.length === 0 ? [] : [{ name, value, isDynamic, nodes }];
+  });
+}
+
+/** Returns the topic defaults among the values of cluster settings, keyed by the name of the topic setting. */
+export function topicDefaultsIn(values: SettingValues): SettingValues {
+  return Object.fromEntries(
+    Object.entries(TOPIC_DEFAULTS).flatMap(([ofTopic, { name }]) =>
+      values[name] === undefined ? [] : [[ofTopic, values[name]]]
+    ),
+  );
+}
+
+/** Returns the topic defaults in effect. */
+export function topicDefaultsOf(state: State): SettingValues {
+  return topicDefaultsIn(clusterSettingsOf(state));
+}
+
+type Topic = Pick<TopicInfo, "name" | "ownSettings">;
+
+/** Whether the topic defaults apply. ⛔ They must not delete committed offsets or dead letters. */
+export function inheritsDefaults({ name, ownSettings }: Topic): boolean {
+  return !isInternal(name) && !valueOf(TOPIC_SETTINGS.acceptsDeadLetters, ownSettings);
+}
+
+/** Returns the settings in effect for a topic, given the result of {@link topicDefaultsOf}. */
+export function effectiveSettingsOf(topic: Topic, defaults: SettingValues): SettingValues {
+  const inherits = Object.keys(defaults).length > 0 && inheritsDefaults(topic);
+  return inherits ? { ...defaults, ...topic.ownSettings } : topic.ownSettings;
+}
