@@ -91,7 +91,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
   "kafka-hostile": kafkaPart(["hostile"]),
   "kafka-franz-go": kafkaPart(["franz-go"]),
   "kafka-librdkafka": kafkaPart(["librdkafka"]),
-  "kafka-tools": kafkaPart(["configs", "workers", "streams", "perf", "zones-6"]),
+  "kafka-tools": kafkaPart(["configs", "defaults", "workers", "streams", "perf", "zones-6"]),
   "only-deno": {
     summary: "the tests on a host without the native shim or any other program",
     prepare: hideOtherPrograms,

@@ -26,7 +26,7 @@ import {
   withStatus,
 } from "../../runner/results.ts";
 import { judge, parseResult, type SuiteName, SUITES } from "./results.ts";
-import { type Server, withOpenNode, withSecuredCluster, withZones } from "./servers.ts";
+import { type Server, withBackup, withOpenNode, withSecuredCluster, withZones } from "./servers.ts";
 
 /** The script of each suite, and the tests that it runs by default. */
 const SCRIPTS: Readonly<Record<SuiteName, readonly string[]>> = {
@@ -34,6 +34,7 @@ const SCRIPTS: Readonly<Record<SuiteName, readonly string[]>> = {
   clients: ["clients.sh"],
   compacted: ["compacted.sh"],
   configs: ["configs.sh"],
+  defaults: ["defaults.sh"],
   hostile: ["hostile.sh"],
   logins: ["logins.sh"],
   transactions: ["transactions.sh"],
@@ -48,6 +49,7 @@ const SCRIPTS: Readonly<Record<SuiteName, readonly string[]>> = {
 const NO_SERVER: Server = { address: "-", environment: {}, isRunning: () => true };
 /** Suites that need something other than a single node without authentication. */
 const SERVERS: Readonly<Partial<Record<SuiteName, typeof withOpenNode>>> = {
+  defaults: withBackup,
   hostile: (_, use) => use(NO_SERVER),
   logins: withSecuredCluster,
   "zones-3": (options, use) => withZones({ ...options, nodes: 3 }, use),
@@ -163,7 +165,7 @@ for (const suite of suites) {
   const missing = whyNotInstalled("bash", ...suite === "logins" ? ["openssl"] : []);
   if (missing !== null) record(suite, { name: suite, status: "skipped", why: missing });
   else if (values.server === undefined) await runWithServer(run);
-  else if (suite === "hostile") {
+  else if (suite === "hostile" || suite === "defaults") {
     record(suite, { name: suite, status: "skipped", why: "needs its own nodes" });
   } else await runSuite(run, { address: values.server, environment: {} });
 }

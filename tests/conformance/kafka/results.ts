@@ -13,6 +13,7 @@ export const SUITES = [
   "clients",
   "compacted",
   "configs",
+  "defaults",
   "hostile",
   "logins",
   "transactions",

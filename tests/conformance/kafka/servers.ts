@@ -4,6 +4,7 @@
  * @module
  */
 
+import { allSettings } from "../../../cli/all_settings.ts";
 import { readOwnerToken, readPem } from "../../../cli/common/mod.ts";
 import { findFreePorts, LocalCluster, LocalNode } from "../../../tools/local/mod.ts";
 import { WalrusClient } from "../../../client/mod.ts";
@@ -49,6 +50,8 @@ export interface ServerOptions {
   readonly onLine: (line: string) => void;
   /** Partition count of auto-created topics. 0 disables auto-creation. */
   readonly partitions: number;
+  /** Further environment variables of the nodes. */
+  readonly environment?: Readonly<Record<string, string>>;
 }
 
 /** Calls `use` with a single node without authentication. */
@@ -77,6 +80,27 @@ export async function withOpenNode<T>(
     } finally {
       await node.stop({ timeoutMs: STOP_TIMEOUT_MS });
     }
+  });
+}
+
+/** Calls `use` with a single node that has a bucket, and with the variables that `defaults.sh` needs. */
+export function withBackup<T>(
+  options: ServerOptions,
+  use: (server: Server) => Promise<T>,
+): Promise<T> {
+  return inFolder((folder) => {
+    const environment = { WALRUS_BUCKET: `file://${folder}`, WALRUS_BACKUP_INTERVAL_MS: "1s" };
+    const declared = allSettings().map(({ kafka, name, scope }) => [scope, name, kafka?.default]);
+    return withOpenNode({ ...options, environment }, (server) =>
+      use({
+        ...server,
+        environment: {
+          BUCKET: environment.WALRUS_BUCKET,
+          DECLARED: JSON.stringify(declared),
+          DENO: Deno.execPath(),
+          KAFKA_PORTS: findFreePorts(2).join(" "),
+        },
+      }));
   });
 }
 
@@ -156,8 +180,9 @@ export async function withZones<T>(
   });
 }
 
-function settingsOf({ partitions }: ServerOptions): Record<string, string> {
+function settingsOf({ environment, partitions }: ServerOptions): Record<string, string> {
   return {
+    ...environment,
     ...LONG_FAILURE_TIMEOUT,
     WALRUS_AUTO_CREATE_TOPICS_ENABLE: `${partitions > 0}`,
     WALRUS_NUM_PARTITIONS: `${partitions || 1}`,
