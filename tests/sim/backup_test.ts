@@ -508,6 +508,8 @@ Deno.test("Sweep: rewrites a busy partition only after it stops sealing segments
     return until(() => names("sweeps/").at(-1) !== last);
   };
   await swept();
+  // A sweep can start one cycle late, and the seal must be less than one interval before it.
+  await cluster.clock.runFor(2 * EVERY_MS);
   await write(4);
   for (let left = 3; left > 0; left--) {
     await write(1, { key: "k".repeat(40) });

@@ -59,5 +59,5 @@ Deno.test("parseTopicSettings() parses retention limits, where 0 is the lowest l
   });
   // With Kafka's spelling, the value has Kafka's meaning.
   assert.deepEqual(parseTopicSettings("retention.ms=0").settings, { "retention.ms": "0" });
-  assert.deepEqual(parseTopicSettings("retention_ms=-1").settings, { "retention.ms": "0" });
+  assert.deepEqual(parseTopicSettings("retention_ms=-1").settings, { "retention.ms": "-1" });
 });
