@@ -32,7 +32,9 @@ export interface BatchAttempt {
   readonly bytes: Uint8Array;
 }
 
-type PendingBatch = BatchAttempt & PromiseWithResolvers<number> & { readonly queuedMs: number };
+type PendingBatch = BatchAttempt & Omit<PromiseWithResolvers<number>, "promise"> & {
+  readonly queuedMs: number;
+};
 type Result = { offset: number } | { error: Problem };
 
 /** The batches for one topic and leader. */
@@ -55,10 +57,12 @@ export class BatchSender {
   send(attempt: BatchAttempt): Promise<number> {
     const key = `${attempt.topic} ${attempt.leader}`, queuedMs = this.#deps.clock.nowMs();
     const queue = this.#queues.get(key) ?? { key, waiting: [], inFlight: 0 };
-    const batch = { ...attempt, ...Promise.withResolvers<number>(), queuedMs };
     this.#queues.set(key, queue);
-    if (queue.waiting.push(batch) === 1) queueMicrotask(() => this.#drain(queue));
-    return batch.promise;
+    // Node 20 has no `Promise.withResolvers`.
+    return new Promise((resolve, reject) => {
+      const count = queue.waiting.push({ ...attempt, resolve, reject, queuedMs });
+      if (count === 1) queueMicrotask(() => this.#drain(queue));
+    });
   }
 
   /** Spreads the waiting batches over the free requests. */

@@ -76,7 +76,7 @@ const LIMITS: Readonly<Record<string, string | number>> = {
   "Pending password checks per host": "server/auth/password_checks.ts WAITING_MAX",
   "Member metadata per classic group": "server/features/groups/classic_group.ts METADATA_BYTES_MAX",
   "Assignments per classic group": "server/features/groups/group.ts GROUP_BYTES_MAX",
-  "Characters in a group or member id": "server/features/groups/coordinator.ts NAME_CHARS_MAX",
+  "Characters in a group or member id": "server/features/groups/group_names.ts NAME_CHARS_MAX",
   "Characters in a subscription pattern":
     "server/features/groups/topic_catalog.ts PATTERN_SIZE_MAX",
   "Characters in the metadata of an offset commit":

@@ -53,6 +53,7 @@ import {
   type SaveCallback,
 } from "./group.ts";
 import { errorOf, GroupError, groupNotFound } from "./group_error.ts";
+import { validateNames } from "./group_names.ts";
 import { type GroupCharge, GroupQuotas } from "./group_quotas.ts";
 import {
   type MembersReport,
@@ -66,11 +67,6 @@ import { SkippedRecords } from "./skipped_records.ts";
 import { TopicCatalog, type TopicSource } from "./topic_catalog.ts";
 import type { NodeContext } from "../contract/mod.ts";
 
-/**
- * Maximum length of a group, member, topic or protocol name, in characters. ⛔ A record with a name above 64 KiB can't
- * be decoded. It would make the offsets topic unreadable, and all groups and committed offsets would be lost.
- */
-export const NAME_CHARS_MAX = 1000;
 /** An empty group expires after seven days, as in Kafka. */
 const IDLE_EXPIRY_MS = 7 * 24 * 3600 * 1000;
 const EXPIRY_CHECK_MS = 3600 * 1000;
@@ -775,14 +771,6 @@ export class GroupCoordinator {
 /** Whether the identity is {@link NON_MEMBER}. Any negative generation qualifies. */
 export function isNonMember({ generation, instanceId, memberId }: MemberOfGeneration): boolean {
   return generation < 0 && memberId === "" && instanceId === null;
-}
-
-/** Validates the length of the group id and of other client-supplied names. @throws {GroupError} */
-function validateNames(groupId: string, others: readonly string[] = []): void {
-  const tooLong = [groupId, ...others].find(({ length }) => length > NAME_CHARS_MAX);
-  if (tooLong === undefined && groupId !== "") return;
-  const text = `invalid id or name length ${tooLong?.length ?? 0}: expected 1 to ${NAME_CHARS_MAX}`;
-  throw new GroupError("invalidGroup", text);
 }
 
 /** Returns the group if it is of the requested kind. @throws {GroupError} */

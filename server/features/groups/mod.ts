@@ -18,3 +18,4 @@ export * from "./group_error.ts";
 export * from "./member_report.ts";
 export { compilePattern } from "./topic_catalog.ts";
 export type { OffsetToCommit } from "./offset_commits.ts";
+export { NAME_CHARS_MAX } from "./group_names.ts";

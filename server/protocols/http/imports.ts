@@ -7,6 +7,7 @@
 import { z } from "@hono/zod-openapi";
 import { INT32_MAX } from "../../../world/mod.ts";
 import { parseSettings } from "../../common/mod.ts";
+import { NAME_CHARS_MAX } from "../../features/groups/mod.ts";
 import { TOPIC_QUEUES_MAX, TOPIC_SETTINGS } from "../../metadata/mod.ts";
 import { BINARY_CONTENT, jsonOf, noContent, type Route, route } from "./routes.ts";
 import { count, integer, only, PARTITION_MAX } from "./schemas.ts";
@@ -22,8 +23,7 @@ const RecordsQuery = z.object({
   offset: integer(0, Number.MAX_SAFE_INTEGER).describe("Offset of the first record"),
 });
 
-/** A group or queue name, with the limit of Kafka's protocol. */
-const name = z.string().max(32_767);
+const name = z.string().max(NAME_CHARS_MAX);
 const owner = z.string().max(255).describe("The user whose quota it counts against");
 const ImportedConsumers = only({
   partition: count.max(PARTITION_MAX),

@@ -161,12 +161,12 @@ class Poll {
 
   /** Reads partitions as they become ready, until the poll is complete or the wait ends. */
   async #readDuring(wait: DataWait): Promise<void> {
-    const { scheduler } = this.#call.session.client.budgets;
+    const { budgets: { scheduler }, guard } = this.#call.session.client;
     let hasEnded = false, steps = 0;
-    wait.done.then(() => {
+    guard.detach(wait.done.then(() => {
       hasEnded = true;
       this.#wake();
-    });
+    }));
     while (!this.#isComplete) {
       let index = this.#readiness.indexOf("readable");
       if (index < 0 && this.#served.size > 0) return this.#complete();
@@ -199,8 +199,9 @@ class Poll {
       if (!this.#unavailable.has(partition)) this.#slow = partition;
       resolve(this.#complete());
     });
-    this.#read(partition, offset).catch((error) => this.#handleError(error, { offset, partition }))
-      .then(resolve, reject);
+    const reading = this.#read(partition, offset)
+      .catch((error) => this.#handleError(error, { offset, partition }));
+    this.#call.session.client.guard.detach(reading.then(resolve, reject));
     await promise.finally(() => timer?.cancel());
     if (this.#served.has(partition)) this.#readiness[index] = "idle";
     this.#memory.responses.shrink(this.#lengthBytes);
