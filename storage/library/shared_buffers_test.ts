@@ -44,3 +44,15 @@ Deno.test("Walrus.readFrom() returns unchanged entries even if the caller overwr
   }
   await walrus.close();
 });
+
+Deno.test("Walrus.batchAppendForTopic() leaves nothing of a rejected batch for the next one", async () => {
+  const walrus = await openWalrusOn(newDrive());
+  await assert.rejects(walrus.batchAppendForTopic("other", ["rejected", "\ud800"]));
+  await Promise.all(TEXTS.map((text) => walrus.appendForTopic("topic", text)));
+  for (const checkpoint of [false, true]) {
+    const entries = await walrus.batchReadForTopic("topic", { checkpoint });
+    assert.deepEqual(entries.map((entry) => new TextDecoder().decode(entry)), TEXTS);
+    giveAway(entries[0]!.fill(0));
+  }
+  await walrus.close();
+});

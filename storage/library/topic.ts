@@ -75,7 +75,7 @@ export class Topic {
   /** Bytes consumed since the last trim attempt. */
   #readBytes = 0;
   #trimming: Promise<void> | null = null;
-  #nextAppend = Promise.withResolvers<void>();
+  #nextAppend: PromiseWithResolvers<void> | null = null;
 
   constructor(log: Log, host: TopicHost) {
     this.log = log;
@@ -85,7 +85,7 @@ export class Topic {
 
   /** Resolves on the next acknowledged append, or when {@link wake} is called. */
   get grown(): Promise<void> {
-    return this.#nextAppend.promise;
+    return (this.#nextAppend ??= Promise.withResolvers()).promise;
   }
 
   /** Resolves with the offset of the next entry to read. */
@@ -95,27 +95,38 @@ export class Topic {
     return this.#readOffset;
   }
 
-  /** Appends a batch, and resolves with the offset of its first entry. */
-  async append(batch: RecordBatch): Promise<number> {
+  /** Appends a batch, and resolves with the offset of its first entry. `onFailed` saves the caller a promise. */
+  append(batch: RecordBatch, onFailed: (error: unknown) => Promise<never>): Promise<number> {
     this.#undoRejected();
     const { endOffset } = this.log;
     const { entryCount } = batch;
-    await this.log.append(batch);
-    this.#readableEndOffset = Math.max(this.#readableEndOffset, endOffset + entryCount);
-    this.wake();
-    return endOffset;
+    return this.log.append(batch).then(() => {
+      this.#readableEndOffset = Math.max(this.#readableEndOffset, endOffset + entryCount);
+      this.wake();
+      return endOffset;
+    }, onFailed);
   }
 
-  /** Reads acknowledged entries from `offset`, up to `maxBytes`. Returns at least one if any exists, but maybe not all. */
-  async readFrom(offset: number, maxBytes: number): Promise<TopicEntry[]> {
+  /**
+   * Reads acknowledged entries from `offset`, up to `maxBytes`. Returns at least one if any exists, but maybe not all.
+   * Each has its own buffer, unless `sharesBuffer` is set.
+   */
+  async readFrom(
+    offset: number,
+    maxBytes: number,
+    { sharesBuffer = false } = {},
+  ): Promise<TopicEntry[]> {
     if (!(maxBytes >= 0)) {
       throw new RangeError(`Invalid maxBytes ${maxBytes}: expected a non-negative number.`);
     }
     const entries: TopicEntry[] = [];
     if (offset >= this.#readableEndOffset) return entries;
-    const reader = new RecordReader((await this.log.readFromOffset(offset, { maxBytes })).bytes);
+    const { bytes } = await this.log.readFromOffset(offset, { maxBytes });
+    const reader = new RecordReader(sharesBuffer ? bytes.slice() : bytes);
     while (offset < this.#readableEndOffset && reader.next()) {
-      if (!reader.isControl) entries.push({ offset: offset++, payload: reader.payload().slice() });
+      if (reader.isControl) continue;
+      const payload = reader.payload();
+      entries.push({ offset: offset++, payload: sharesBuffer ? payload : payload.slice() });
     }
     return entries;
   }
@@ -140,8 +151,8 @@ export class Topic {
 
   /** Wakes all callers that are waiting for {@link grown}. */
   wake(): void {
-    this.#nextAppend.resolve();
-    this.#nextAppend = Promise.withResolvers();
+    this.#nextAppend?.resolve();
+    this.#nextAppend = null;
   }
 
   /**
@@ -160,7 +171,7 @@ export class Topic {
       from = await this.next();
       entries = maxBytes === null
         ? await this.#readOne(from, checkpoint)
-        : await this.readFrom(from, maxBytes);
+        : await this.readFrom(from, maxBytes, { sharesBuffer: true });
       // A rejected update may have rolled back the position while this read was waiting for the disk.
       this.#undoRejected();
     } while (this.#readOffset !== from);

@@ -21,6 +21,8 @@ import { logNameOf, Topic, type TopicEntry, type TopicHost, topicNameOf } from "
 
 /** The default `maxBytes` of `batchReadForTopic` and `readFrom`. */
 const READ_BYTES = 1 << 20;
+/** Maximum size of the append buffer that is retained, in bytes. */
+const REUSED_BATCH_BYTES_MAX = 4 * 1024 * 1024;
 /** Number of bytes consumed from a topic between trims. */
 const TRIM_EVERY_BYTES = 4 << 20;
 /** Space reserved for read position updates, so that reads can still free space on a full disk. */
@@ -74,6 +76,8 @@ export class Walrus implements AsyncDisposable {
   readonly #store: LogStore;
   readonly #host: TopicHost;
   readonly #topics = new Map<string, Topic>();
+  /** Encodes all appends, because the log copies a batch at once. */
+  #batch = new RecordBatchBuilder();
   #closing: Promise<void> | null = null;
 
   private constructor(disk: Disk, store: LogStore, host: TopicHost) {
@@ -202,25 +206,34 @@ export class Walrus implements AsyncDisposable {
    * assert.equal(walrus.topicEntryCount("log"), 3);
    * ```
    */
-  async batchAppendForTopic(
+  batchAppendForTopic(
     topic: string,
     payloads: readonly (Uint8Array | string)[],
   ): Promise<number> {
-    // A string is iterable too, and each of its characters would become an entry.
-    if (!Array.isArray(payloads)) throw new TypeError("The payloads of a batch must be an array.");
-    const batch = new RecordBatchBuilder();
-    for (const payload of payloads) batch.add(payloadBytes(payload));
+    const batch = this.#batch;
     try {
-      // Look up the topic only after validation, so that an invalid append does not create it.
-      return await this.#topic(topic).append(batch);
-    } catch (error) {
-      // ⛔ Trim all topics. Otherwise consumed data below each topic's trim threshold could keep the disk full.
-      if (error instanceof DiskFullError) {
-        await Promise.all([...this.#topics.values()].map((other) => other.trim()));
+      // A string is iterable too, and each of its characters would become an entry.
+      if (!Array.isArray(payloads)) {
+        throw new TypeError("The payloads of a batch must be an array.");
       }
-      throw error;
+      for (const payload of payloads) batch.add(payloadBytes(payload));
+      // Look up the topic only after validation, so that an invalid append does not create it.
+      return this.#topic(topic).append(batch, this.#onAppendFailed);
+    } catch (error) {
+      return this.#onAppendFailed(error);
+    } finally {
+      if (batch.capacityBytes > REUSED_BATCH_BYTES_MAX) this.#batch = new RecordBatchBuilder();
+      else batch.clear();
     }
   }
+
+  readonly #onAppendFailed = async (error: unknown): Promise<never> => {
+    // ⛔ Trim all topics. Otherwise consumed data below each topic's trim threshold could keep the disk full.
+    if (error instanceof DiskFullError) {
+      await Promise.all([...this.#topics.values()].map((other) => other.trim()));
+    }
+    throw error;
+  };
 
   /**
    * Returns the next entry of the topic, or `null` if there is none yet.
@@ -252,7 +265,8 @@ export class Walrus implements AsyncDisposable {
 
   /**
    * Returns the next entries of the topic, in order. Returns at least one if any exists, even if it exceeds `maxBytes`.
-   * It may return fewer entries than would fit, so call it until the result is empty.
+   * It may return fewer entries than would fit, so call it until the result is empty. The entries of one result are
+   * views of one buffer, so copy an entry to retain or transfer it alone.
    *
    * @param topic The topic name.
    * @param options `maxBytes`: maximum total size, counting 4 extra bytes per entry (default 1 MiB).
