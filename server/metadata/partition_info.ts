@@ -52,6 +52,11 @@ export interface SegmentInfo {
   sealedMs: number;
   /** Version of `replicas`, incremented on each change. */
   replicaChanges: number;
+  /**
+   * Set if the segment was fully replicated when the replication factor was raised, and has lost no replica since.
+   * Copies of such a segment are throttled like moves.
+   */
+  isFactorRaised?: true;
   /** Largest message timestamp, in Unix milliseconds. −1 if there is none, it is unknown, or the segment is open. */
   timestampMsMax: number;
   /** Set only if this entry is a folded range. See `folds.ts`. */

@@ -1,7 +1,7 @@
 /**
  * Applies `reassignTopic`, which changes a topic's replication factor or replica assignments. No I/O.
  *
- * ⛔ The command changes only the target, never a segment. Every quorum is a majority of one segment's own replica set.
+ * ⛔ The command changes only the target, never a replica set. Every quorum is a majority of one segment's replicas.
  * If the replica set of an open segment changed, a recovery could miss acknowledged messages:
  *
  * 1. Node 1 is the only replica, and acknowledges a message.
@@ -15,6 +15,7 @@
 
 import type { CommandOf } from "./command.ts";
 import type { Change } from "./outcome.ts";
+import type { TopicInfo } from "./partition_info.ts";
 import type { MetadataState } from "./state.ts";
 
 /** Applies `reassignTopic`. Returns the rejection reason, or `null` on success. */
@@ -37,6 +38,7 @@ export function applyReassignment(
     }
   }
   const isOtherFactor = replicationFactor !== topic.replicationFactor;
+  if (replicationFactor > topic.replicationFactor) markFactorRaised(topic);
   topic.replicationFactor = replicationFactor;
   topic.reassignments++;
   if (isOtherFactor) { for (const partition of topic.partitions) delete partition.assigned; }
@@ -53,4 +55,25 @@ export function applyReassignment(
   }
   changes.push({ kind: "reassignment" });
   return null;
+}
+
+/** Marks the fully replicated segments. Call it before the factor changes. */
+function markFactorRaised({ partitions, replicationFactor }: TopicInfo): void {
+  for (const { segments } of partitions) {
+    for (const segment of segments) {
+      if (segment.replicas.length >= replicationFactor) segment.isFactorRaised = true;
+    }
+  }
+}
+
+/** Returns the partitions that were assigned to a removed node to automatic placement. */
+export function clearAssignmentsTo(state: MetadataState, node: number, changes: Change[]): void {
+  const affected = [
+    ...state.partitions.values().filter(({ assigned }) => assigned?.includes(node)),
+  ];
+  for (const partition of affected) {
+    delete partition.assigned;
+    changes.push({ kind: "partition", partition: partition.name, segment: null });
+  }
+  if (affected.length > 0) changes.push({ kind: "reassignment" });
 }

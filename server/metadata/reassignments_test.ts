@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { creation, sealing } from "../../tests/helpers/metadata/mod.ts";
+import { creation, registration, sealing } from "../../tests/helpers/metadata/mod.ts";
 import { type CommandOf, decodeCommand, encodeCommand } from "./command.ts";
 import { decodeSnapshot, encodeSnapshot } from "./snapshot.ts";
 import { MetadataState } from "./state.ts";
@@ -67,4 +67,27 @@ Deno.test("addPartitions ignores an assignment for an earlier replication factor
     [],
   );
   assert.equal(topic.partitions[2]!.assigned, undefined);
+});
+
+Deno.test("removeNode clears only the assignments that name the node", () => {
+  const { reassign, state, topic } = setUp();
+  for (const id of [1, 2, 3]) state.apply(registration(id), []);
+  const assignments = [{ index: 0, nodes: [3, 1] }, { index: 1, nodes: [2, 1] }];
+  assert.ok(reassign({ replicationFactor: 2, assignments }));
+  for (const kind of ["drainNode", "removeNode"] as const) {
+    assert.ok(state.apply({ kind, id: 3 }, []).ok);
+  }
+  assert.deepEqual(topic.partitions.map(({ assigned }) => assigned), [undefined, [2, 1]]);
+});
+
+Deno.test("A raised factor marks only fully replicated segments, and snapshots retain the mark", () => {
+  const { reassign, state, topic } = setUp();
+  topic.replicationFactor = 2;
+  topic.partitions[0]!.segments[0]!.replicas = state.shared([1, 2]);
+  assert.ok(reassign({ replicationFactor: 3 }));
+  const { segments } = decodeSnapshot(encodeSnapshot(state)).topics.get("t")!.partitions[0]!;
+  assert.deepEqual(segments.map((each) => [each.count, each.isFactorRaised]), [[5, true], [
+    null,
+    undefined,
+  ]]);
 });

@@ -149,7 +149,7 @@ function replace(
     );
   }
   // C9. The merged segment keeps the lowest number.
-  const { isTruncatedByRestore: _, stateBytes: _removed, ...first } = old[0]!;
+  const { isFactorRaised, isTruncatedByRestore: _, stateBytes: _removed, ...first } = old[0]!;
   const mayHaveLost = old.some((segment) => segment.mayHaveLost);
   segments.splice(at, old.length, {
     ...first,
@@ -166,6 +166,7 @@ function replace(
     // ⛔ Increment the counter, so that a repair of the old log is rejected. Its target node doesn't have the new log.
     replicaChanges: first.replicaChanges + 1,
     timestampMsMax: command.timestampMsMax,
+    ...isFactorRaised && liveReplicas.length >= first.replicas.length && { isFactorRaised },
     ...mayHaveLost && !old.some(isLossy) && { isTruncatedByRestore: true },
   });
   return null;

@@ -60,6 +60,7 @@ import type { UserInfo } from "./users.ts";
 const STATE_OPEN = 0;
 const STATE_SEALING = 1;
 const STATE_SEALED = 2;
+const FACTOR_RAISED_BIT = 4;
 const TRUNCATED_BY_RESTORE = 2;
 /** Bytes to process between yields, about 130 partitions. */
 const STEP_BYTES = 16 * 1024;
@@ -295,7 +296,7 @@ function writePartition(writer: ByteWriter, partition: PartitionInfo, epochs: Di
  * | 4, 4 | number, generation |
  * | 4, 4 | leader, dictionary index of its node epoch |
  * | 4 + 4 n | replica ids |
- * | 1 | 0 open, 1 sealing, 2 sealed |
+ * | 1 | 0 open, 1 sealing, 2 sealed; plus 4 if `isFactorRaised` |
  * | 8, 8, 8 | message count, sealed length, payload bytes |
  * | 1 | possible data loss: 0 no, 1 yes, 2 only truncated by a restore |
  * | 8 | seal time |
@@ -310,7 +311,8 @@ function writeSegment(writer: ByteWriter, segment: SegmentInfo, epochs: Dictiona
   writer.u32(segment.number).u32(segment.generation).u32(segment.leader);
   writer.u32(indexIn(epochs, segment.leaderNodeEpoch));
   nodeIds.write(writer, segment.replicas);
-  writer.u8(stateByte(segment)).u64(segment.count ?? 0).u64(segment.length ?? 0);
+  writer.u8(stateByte(segment) | (segment.isFactorRaised ? FACTOR_RAISED_BIT : 0));
+  writer.u64(segment.count ?? 0).u64(segment.length ?? 0);
   writer.u64(segment.bytes ?? 0).u8(
     segment.isTruncatedByRestore ? TRUNCATED_BY_RESTORE : Number(segment.mayHaveLost),
   );
@@ -425,7 +427,7 @@ function readSegment(
   const leader = reader.u32();
   const leaderNodeEpoch = dictionaryAt(epochs, reader.u32());
   const replicas = metadata.shared(nodeIds.read(reader));
-  const state = reader.u8();
+  const flags = reader.u8(), state = flags & ~FACTOR_RAISED_BIT;
   const count = reader.u64();
   const length = reader.u64();
   const bytes = reader.u64();
@@ -454,6 +456,7 @@ function readSegment(
     timestampMsMax,
   };
   // Assigned separately, because a spread would allocate space for these rare fields in every segment.
+  if (flags & FACTOR_RAISED_BIT) segment.isFactorRaised = true;
   if (loss === TRUNCATED_BY_RESTORE) segment.isTruncatedByRestore = true;
   if (reader.bool()) segment.stateBytes = reader.u64();
   return reader.bool() ? { ...segment, manifest: MANIFEST.read(reader) } : segment;

@@ -40,7 +40,7 @@ import {
   type TopicInfo,
 } from "./partition_info.ts";
 import { isInternal, partitionName, topicOfPartition } from "./partition_name.ts";
-import { applyReassignment } from "./reassignments.ts";
+import { applyReassignment, clearAssignmentsTo } from "./reassignments.ts";
 import { applyRewrite, isPassed, NEVER_COMPACTED } from "./rewrites.ts";
 import { isMostlyState } from "./queue_state_bytes.ts";
 import { applyRotation, FIRST_SECRET, type SecretState } from "./secret_state.ts";
@@ -557,6 +557,7 @@ export class MetadataState {
         return `node ${id} still has a replica of segment ${held.number} of ${partition.name}`;
       }
     }
+    clearAssignmentsTo(this, id, changes);
     this.removed.add(node.incarnation);
     this.secret = { ...this.secret, isDue: true };
     this.nodes.delete(id);
@@ -591,6 +592,7 @@ export class MetadataState {
         return `node ${node} holds the only replica of segment ${segment.number} of ${partition}`;
       }
       segment.replicas = this.shared(segment.replicas.filter((id) => id !== node));
+      delete segment.isFactorRaised;
     }
     segment.replicaChanges++;
     changes.push({ kind: "partition", partition, segment: segment.number });

@@ -137,6 +137,7 @@ function offload(partition: PartitionInfo, segment: SegmentInfo, prefix: string)
   if (segment.stored !== prefix || localRetentionOf(partition.topic) === null) return false;
   if (isOffloaded(segment) || isPinned(partition, segment)) return false;
   segment.replicas = NO_REPLICAS;
+  delete segment.isFactorRaised;
   // ⛔ A repair in progress must not add or drop a replica, because it relies on the replicas that are being deleted.
   segment.replicaChanges++;
   return true;

@@ -64,17 +64,13 @@ export function hasLastReplica(
   return lost > 0 && replicas.length - lost <= 1;
 }
 
-/**
- * Whether the segment lacks replicas only because the replication factor was raised. Metadata does not store the
- * previous factor, so this is assumed if the topic was ever reassigned and no replica is lost or draining.
- */
+/** Whether the segment lacks replicas only because the replication factor was raised. */
 export function isBelowRaisedFactor(
   state: MetadataState,
   { partition: { topic }, segment }: { partition: PartitionInfo; segment: SegmentInfo },
   view: LossView,
 ): boolean {
-  const { length } = segment.replicas;
-  return topic.reassignments > 0 && length > 0 && length < topic.replicationFactor &&
+  return segment.isFactorRaised === true && segment.replicas.length < topic.replicationFactor &&
     segment.replicas.every((id) => isStaying(state, id, view));
 }
 

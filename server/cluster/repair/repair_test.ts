@@ -446,6 +446,25 @@ function raiseFactor(state: MetadataState, replicationFactor: number): void {
 
 const copyGb: RepairLink["copySlice"] = () => Promise.resolve({ position: LENGTH, bytes: GB });
 
+Deno.test("Repair replaces a removed replica while moves are paused, even after a raised factor", async () => {
+  const clock = new SimClock(), { state, heldBy } = withSegments("aaaa", [[1, 2], [1, 2]]);
+  raiseFactor(state, 3);
+  // The first segment reaches the new factor, and then loses that replica.
+  for (const [expectedChanges, kind] of (["addReplica", "dropReplica"] as const).entries()) {
+    assert.ok(state.apply({ kind, partition: "t", segment: 1, node: 3, expectedChanges }, []).ok);
+  }
+  state.apply({ kind: "drainNode", id: 3 }, []);
+  state.apply({ kind: "removeNode", id: 3 }, []);
+  const repair = repairAt(clock, state, {
+    lost: [],
+    copySlice: copyGb,
+    moveBytesPerSecond: () => 0,
+  });
+  await clock.runFor(5 * LOOK_MS);
+  assert.equal(heldBy(4), 1, "only the copy for the raised factor waits");
+  repair.stop();
+});
+
 Deno.test("Repair leaves free space on the target, reports why it waits, and resumes later", async () => {
   for (const [lost, copies] of [[[3], 3], [[2, 3], 6]] as const) {
     const clock = new SimClock(), reasons = new Set<unknown>();

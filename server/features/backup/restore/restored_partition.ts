@@ -82,6 +82,7 @@ export class RestoredPartition {
       ms && Math.min(deps.wallMs, ms + Math.max(0, deps.wallMs - deps.plan.restorePoint.timeMs));
     for (const segment of this.#info.segments) {
       Object.assign(segment, { leader: deps.nodeId, leaderNodeEpoch: "", replicas });
+      delete segment.isFactorRaised;
       const object = inBucket?.get(segment);
       Object.assign(segment, object ? { ...object, replicas: [] } : { stored: null, sha256: null });
       Object.assign(segment, { isSealing: false, sealedMs: later(segment.sealedMs) });
