@@ -33,6 +33,7 @@ export function verificationLines(statuses: readonly BucketStatus[]): string[] {
   const report = newestOf(statuses);
   if (report === null) return [];
   if (report.damage !== null) return [`the backup in ${report.prefix} is corrupt`];
+  if (report.missing.length > 0) return [`the backup in ${report.prefix} has unreadable objects`];
   const state = report.isVerified
     ? `was verified ${spanText(report.unverifiedMs)} ago`
     : "is not verified yet";

@@ -118,4 +118,7 @@ Deno.test("backupProblems() fails until the first restore point exists", () => {
 
 Deno.test("verificationLines() doesn't cite a verification that predates the corruption", () => {
   deepStrictEqual(verificationLines(nodes({ damage: "x" })), ["the backup in c is corrupt"]);
+  deepStrictEqual(verificationLines(nodes({ missing: ["x"] })), [
+    "the backup in c has unreadable objects",
+  ]);
 });

@@ -88,8 +88,8 @@ export class Inspector {
   readonly #context: PrefixContext;
   readonly #signal: AbortSignal;
   /**
-   * Corrupt objects, which every inspection rereads. The value is the first block of the read that failed, or `null` to
-   * reread all blocks.
+   * Objects that are corrupt, or listed but unreadable. Every inspection rereads them. The value is the first block of
+   * the read that failed, or `null` to reread all blocks.
    */
   readonly #corrupt = new BoundedMap<string, number | null>(CORRUPT_OBJECTS_MAX);
   /** The corrupt objects that were replaced by a different well-formed object. */
@@ -107,7 +107,7 @@ export class Inspector {
     }
   }
 
-  /** Whether the last read of the object found a checksum mismatch. */
+  /** Whether the last read of the object found it corrupt or unreadable. */
   isCorrupt(name: string): boolean {
     return this.#corrupt.has(name);
   }
@@ -124,7 +124,7 @@ export class Inspector {
       const found = await unlessUnusable(readChecksum(this.#context, name));
       if (found !== checksum) findings.objects.push(name);
     }
-    const sample = new Sample(this.#context);
+    const sample = new Sample(this.#context, this.#corrupt);
     const tails = await this.#listTails(sample), listed = await this.#listSegments(sample);
     const absent = await this.#listRanges(sample);
     await this.#readSample(sample);
@@ -135,7 +135,7 @@ export class Inspector {
     if (findings.gaps.length === 0) return findings;
     // List the tail objects again immediately. A long sweep keeps replacing them, so a second inspection would miss
     // different ones.
-    await this.#addTails(await this.#listTails(new Sample(this.#context)));
+    await this.#addTails(await this.#listTails(new Sample(this.#context, this.#corrupt)));
     findings.gaps.length = 0;
     await this.#findGaps(point, findings);
     return findings;
@@ -223,20 +223,25 @@ export class Inspector {
     }
   }
 
-  async #readSample({ names }: Sample): Promise<void> {
+  async #readSample({ listedSuspects, names }: Sample): Promise<void> {
     this.#replaced.clear();
     await forEachConcurrently([...this.#corrupt], async ([name, at]) => {
-      await this.#readObject(name, at);
+      await this.#readObject(name, { from: at, isListed: listedSuspects.has(name) });
     }, SCAN_LIMIT);
     let bytes = 0;
     for (const name of names) {
       if (bytes >= SAMPLE_BYTES_MAX) return;
-      if (!this.#corrupt.has(name)) bytes += await this.#readObject(name, "any");
+      if (!this.#corrupt.has(name)) {
+        bytes += await this.#readObject(name, { from: "any", isListed: true });
+      }
     }
   }
 
   /** Reads the run of blocks that starts at `from`, or all blocks for `null`. Returns the number of bytes read. */
-  async #readObject(name: string, from: number | "any" | null): Promise<number> {
+  async #readObject(
+    name: string,
+    { from, isListed }: { from: number | "any" | null; isListed: boolean },
+  ): Promise<number> {
     this.#signal.throwIfAborted();
     let at = 0, bytes = 0;
     try {
@@ -256,8 +261,9 @@ export class Inspector {
     } catch (error) {
       if (!isUnusable(error)) throw error;
       if (error instanceof ReplacedObjectError) this.#replaced.add(name);
-      // Track only corrupt objects. The listing already reveals missing and archived ones.
+      // ⛔ A failed read overrides the listing. S3 Intelligent-Tiering lists archived objects like readable ones.
       if (error instanceof MalformedError) this.#corrupt.set(name, at);
+      else if (isListed) this.#corrupt.set(name, from === null ? null : at);
       else this.#corrupt.delete(name);
     }
     return bytes;
@@ -382,14 +388,19 @@ export class Inspector {
 /** A uniform random sample of names, in random order. */
 class Sample {
   readonly names: string[] = [];
+  /** The offered names whose last read failed, whether or not they are in the sample. */
+  readonly listedSuspects: Set<string> = new Set();
   readonly #context: PrefixContext;
+  readonly #suspects: Pick<ReadonlySet<string>, "has">;
   #offered = 0;
 
-  constructor(context: PrefixContext) {
+  constructor(context: PrefixContext, suspects: Pick<ReadonlySet<string>, "has">) {
     this.#context = context;
+    this.#suspects = suspects;
   }
 
   offer(name: string): void {
+    if (this.#suspects.has(name)) this.listedSuspects.add(name);
     const { names } = this, { random, sampleObjectsMax } = this.#context;
     const at = random.below(++this.#offered);
     if (names.length < sampleObjectsMax) names.push(names[at] ?? name);

@@ -18,6 +18,7 @@ import {
   wantedOf,
 } from "../../../server/features/backup/restore/mod.ts";
 import { crc32cByTables as crc32c } from "../../../storage/mod.ts";
+import { ObjectStoreError } from "../../../world/mod.ts";
 import { keyedBatch } from "../../helpers/records/mod.ts";
 import { forgedSegment } from "../../helpers/world/forged_objects.ts";
 import { SeededRandom } from "../world/mod.ts";
@@ -465,6 +466,36 @@ test(
     assert.deepEqual(site.backupProblems(), []);
   },
 );
+
+for (const error of ["archived", "missing"] as const) {
+  for (const subject of ["replicated segment", "offloaded segment", "tail object"]) {
+    const isRemote = subject === "offloaded segment";
+    const settings = isRemote ? { "local.retention.bytes": "0" } : {};
+    test(
+      `Rule 13: a listed ${subject} that reads as ${error} fails check`,
+      { settings },
+      async (site) => {
+        await site.write("real", 9);
+        await site.until(
+          "it is offloaded",
+          () => !isRemote || site.metadata.partitions.get("t")!.segments.some(isOffloaded),
+        );
+        await site.verified();
+        const broken = subject === "tail object"
+          ? site.names("tail/").at(-1)
+          : site.names("segments/")[0];
+        site.bucket.intercept = ({ kind, name }) =>
+          kind === "get" && name === broken
+            ? Promise.reject(new ObjectStoreError(error, name))
+            : undefined;
+        await site.checkFails(isRemote ? /without a local replica/ : /restore point is corrupt/);
+        site.bucket.intercept = () => undefined;
+        await site.verified();
+        assert.deepEqual([site.backupProblems(), await site.dump()], [[], site.values]);
+      },
+    );
+  }
+}
 
 // An object store reports the checksum that it computed at upload. A forgery has the same effect as later corruption.
 test("Rule 13: a repair does not trust the object store's checksum of a corrupt segment", {

@@ -13,12 +13,14 @@ import { elementsIn, textIn } from "./xml.ts";
 /** Storage classes from which an object must be restored before it can be read. */
 export const ARCHIVES: readonly string[] = ["GLACIER", "DEEP_ARCHIVE"];
 
+const INTELLIGENT_TIERING = "INTELLIGENT_TIERING";
 const LIFECYCLE_ADVICE = "Add the lifecycle rule from docs/operating/buckets.md";
 
 /** Describes the lifecycle rules that delete or archive objects under `prefix`. Empty if access is denied. */
 export async function harmfulRules(client: S3Client, prefix: string): Promise<string[]> {
   const rules = enabledRules(await readConfiguration(client, "lifecycle") ?? "");
-  return rules.flatMap((rule) => describeHarm(rule, prefix) ?? []);
+  const archives = await archiveClasses(client, { prefix, rules }) ?? ARCHIVES;
+  return rules.flatMap((rule) => describeHarm(rule, { archives, prefix }) ?? []);
 }
 
 /** Reports configuration that retains deleted data or incomplete uploads under `prefix`, or that deletes live data. */
@@ -31,7 +33,10 @@ export async function reviewBucket(client: S3Client, prefix: string): Promise<St
   const coveringRules = rules.filter((rule) =>
     prefix.startsWith(textIn(rule, "Prefix")) && !rule.includes("<ObjectSize")
   );
-  const findings = rules.flatMap((rule) => describeHarm(rule, prefix) ?? [])
+  const archives = await archiveClasses(client, { prefix, rules });
+  const findings = rules.flatMap((rule) =>
+    describeHarm(rule, { archives: archives ?? ARCHIVES, prefix }) ?? []
+  )
     .map((harm): StoreFinding => ({
       status: "fail",
       text: `the lifecycle rule ${harm}`,
@@ -42,6 +47,11 @@ export async function reviewBucket(client: S3Client, prefix: string): Promise<St
   else if (!coveringRules.some((rule) => rule.includes("<AbortIncompleteMultipartUpload"))) {
     const text = "no lifecycle rule aborts incomplete multipart uploads, which a crash can leave";
     findings.push({ status: "warn", text, advice: LIFECYCLE_ADVICE });
+  }
+  if (archives === null) {
+    findings.push(
+      notChecked("Intelligent-Tiering archive tiers", "GetIntelligentTieringConfiguration"),
+    );
   }
   findings.push(versioningFinding(versioning, coveringRules));
   if (lock === null) findings.push(notChecked("Object Lock", "GetBucketObjectLockConfiguration"));
@@ -124,20 +134,47 @@ async function readConfiguration(client: S3Client, name: string): Promise<string
 }
 
 /** Returns the enabled rules. Rules with a tag filter never apply, because Walrus does not tag objects. */
-function enabledRules(xml: string): string[] {
-  return elementsIn(xml, "Rule")
+function enabledRules(xml: string, element = "Rule"): string[] {
+  return elementsIn(xml, element)
     .filter((rule) => textIn(rule, "Status") === "Enabled" && !rule.includes("<Tag>"));
 }
 
-/** Describes how a lifecycle rule deletes or archives objects under `prefix`. Returns `null` if it does neither. */
-function describeHarm(rule: string, prefix: string): string | null {
+/**
+ * Returns the storage classes in which objects under `prefix` become unreadable, or `null` if access is denied.
+ * Intelligent-Tiering is one of them if its archive tiers are enabled. Only a lifecycle rule moves objects there.
+ */
+async function archiveClasses(
+  client: S3Client,
+  { prefix, rules }: { prefix: string; rules: readonly string[] },
+): Promise<readonly string[] | null> {
+  if (!rules.some((rule) => overlaps(rule, prefix) && rule.includes(INTELLIGENT_TIERING))) {
+    return ARCHIVES;
+  }
+  const xml = await readConfiguration(client, "intelligent-tiering");
+  if (xml === null) return null;
+  const tierings = enabledRules(xml, "IntelligentTieringConfiguration");
+  return tierings.some((each) => overlaps(each, prefix))
+    ? [...ARCHIVES, INTELLIGENT_TIERING]
+    : ARCHIVES;
+}
+
+/** Whether the rule applies to any object under `prefix`. */
+function overlaps(rule: string, prefix: string): boolean {
   const rulePrefix = textIn(rule, "Prefix");
-  if (!rulePrefix.startsWith(prefix) && !prefix.startsWith(rulePrefix)) return null;
+  return rulePrefix.startsWith(prefix) || prefix.startsWith(rulePrefix);
+}
+
+/** Describes how a lifecycle rule deletes or archives objects under `prefix`. Returns `null` if it does neither. */
+function describeHarm(
+  rule: string,
+  { archives, prefix }: { archives: readonly string[]; prefix: string },
+): string | null {
+  if (!overlaps(rule, prefix)) return null;
   const when = (xml: string) =>
     textIn(xml, "Days") ? `after ${textIn(xml, "Days")} days` : `on ${textIn(xml, "Date")}`;
   const effects = [
     ...elementsIn(rule, "Transition").filter((xml) =>
-      ARCHIVES.includes(textIn(xml, "StorageClass"))
+      archives.includes(textIn(xml, "StorageClass"))
     )
       .map((xml) => `archives objects ${when(xml)}`),
     ...elementsIn(rule, "Expiration").filter((xml) => /<(Days|Date)>/.test(xml))

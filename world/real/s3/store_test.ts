@@ -338,6 +338,19 @@ Deno.test("S3Store reports the lifecycle rules that delete or archive its object
   assert.deepEqual(await s3.store.lifecycleRules("id/"), []);
 });
 
+Deno.test("S3Store reports a transition to Intelligent-Tiering only if its archive tiers apply", async () => {
+  const rule = "<Rule><ID>r</ID><Status>Enabled</Status><Transition><Days>7</Days>" +
+    "<StorageClass>INTELLIGENT_TIERING</StorageClass></Transition></Rule>";
+  const tiering = (prefix: string) =>
+    `<IntelligentTieringConfiguration><Filter><Prefix>${prefix}</Prefix></Filter>` +
+    "<Status>Enabled</Status></IntelligentTieringConfiguration>";
+  await using s3 = scripted(
+    [rule, tiering("prod/"), rule, tiering("logs/")].map((xml) => good(xml)),
+  );
+  assert.deepEqual(await s3.store.lifecycleRules("id/"), ['"r" archives objects after 7 days']);
+  assert.deepEqual(await s3.store.lifecycleRules("id/"), []);
+});
+
 /** A response whose body never ends. */
 function endless(init: ResponseInit = {}): Answer {
   const chunk = new TextEncoder().encode("<Contents>".repeat(10_000));
