@@ -123,11 +123,14 @@ groups:
 
       - alert: WalrusBackupLag
         # Use the minimum, because an isolated node reports stale values.
-        expr: min by (job) (walrus_backup_lag_seconds) > max by (job) (walrus_backup_lag_threshold_seconds)
+        # If no node knows the lag, the alert fires with the value 0.
+        expr: >-
+          min by (job) (walrus_backup_lag_seconds) > max by (job) (walrus_backup_lag_threshold_seconds)
+          or (0 * max by (job) (walrus_backup_lag_threshold_seconds) unless on (job) walrus_backup_lag_seconds)
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "Backup lag is {{ $value | humanizeDuration }}"
+          summary: "Backup lag is {{ if $value }}{{ $value | humanizeDuration }}{{ else }}unknown{{ end }}"
           description: "Newer messages exist only on local disks. `walrus cli check` shows the cause."
           runbook: docs/operating/runbooks/backup-lag.md
 
@@ -151,10 +154,20 @@ groups:
           runbook: docs/operating/runbooks/restore-point-corrupt.md
 
       - alert: WalrusBackupUnverified
-        expr: min by (job) (walrus_backup_verification_age_seconds) > 36 * 3600
+        # A restarted node omits the age until the next verification. The second part looks for one in the history.
+        expr: >-
+          min by (job) (walrus_backup_verification_age_seconds) > 36 * 3600
+          or (
+            max by (job) (walrus_backup_lag_threshold_seconds)
+            and on (job) max_over_time(walrus_backup_lag_threshold_seconds[1d] offset 36h)
+            unless on (job) walrus_backup_verification_age_seconds
+            unless on (job) max_over_time(
+              (time() - walrus_backup_verification_age_seconds)[36h:1m]
+            ) > time() - 36 * 3600
+          )
         labels: { severity: warning }
         annotations:
-          summary: "The backup has not been verified for {{ $value | humanizeDuration }}"
+          summary: "The backup has not been verified for more than 36 hours"
           description: "`walrus cli check` shows the cause. `walrus verify --from` verifies the complete backup."
           runbook: docs/operating/runbooks/backup-unverified.md
 

@@ -84,7 +84,7 @@ export function backupProblems(statuses: readonly BucketStatus[]): ClusterProble
 function newestOf(statuses: readonly BucketStatus[]): BucketReport | null {
   return statuses.find(({ id, raftLeader }) => id === raftLeader)?.bucket ??
     statuses.flatMap(({ bucket }) => bucket ?? []).sort((a, b) =>
-      a.backupLagMs - b.backupLagMs
+      Number(b.isLagKnown) - Number(a.isLagKnown) || a.backupLagMs - b.backupLagMs
     )[0] ??
     null;
 }
@@ -115,6 +115,14 @@ function progressProblems(report: BucketReport | null): ClusterProblem[] {
       text: `the backup has stopped: ${error}`,
       advice: "On the original cluster, run: walrus cli new-backup-prefix. " +
         `Start clones of its hosts without --bucket. See ${RUNBOOKS}/backup-conflict.md`,
+    });
+  } else if (!report.isLagKnown) {
+    problems.push({
+      severity: "warning",
+      text: `the backup lag is unknown since the restart${error === null ? "" : `: ${error}`}`,
+      advice: error === null
+        ? "Wait for the next backup cycle: walrus cli check --within 600"
+        : `See ${RUNBOOKS}/backup-lag.md`,
     });
   } else if (report.backupLagMs > report.lagThresholdMs) {
     problems.push({
@@ -170,9 +178,9 @@ function listSample(names: readonly string[]): string {
   return names.slice(0, NAMED_MAX).join(", ") + (names.length > NAMED_MAX ? " and more" : "");
 }
 
-function progressText({ backupLagMs, pendingBytes: bytes }: BucketReport): string {
+function progressText({ backupLagMs, isLagKnown, pendingBytes: bytes }: BucketReport): string {
   const pending = bytes >= 1e6 ? `, with ${Math.round(bytes / 1e6)} MB to upload` : "";
-  return `${spanText(backupLagMs)} behind${pending}`;
+  return (isLagKnown ? `${spanText(backupLagMs)} behind` : "lag unknown") + pending;
 }
 
 /** Formats a duration: `42 s`, `5 min`, `3 h`. */

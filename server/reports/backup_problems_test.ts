@@ -13,6 +13,7 @@ const WELL: BucketReport = {
   warnings: [],
   unseenNodes: [],
   backupLagMs: 42_000,
+  isLagKnown: true,
   lagThresholdMs: 300_000,
   pendingBytes: 0,
   error: null,

@@ -18,7 +18,7 @@ export interface TieredStorageReport {
   /** Whether this node has a bucket. */
   hasBucket: boolean;
   /** Whether the cluster's own prefix has a restore point, according to this node's last backup status. */
-  hasRestorePoint: boolean;
+  restorePoint: "exists" | "none" | "unknown";
   /** Number and payload size of the segments without a local replica. */
   offloadedSegments: number;
   offloadedBytes: number;
@@ -32,7 +32,7 @@ export interface TieredStorageReport {
 export function tieredStorageReport(
   state: MetadataState,
   { backup, clusterId }: {
-    backup: { restorePointMs: number | null } | null;
+    backup: { isLagKnown: boolean; restorePointMs: number | null } | null;
     clusterId: string | null;
   },
 ): TieredStorageReport {
@@ -53,7 +53,11 @@ export function tieredStorageReport(
   }
   return {
     hasBucket: backup !== null,
-    hasRestorePoint: backup !== null && backup.restorePointMs !== null,
+    restorePoint: backup !== null && backup.restorePointMs !== null
+      ? "exists"
+      : backup?.isLagKnown
+      ? "none"
+      : "unknown",
     ...counts,
     inOtherPrefixes: others,
   };
@@ -69,9 +73,11 @@ export function tieredStorageLines(report: TieredStorageReport): string[] {
     `keep the prefix ${prefix}: ${count} of its segments are not yet copied to this cluster's prefix`
   );
   // ⛔ After a restore, the old prefix is the only backup until the first new restore point exists.
-  const own = report.hasRestorePoint
-    ? "the cluster depends only on its own prefix in the bucket"
-    : "keep the other prefixes in the bucket: this cluster's first backup is not yet complete";
+  const own = {
+    exists: "the cluster depends only on its own prefix in the bucket",
+    none: "keep the other prefixes in the bucket: this cluster's first backup is not yet complete",
+    unknown: "it is not yet known which prefixes in the bucket the cluster depends on",
+  }[report.restorePoint];
   return [
     offloaded === 0
       ? "all segments have local replicas: the bucket is needed only as a backup"

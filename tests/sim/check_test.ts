@@ -6,7 +6,7 @@
 
 import assert from "node:assert/strict";
 import { isOffloaded, totalSegmentsOf } from "../../server/metadata/mod.ts";
-import { problemLine, problemsOf } from "../../server/reports/mod.ts";
+import { problemLine, problemsOf, tieredStorageLines } from "../../server/reports/mod.ts";
 import { backupProblems } from "../../server/reports/backup_problems.ts";
 import { producedBatch } from "../helpers/records/mod.ts";
 import { setUp as setUpQueues } from "./queues/directed.ts";
@@ -102,6 +102,44 @@ Deno.test("check fails after one failed read of an offloaded segment, until the 
   assert.doesNotMatch(await check(), /offloaded-read/);
   cluster.finish();
 });
+
+for (const outage of ["uploads", "all requests"]) {
+  Deno.test(`A restart doesn't hide the backup lag while the bucket refuses ${outage}`, async () => {
+    const cluster = await setUp("lag", "rf=1", {
+      bucket: { ...BUCKET, everyMs: 20_000 },
+      nodes: 1,
+    });
+    const { bucket, call, check, clock } = cluster, machine = cluster.machines[0]!;
+    await cluster.write(2);
+    await clock.runFor(60_000);
+    bucket.intercept = ({ kind, name }) =>
+      outage !== "uploads" || (kind === "put" && !name.includes("/probes/"))
+        ? "refused"
+        : undefined;
+    await cluster.write(1);
+    machine.crash();
+    await clock.runFor(3_600_000);
+    machine.start();
+    await clock.runUntil(() => machine.state === "up", UNTIL);
+    for (let second = 0; second < 12; second++) {
+      assert.match(await check(), /^warning the backup (lag is unknown|is 6\d min behind)/m);
+      const { tieredStorage } = await call((broker) => broker.status());
+      assert.doesNotMatch(tieredStorageLines(tieredStorage).join(), /first backup/);
+      for (const { metrics, rows } of await clock.settle(machine.node!.metrics.collect())) {
+        for (const name of ["lag", "verification_age"]) {
+          const seconds = metrics[`walrus_backup_${name}_seconds`]?.read(rows[0]!) ?? Infinity;
+          assert.ok(Number(seconds) > 3600, `${name}: ${seconds}`);
+        }
+      }
+      await clock.runFor(1000);
+    }
+    assert.match(await check(), outage === "uploads" ? /6\d min behind/ : /lag is unknown/);
+    bucket.intercept = () => undefined;
+    await clock.runFor(120_000);
+    assert.equal(await check(), "");
+    cluster.finish();
+  });
+}
 
 Deno.test("No background job fails after a failover or a brief loss of quorum", async () => {
   const cluster = await setUp("restarts", `${OFFLOADED} retention_bytes=400`, { bucket: BUCKET });

@@ -19,6 +19,7 @@ import {
   type BackupDeps,
   type BackupStatus,
   callerOf,
+  lagThresholdMsOf,
   type LogEnd,
   type PlannerStatus,
   type UploadJob,
@@ -53,10 +54,6 @@ export const BUCKET_BOUNDS: Readonly<BucketBounds> = {
   manifestSegmentsMax: MANIFEST_SEGMENTS_MAX,
 };
 
-/** Backup lag threshold: five minutes or five backup cycles, whichever is longer. */
-const BACKUP_LAG_MS_MAX = 300_000;
-const LAG_CYCLES_MAX = 5;
-
 const INITIAL_STATUS: Omit<PlannerStatus, "backupLagMs" | "unverifiedMs"> = {
   restorePointMs: null,
   pendingBytes: 0,
@@ -89,6 +86,8 @@ export class Backup {
   #backedUpMs: number | null = null;
   /** Local start time of the last verification that found no corruption. */
   #verifiedMs: number | null = null;
+  /** Whether this process saw the prefix before its first claim. If not, the two times above may be unknown. */
+  #wasPrefixEmpty = false;
   /** The backup prefix that the status describes. */
   #prefix: string | null = null;
   /** Obsolete logs whose deletion is deferred until the backup cycle ends. `null` between cycles. */
@@ -98,8 +97,8 @@ export class Backup {
   readonly metrics: Metrics = [
     defineRowMetrics({ rows: () => [this.status] }, {
       walrus_backup_lag_seconds: gauge(
-        "Backup lag. The bucket contains all messages acknowledged longer ago than this.",
-        (status) => status.backupLagMs / 1000,
+        "Backup lag. The bucket contains all messages acknowledged longer ago than this. Absent while unknown.",
+        (status) => status.isLagKnown ? status.backupLagMs / 1000 : null,
       ),
       walrus_backup_lag_threshold_seconds: gauge(
         "Backup lag above which `walrus cli check` warns.",
@@ -110,8 +109,8 @@ export class Backup {
         (status) => status.pendingBytes,
       ),
       walrus_backup_verification_age_seconds: gauge(
-        "Time since the last successful backup verification, or since the node started.",
-        (status) => status.unverifiedMs / 1000,
+        "Time since the last successful backup verification, or since the backup began. Absent while unknown.",
+        (status) => status.isVerified || this.#wasPrefixEmpty ? status.unverifiedMs / 1000 : null,
       ),
       walrus_backup_restore_point_corrupt: gauge(
         "1 if the latest restore point is known to be corrupt.",
@@ -170,7 +169,8 @@ export class Backup {
       ...this.#status,
       prefix,
       backupLagMs: ageOf(this.#backedUpMs),
-      lagThresholdMs: Math.max(BACKUP_LAG_MS_MAX, LAG_CYCLES_MAX * this.context.everyMs),
+      lagThresholdMs: lagThresholdMsOf(this.context.everyMs),
+      isLagKnown: this.#backedUpMs !== null || this.#wasPrefixEmpty,
       error: conflict ?? this.#status.error,
       isCopy: conflict !== null,
       damage,
@@ -184,14 +184,22 @@ export class Backup {
 
   /** Returns the current backup prefix. Resets the status and stops the planner if the prefix has changed. */
   #refreshPrefix(): string {
-    const prefix = backupPrefixOf(this.context.metadata.state, this.context.clusterId);
-    if (prefix === this.#prefix) return prefix;
+    const { clusterId, metadata: { state }, self } = this.context;
+    const prefix = backupPrefixOf(state, clusterId);
+    if (prefix !== this.#prefix) this.#resetTo(prefix);
+    // Until this process is registered, it replays the metadata of the past.
+    const isCurrent = state.nodes.get(self.id)?.nodeEpoch === self.nodeEpoch;
+    this.#wasPrefixEmpty ||= isCurrent && state.backup.claimCount === 0;
+    return prefix;
+  }
+
+  #resetTo(prefix: string): void {
     this.#endPlanning();
     if (this.#prefix !== null) this.#startedMs = this.context.clock.nowMs();
     this.#prefix = prefix;
     this.#status = INITIAL_STATUS;
     this.#backedUpMs = this.#verifiedMs = null;
-    return prefix;
+    this.#wasPrefixEmpty = false;
   }
 
   /** Uploads a compacted segment. See {@link uploadNewLog}. */

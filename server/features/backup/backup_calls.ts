@@ -32,6 +32,15 @@ import type { ObjectBuilder } from "./object_builder.ts";
 /** Fixed cost of a range for rate limiting, in bytes. Locating and reading even a small range takes 0.1 ms. */
 export const RANGE_COST_BYTES = 16 * 1024;
 
+/** Backup lag threshold: five minutes or five backup cycles, whichever is longer. */
+const BACKUP_LAG_MS_MAX = 300_000;
+const LAG_CYCLES_MAX = 5;
+
+/** Returns {@link BackupStatus.lagThresholdMs} for a cycle interval. */
+export function lagThresholdMsOf(everyMs: number): number {
+  return Math.max(BACKUP_LAG_MS_MAX, LAG_CYCLES_MAX * everyMs);
+}
+
 /** The status of the backup. It is available on every node. */
 export interface BackupStatus {
   /**
@@ -39,6 +48,8 @@ export interface BackupStatus {
    * uploads do not count. Before the first one, this is the node's uptime.
    */
   backupLagMs: number;
+  /** False after a restart, until this node learns the lag. ⛔ `backupLagMs` must not be reported meanwhile. */
+  isLagKnown: boolean;
   /** The lag threshold above which `check` reports the backup. */
   lagThresholdMs: number;
   /** Time of the latest restore point, by the bucket's clock. `null` if unknown. */

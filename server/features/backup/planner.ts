@@ -19,7 +19,12 @@ import {
 } from "../../../world/mod.ts";
 import { type BackgroundJob, REQUEST_TIMEOUT_MS, UnavailableError } from "../../common/mod.ts";
 import { isFolded, type SegmentInfo } from "../../metadata/mod.ts";
-import type { LogEnd, PlannerStatus, PrefixContext } from "./backup_calls.ts";
+import {
+  lagThresholdMsOf,
+  type LogEnd,
+  type PlannerStatus,
+  type PrefixContext,
+} from "./backup_calls.ts";
 import { Claims, reportConflict } from "./claims.ts";
 import { MetadataLog, type Snapshot } from "./metadata_log.ts";
 import { unlessUnusable } from "./object_check.ts";
@@ -96,8 +101,8 @@ export class Planner {
   /** Like `#currentMs`, but ignoring unresponsive partitions. */
   #plannedMs = -Infinity;
   /**
-   * `#currentMs` according to a previous planner's restore point. It is reported only from `reportFromMs`, because an
-   * idle cluster has an old restore point but no backup lag.
+   * `#currentMs` according to a previous planner's restore point. A lag above the threshold is reported only after one
+   * interval or a failed cycle, because an idle cluster has an old restore point but no backup lag.
    */
   #inherited: { currentMs: number; reportFromMs: number } | null = null;
   /** Raft index of the last command other than a claim. A claim alone does not require a new restore point. */
@@ -220,6 +225,7 @@ export class Planner {
 
   #onFailed(error: Error, failures: number): void {
     this.#error = error.message;
+    if (this.#inherited !== null) this.#inherited.reportFromMs = -Infinity;
     if (error instanceof ObjectStoreError) {
       this.#bucketFailures++;
       // The bucket failed, so do not count the failure against individual partitions.
@@ -313,8 +319,9 @@ export class Planner {
       throw await reportConflict(this.#context, `${listed!.name} is ahead of this cluster`);
     }
     this.#plannedMs = currentMs;
-    if (listed!.isWhole) this.#inherited = { currentMs, reportFromMs: clock.nowMs() + everyMs };
     await this.#setNewest(restorePoint);
+    const delayMs = clock.nowMs() - currentMs > lagThresholdMsOf(everyMs) ? everyMs : 0;
+    if (listed!.isWhole) this.#inherited = { currentMs, reportFromMs: clock.nowMs() + delayMs };
   }
 
   async #setNewest({ indexBefore, partitions: all, timeMs }: RestorePoint): Promise<void> {
