@@ -4,6 +4,7 @@ import type { ClusterBroker } from "../../server/broker/mod.ts";
 import { NON_MEMBER } from "../../server/features/groups/mod.ts";
 import { Routes } from "../../server/partitions/mod.ts";
 import { sleep } from "../../world/mod.ts";
+import { metricValue } from "../helpers/metric_value.ts";
 import { SeededRandom } from "./world/mod.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
 import {
@@ -189,11 +190,14 @@ Deno.test("A node that reads the offsets topic during compaction also reads the 
 });
 
 Deno.test("The offsets topic is compacted even if there is too little free space to compact other topics", async () => {
-  const { compact, finish, machines, seal, topic } = await withMessages("little room");
+  const { clock, compact, finish, machines, seal, topic } = await withMessages("little room");
   for (const machine of machines) machine.freeBytes = 20e6;
   await seal(40);
   await compact();
   assert.ok(topic().segments.length < 5);
+  await clock.runFor(1000);
+  const runs = machines.map(({ node }) => metricValue(node!.broker, "walrus_compactions_total"));
+  assert.ok((await clock.settle(Promise.all(runs))).some((count) => count > 0), "metrics count it");
   finish();
 });
 

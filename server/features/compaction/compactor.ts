@@ -16,7 +16,7 @@ import {
   type PartitionInfo,
 } from "../../metadata/mod.ts";
 import { fetchPartition } from "../../partitions/mod.ts";
-import { counter, defineRowMetrics, gauge, type Metrics } from "../../metrics/mod.ts";
+import { counter, defineMetrics, gauge, type Metrics } from "../../metrics/mod.ts";
 import { addGap, type CleanerThread } from "./cleaner.ts";
 import { type CompactionContext, DISABLED_REASON } from "./context.ts";
 import { otherReplicasFor } from "./new_log.ts";
@@ -78,26 +78,39 @@ export class Compactor {
   #lastRead = { startMs: 0, bytes: 0 };
   #timer: Timer | null = null;
   #checkAtMs = Infinity;
-  readonly metrics: Metrics = [
-    defineRowMetrics({ rows: () => [this.#totals] }, {
-      walrus_compactions_in_progress: gauge("Running compactions.", () => this.#running !== null),
-      walrus_compactions_total: counter("Completed compactions.", ({ runs }) => runs),
-      walrus_compaction_failures_total: counter("Failed compactions.", ({ failed }) => failed),
-      walrus_compaction_read_bytes_total: counter("Bytes read by compaction.", (t) => t.readBytes),
+
+  /** Declares the metrics of compaction, as sums over a node's compactors. */
+  static metricsOf(all: readonly Compactor[]): Metrics {
+    const sum = (of: (each: Compactor) => number) => () =>
+      all.reduce((total, each) => total + of(each), 0);
+    return [defineMetrics({
+      walrus_compactions_in_progress: gauge(
+        "Running compactions.",
+        sum((each) => Number(each.#running !== null)),
+      ),
+      walrus_compactions_total: counter("Completed compactions.", sum((each) => each.#totals.runs)),
+      walrus_compaction_failures_total: counter(
+        "Failed compactions.",
+        sum((each) => each.#totals.failed),
+      ),
+      walrus_compaction_read_bytes_total: counter(
+        "Bytes read by compaction.",
+        sum((each) => each.#totals.readBytes),
+      ),
       walrus_compaction_reclaimed_bytes_total: counter(
         "Bytes removed by compaction.",
-        (t) => t.removedBytes,
+        sum((each) => each.#totals.removedBytes),
       ),
       walrus_compaction_dirty_bytes: gauge(
         "Uncompacted bytes in sealed segments of the partitions that this node leads.",
-        () => this.#plans.values().reduce((sum, plan) => sum + plan.dirtyBytes, 0),
+        sum((each) => each.#plans.values().reduce((bytes, plan) => bytes + plan.dirtyBytes, 0)),
       ),
       walrus_compaction_blocked_partitions: gauge(
-        "Partitions whose compaction is blocked. Capped at 20. `walrus cli check` shows the reasons.",
-        () => this.report.waiting.length,
+        "Partitions whose compaction is blocked. Capped at 21. `walrus cli check` shows the reasons.",
+        sum((each) => each.report.waiting.length),
       ),
-    }),
-  ];
+    })];
+  }
 
   constructor(deps: CompactorDeps) {
     this.#deps = deps;

@@ -49,7 +49,7 @@ export function compactionFeature(
   return {
     calls: {},
     endpoints: [],
-    metrics: topics.metrics,
+    metrics: Compactor.metricsOf([topics, offsets]),
     start() {
       topics.start();
       // This compactor starts only when the offsets topic exists, so an idle node has no timer for it.
