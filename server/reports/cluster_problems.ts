@@ -10,9 +10,9 @@ import { chooseVoters, Topology } from "../cluster/placement/mod.ts";
 import { backupProblems } from "./backup_problems.ts";
 import { jobProblems } from "./job_problems.ts";
 import { limitProblems } from "./limit_problems.ts";
-import type { MisplacedCount } from "./misplaced_segments.ts";
+import type { AffectedSegments, UnhealthyPartitions } from "./unhealthy_partitions.ts";
 import type { NodeStatus } from "./node_status.ts";
-import type { ClusterOverview, PartitionHealth } from "./overview_report.ts";
+import type { ClusterOverview } from "./overview_report.ts";
 import { type ClusterProblem, listNames, NAMED_MAX, storageFailureOf } from "./problem.ts";
 
 /** Input of {@link problemsOf}. */
@@ -36,13 +36,10 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
     ...diskProblems([queriedNode]),
     ...nodeProblems(nodes, queriedNode.id),
     ...diskProblems(others),
-    ...replicaProblems(unhealthy, {
-      expected: view.expectedNodes,
-      present: nodes.filter(({ isDraining }) => !isDraining).length,
-    }),
+    ...replicaProblems(view),
     ...misplacementProblems(view.misplaced.zone, "spread over too few zones"),
     ...misplacementProblems(view.misplaced.machine, "spread over too few hosts"),
-    ...unhealthy.flatMap(partitionProblems),
+    ...partitionProblems(unhealthy),
     ...backupProblems(all),
     // Without a majority most background jobs fail, and their errors would obscure the cause.
     ...queriedNode.raftLeader === null ? [] : all.flatMap(jobProblems),
@@ -125,11 +122,11 @@ function targetVoters(nodes: readonly NodeReport[]): number[] {
 
 /** Returns one problem for all segments whose replicas share a failure domain. */
 function misplacementProblems(
-  { names, partitions, segments: count }: MisplacedCount,
+  affected: AffectedSegments,
   where: string,
 ): ClusterProblem[] {
+  const count = affected.segments, listed = partitionsText(affected);
   if (count === 0) return [];
-  const listed = listNames(names, { total: partitions, noun: "partitions" });
   return [{
     severity: "warning",
     text: `${segments(count)} ${count === 1 ? "is" : "are"} ${where}: ${listed}`,
@@ -140,25 +137,31 @@ function misplacementProblems(
 }
 
 /** Returns one problem for all under-replicated partitions, because they usually share the cause. */
-export function replicaProblems(
-  partitions: readonly PartitionHealth[],
-  { expected, present }: { expected: number; present: number },
-): ClusterProblem[] {
-  const underReplicated = partitions.filter((partition) => partition.under_replicated_segments > 0);
-  if (underReplicated.length === 0) return [];
-  const count = underReplicated.reduce(
-    (sum, partition) => sum + partition.under_replicated_segments,
-    0,
-  );
-  const names = listNames(underReplicated.map(({ name }) => name), { noun: "partitions" });
+export function replicaProblems(view: ReplicaView): ClusterProblem[] {
+  const { underReplicated } = view.unhealthy, count = underReplicated.segments;
+  if (count === 0) return [];
+  const names = partitionsText(underReplicated);
   return [{
     severity: "warning",
     text: `${segments(count)} ${count === 1 ? "is" : "are"} under-replicated: ${names}`,
-    advice: present < expected
-      ? `The cluster has ${present} of ${expected} expected nodes: start or add the others, and wait for replication. ` +
-        `If the smaller size is intended, run: walrus cli nodes expect ${present}`
-      : "Start or replace the nodes that are down. If all are up, wait for replication to finish",
+    advice: replicaAdvice(view),
   }];
+}
+
+type ReplicaView = Pick<ClusterView, "expectedNodes" | "nodes" | "unhealthy">;
+
+/** Returns the remedy for the most urgent cause of under-replication. */
+function replicaAdvice({ expectedNodes, nodes, unhealthy }: ReplicaView): string {
+  const members = nodes.filter(({ isDraining }) => !isDraining), present = members.length;
+  const down = members.filter(({ isLive }) => !isLive).map(({ id }) => `node ${id}`);
+  if (down.length > 0) return `Start or replace the nodes that are down: ${listNames(down)}`;
+  if (present < Math.min(expectedNodes, unhealthy.replicationFactorMax)) {
+    return `The cluster has ${present} of ${expectedNodes} expected nodes: start or add the others, and wait for replication. ` +
+      `If the smaller size is intended, run: walrus cli nodes expect ${present}`;
+  }
+  return unhealthy.hasRaisedFactor
+    ? "Wait for replication to finish. segment.move.bytes.per.second throttles or pauses copies for a raised replication factor"
+    : "Wait for replication to finish";
 }
 
 /** Reports topics excluded from the backup. `false` is Kafka's default, so copied settings may have it by accident. */
@@ -173,40 +176,38 @@ function exclusionProblems({ count, names }: ClusterView["notBackedUp"]): Cluste
   }];
 }
 
-/** Reports a partition that is offline or has holes. */
-export function partitionProblems(partition: PartitionHealth): ClusterProblem[] {
-  const { holes = 0, name, recovering } = partition;
+/** Reports the partitions that are offline or have holes. */
+export function partitionProblems({ holes, offline }: UnhealthyPartitions): ClusterProblem[] {
   const problems: ClusterProblem[] = [];
-  if (recovering) {
+  if (offline.partitions > 0) {
+    const names = partitionsText(offline, offline.names.length);
     problems.push({
       severity: "error",
-      text: `${name}: offline for writes until its open segment is recovered`,
+      text: `${names}: offline for writes until the open segment is recovered`,
       advice: "Recovery takes seconds. If it doesn't finish, start the replica nodes that are down",
     });
   }
-  if (holes > 0) {
+  if (holes.partitions > 0) {
+    const names = partitionsText(holes, holes.names.length), count = segments(holes.segments);
     problems.push({
       severity: "note",
-      text: `${name}: the restored backup lacked ${segments(holes)}, so reads of that range fail`,
+      text: `${names}: the restored backup lacked ${count}, so reads of that range fail`,
       advice: "Reset consumers past the range, or trim the partition. " +
-        `walrus cli state ${name} shows the offsets. Queues and key lookups skip the range`,
+        `walrus cli state ${
+          holes.names[0]
+        } shows the offsets. Queues and key lookups skip the range`,
     });
   }
   return problems;
 }
 
 /** Returns one problem for all partitions that may have lost messages. */
-export function lossProblems(partitions: readonly PartitionHealth[]): ClusterProblem[] {
-  const lossy = partitions.filter((partition) => partition.lossy_segments > 0);
-  if (lossy.length === 0) return [];
-  const count = lossy.reduce((sum, partition) => sum + partition.lossy_segments, 0);
-  const names = lossy.slice(0, NAMED_MAX).map(({ name }) => name).join(", ");
-  const hasMore = lossy.length > NAMED_MAX;
+export function lossProblems({ lossy }: UnhealthyPartitions): ClusterProblem[] {
+  if (lossy.partitions === 0) return [];
+  const count = segments(lossy.segments);
   return [{
     severity: "note",
-    text: `${names}${hasMore ? " and more" : ""}: ${
-      hasMore ? "segments" : segments(count)
-    } may have lost acknowledged messages`,
+    text: `${partitionsText(lossy)}: ${count} may have lost acknowledged messages`,
     advice: "A leader failed together with other replicas, or a restored backup was incomplete. " +
       "Compare the data with what your producers sent",
   }];
@@ -279,6 +280,10 @@ export function queueProblems({ queues }: NodeStatus): ClusterProblem[] {
       return isFull ? [{ severity: "note", text, advice }] : [];
     },
   );
+}
+
+function partitionsText({ names, partitions }: AffectedSegments, max = NAMED_MAX): string {
+  return listNames(names, { max, total: partitions, noun: "partitions" });
 }
 
 function segments(count: number): string {

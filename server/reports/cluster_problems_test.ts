@@ -6,6 +6,7 @@ import {
   partitionProblems,
   replicaProblems,
 } from "./cluster_problems.ts";
+import { UnhealthyPartitions } from "./unhealthy_partitions.ts";
 
 function node(
   id: number,
@@ -45,42 +46,55 @@ Deno.test("nodeProblems() finds nodes that are down, being removed, or still joi
   deepStrictEqual(nodeProblems(eight, 1), [], "the eighth stays a learner");
 });
 
+/** Returns partitions that have every problem in one segment. */
+function unhealthyOf(count: number): UnhealthyPartitions {
+  const all = new UnhealthyPartitions();
+  for (const cause of [all.offline, all.holes, all.lossy, all.underReplicated]) {
+    cause.add("healthy", 0);
+    for (let i = 0; i < count; i++) cause.add(`logs/${i}`, 1);
+  }
+  all.replicationFactorMax = 3;
+  return all;
+}
+
 Deno.test("partitionProblems() reports offline partitions and holes", () => {
-  const well = { under_replicated_segments: 0, lossy_segments: 0, recovering: false };
-  deepStrictEqual(partitionProblems({ name: "logs", ...well }), []);
-  const ill = { under_replicated_segments: 2, lossy_segments: 1, recovering: true, holes: 1 };
-  const problems = partitionProblems({ name: "logs/3", ...ill });
-  deepStrictEqual(problems.map(({ severity, text }) => `${severity} ${text}`), [
-    "error logs/3: offline for writes until its open segment is recovered",
-    "note logs/3: the restored backup lacked 1 segment, so reads of that range fail",
+  const textsOf = (count: number) =>
+    partitionProblems(unhealthyOf(count)).map(({ severity, text }) => `${severity} ${text}`);
+  deepStrictEqual(textsOf(0), []);
+  deepStrictEqual(textsOf(1), [
+    "error logs/0: offline for writes until the open segment is recovered",
+    "note logs/0: the restored backup lacked 1 segment, so reads of that range fail",
   ]);
+  match(textsOf(25)[0]!, /logs\/19 and 5 more partitions: offline/);
 });
 
 Deno.test("lossProblems() returns one note for all partitions with possible data loss", () => {
-  const lossy = { under_replicated_segments: 0, lossy_segments: 1, recovering: false };
-  const textsOf = (...names: string[]) =>
-    lossProblems(names.map((name) => ({ name, ...lossy }))).map(({ text }) => text);
-  deepStrictEqual(textsOf(), []);
-  deepStrictEqual(textsOf("logs/3"), ["logs/3: 1 segment may have lost acknowledged messages"]);
-  deepStrictEqual(textsOf("a", "b", "c", "d"), [
-    "a, b, c and more: segments may have lost acknowledged messages",
+  deepStrictEqual([0, 1, 30].map(unhealthyOf).flatMap(lossProblems).map(({ text }) => text), [
+    "logs/0: 1 segment may have lost acknowledged messages",
+    "logs/0, logs/1, logs/2 and 27 more partitions: 30 segments may have lost acknowledged messages",
   ]);
 });
 
 Deno.test("replicaProblems() returns one problem for all under-replicated partitions", () => {
-  const well = { under_replicated_segments: 0, lossy_segments: 0, recovering: false };
-  const lacking = (count: number) =>
-    Array.from({ length: count }, (_, i) => ({
-      ...well,
-      name: `logs/${i}`,
-      under_replicated_segments: 1,
-    }));
   const textsOf = (count: number) =>
-    replicaProblems([{ name: "well", ...well }, ...lacking(count)], { expected: 3, present: 3 })
-      .map(({ text }) => text);
+    replicaProblems({ unhealthy: unhealthyOf(count), expectedNodes: 3, nodes: [] }).map((
+      { text },
+    ) => text);
   deepStrictEqual(textsOf(0), []);
   deepStrictEqual(textsOf(1), ["1 segment is under-replicated: logs/0"]);
   deepStrictEqual(textsOf(10_000), [
     "10000 segments are under-replicated: logs/0, logs/1, logs/2 and 9997 more partitions",
   ]);
+});
+
+Deno.test("replicaProblems() advises on the cluster's size only if that is the cause", () => {
+  const unhealthy = unhealthyOf(1);
+  const adviceWith = (third: Partial<NodeReport>) =>
+    replicaProblems({ unhealthy, expectedNodes: 4, nodes: [node(1), node(2), node(3, third)] })[0]!
+      .advice;
+  match(adviceWith({ isLive: false }), /^Start or replace .*: node 3$/);
+  match(adviceWith({ isLive: false, isDraining: true }), /2 of 4 expected nodes/);
+  strictEqual(adviceWith({}), "Wait for replication to finish");
+  unhealthy.hasRaisedFactor = true;
+  match(adviceWith({}), /segment\.move\.bytes\.per\.second/);
 });

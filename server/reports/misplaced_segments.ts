@@ -8,15 +8,7 @@
 import type { MetadataState, PartitionInfo } from "../metadata/mod.ts";
 import type { Misplacement, Topology } from "../cluster/placement/mod.ts";
 import { defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
-import { NAMED_MAX } from "./problem.ts";
-
-/** The segments with one kind of misplacement. */
-export interface MisplacedCount {
-  segments: number;
-  partitions: number;
-  /** The names of the first few affected partitions. */
-  readonly names: string[];
-}
+import { AffectedSegments } from "./unhealthy_partitions.ts";
 
 /** Inputs of the count, besides metadata. */
 export interface PlacementView {
@@ -29,9 +21,9 @@ export interface PlacementView {
  * outage does not make segments misplaced.
  */
 export class MisplacedSegments {
-  readonly counts: Readonly<Record<"zone" | "machine", MisplacedCount>> = {
-    zone: { segments: 0, partitions: 0, names: [] },
-    machine: { segments: 0, partitions: 0, names: [] },
+  readonly counts: Readonly<Record<"zone" | "machine", AffectedSegments>> = {
+    zone: new AffectedSegments(),
+    machine: new AffectedSegments(),
   };
   readonly #topology: Topology;
   readonly #candidates: readonly number[];
@@ -52,8 +44,8 @@ export class MisplacedSegments {
       if (misplacement === "zone") zone++;
       else if (misplacement === "machine") machine++;
     }
-    if (zone > 0) addTo(this.counts.zone, { name, segments: zone });
-    if (machine > 0) addTo(this.counts.machine, { name, segments: machine });
+    this.counts.zone.add(name, zone);
+    this.counts.machine.add(name, machine);
   }
 
   #misplacementOf(replicas: readonly number[]): Misplacement | null {
@@ -63,11 +55,6 @@ export class MisplacedSegments {
     this.#cache.set(replicas, found);
     return found;
   }
-}
-
-function addTo(count: MisplacedCount, { name, segments }: { name: string; segments: number }) {
-  count.segments += segments;
-  if (count.partitions++ < NAMED_MAX) count.names.push(name);
 }
 
 /** Declares the metrics of placement. */

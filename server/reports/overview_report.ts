@@ -5,7 +5,6 @@
  * @module
  */
 
-import type { PartitionRow } from "../common/mod.ts";
 import {
   isBackedUp,
   isFolded,
@@ -20,18 +19,14 @@ import {
 } from "../metadata/mod.ts";
 import { MisplacedSegments, type PlacementView } from "./misplaced_segments.ts";
 import { isOffline } from "./topics_report.ts";
+import { UnhealthyPartitions } from "./unhealthy_partitions.ts";
 
 /** Number of partitions whose recent segments are reported. */
 const RECENT_PARTITIONS = 12;
 /** Number of recent segments to report per partition. */
 const RECENT_SEGMENTS = 24;
-/** Maximum number of unhealthy partitions to list, and of topics that are excluded from the backup. */
-const UNHEALTHY_MAX = 20;
-
-/** The health of a partition. `holes` counts the segments that a restore could not recover. */
-export type PartitionHealth =
-  & Pick<PartitionRow, "under_replicated_segments" | "lossy_segments" | "recovering">
-  & { readonly name: string; readonly holes?: number };
+/** Maximum number of topics to list that are excluded from the backup. */
+const EXCLUDED_MAX = 20;
 
 /** Totals, recent segments and problems of the cluster. */
 export interface ClusterOverview {
@@ -40,11 +35,7 @@ export interface ClusterOverview {
   readonly segments: number;
   /** The latest segments, oldest first, of the partitions that rolled over most recently. */
   readonly recent: readonly { partition: PartitionInfo; segments: readonly SegmentInfo[] }[];
-  /** A sample of the unhealthy partitions, urgent ones first. */
-  readonly unhealthy: readonly PartitionHealth[];
-  readonly unhealthyCount: number;
-  /** Number of offline or under-replicated partitions. Past data loss isn't urgent, because no action can undo it. */
-  readonly urgentCount: number;
+  readonly unhealthy: UnhealthyPartitions;
   /** Counts of misplaced segments, by failure domain. */
   readonly misplaced: MisplacedSegments["counts"];
   /** Whether any segment that a restore truncated still exists. */
@@ -76,22 +67,13 @@ export async function overviewReport(
   const topics = new Set<string>(), notBackedUp = new Set<string>();
   let partitions = 0, visited = 0, segments = 0;
   let recent: PartitionInfo[] = [];
-  const urgent: PartitionHealth[] = [], lossy: PartitionHealth[] = [];
-  let urgentCount = 0, lossyCount = 0, isRestored = false;
+  const unhealthy = new UnhealthyPartitions();
+  let isRestored = false;
   const misplaced = new MisplacedSegments(state, view);
   for (const partition of [...state.partitions.values()]) {
     if (!view.isVisible(partition.topic.name)) continue;
     if (++visited % ROWS_PER_CHECK === 0) await view.maybeYield();
-    const health = healthOf(partition, view);
-    const { lossy_segments, recovering, under_replicated_segments } = health;
-    if (recovering || under_replicated_segments > 0) {
-      if (urgentCount++ < UNHEALTHY_MAX) urgent.push(health);
-    } else if (lossy_segments > 0) {
-      // List partitions with holes first, because reads fail there.
-      if (health.holes) lossy.unshift(health);
-      else if (lossyCount < UNHEALTHY_MAX) lossy.push(health);
-      lossyCount++;
-    }
+    addHealth(unhealthy, { partition, view });
     misplaced.add(partition);
     isRestored ||= partition.segments.some(({ isTruncatedByRestore }) => isTruncatedByRestore);
     // Internal topics appear only among the problems.
@@ -107,13 +89,11 @@ export async function overviewReport(
     topics: topics.size,
     partitions,
     segments,
-    urgentCount,
+    unhealthy,
     isRestored,
     misplaced: misplaced.counts,
     expectedNodes: state.expectedNodes,
-    notBackedUp: { count: notBackedUp.size, names: [...notBackedUp].slice(0, UNHEALTHY_MAX) },
-    unhealthy: [...urgent, ...lossy].slice(0, UNHEALTHY_MAX),
-    unhealthyCount: urgentCount + lossyCount,
+    notBackedUp: { count: notBackedUp.size, names: [...notBackedUp].slice(0, EXCLUDED_MAX) },
     recent: newestOf(recent).map((partition) => (
       {
         partition,
@@ -131,22 +111,25 @@ function lastSealMs({ segments }: PartitionInfo): number {
   return segments.at(-2)?.sealedMs ?? 0;
 }
 
-function healthOf(
-  partition: PartitionInfo,
-  { isLive, underReplication }: OverviewInput,
-): PartitionHealth {
-  const isUnderReplicated = underReplication(partition);
+function addHealth(
+  unhealthy: UnhealthyPartitions,
+  { partition, view }: { partition: PartitionInfo; view: OverviewInput },
+): void {
+  const { name, topic: { replicationFactor } } = partition;
+  const isUnderReplicated = view.underReplication(partition);
   let underReplicated = 0, lossy = 0, holes = 0;
   for (const segment of partition.segments) {
     if (isUnderReplicated(segment)) underReplicated++;
     if (isLossy(segment)) lossy++;
     if (isHole(segment)) holes++;
+    if (segment.isFactorRaised && segment.replicas.length < replicationFactor) {
+      unhealthy.hasRaisedFactor = true;
+    }
   }
-  return {
-    name: partition.name,
-    under_replicated_segments: underReplicated,
-    lossy_segments: lossy,
-    ...holes > 0 && { holes },
-    recovering: isOffline(openSegmentOf(partition), isLive),
-  };
+  unhealthy.offline.add(name, Number(isOffline(openSegmentOf(partition), view.isLive)));
+  unhealthy.lossy.add(name, lossy);
+  unhealthy.holes.add(name, holes);
+  unhealthy.underReplicated.add(name, underReplicated);
+  if (underReplicated === 0) return;
+  unhealthy.replicationFactorMax = Math.max(unhealthy.replicationFactorMax, replicationFactor);
 }

@@ -141,6 +141,18 @@ for (const outage of ["uploads", "all requests"]) {
   });
 }
 
+Deno.test("check counts all under-replicated partitions, and names the node that is down", async () => {
+  const cluster = await setUp("node down", "rf=3 partitions=25", {});
+  await cluster.call((broker) => broker.expectNodes(4));
+  cluster.machines[2]!.crash();
+  await cluster.wait(20_000);
+  assert.match(
+    await cluster.check(),
+    /under-replicated: .* and 2\d more partitions\. .*: node 3$/m,
+  );
+  cluster.finish();
+});
+
 Deno.test("No background job fails after a failover or a brief loss of quorum", async () => {
   const cluster = await setUp("restarts", `${OFFLOADED} retention_bytes=400`, { bucket: BUCKET });
   const { machines } = cluster;

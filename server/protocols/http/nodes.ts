@@ -233,19 +233,10 @@ async function describeCluster(call: RouteCall): Promise<Cluster> {
     broker.overview(),
     describeNodes(call),
   ]);
-  const { partitions, recent, segments, topics, unhealthy, unhealthyCount, urgentCount } = overview;
+  const { partitions, recent, segments, topics } = overview;
   const problems = problemsOf({ ...overview, queriedNode: local, statuses, nodes });
   problems.push(...await oldTransactions(broker, statuses));
   if (overview.isRestored) problems.push(RESTORED_NOTE);
-  const omitted = unhealthyCount - unhealthy.length;
-  if (omitted > 0) {
-    const text = `${omitted} more partitions have problems`;
-    problems.push({
-      severity: urgentCount > unhealthy.length ? "warning" : "note",
-      text,
-      advice: "Fix the listed problems first. Most have the same cause",
-    });
-  }
   return {
     id: local.clusterId,
     time: new Date(clock.wallMs()).toISOString(),
