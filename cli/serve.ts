@@ -193,12 +193,13 @@ async function serveFrom(
       ...plan.config,
       memoryBytes,
       loadConsole,
+      certificateExpiryMs: () => endMs,
       passwords,
       ...(plan.proxies && { isProxy: (host: string) => plan.proxies!.has(host) }),
       ...createOwnerToken(dataDir, logger),
     };
     const node = await startNode(config, world, { signal: signals.stop });
-    node.metrics.register({ metrics: processMetrics(() => endMs) });
+    node.metrics.register({ metrics: processMetrics(config.certificateExpiryMs) });
     reloadJob = node.jobs.register(RELOAD_JOB);
     const { listen, advertised = listen } = plan.config.clients[0]!;
     if (!isLoopback(listen.host) && isLoopback(advertised.host)) {

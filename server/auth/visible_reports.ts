@@ -58,6 +58,7 @@ export function visibleStatus(authorizer: Authorizer, status: NodeStatus): NodeS
   const canDescribeAll = canDescribe(authorizer, { topic: "*", group: "*" });
   return {
     ...status,
+    access: canDescribeAll ? status.access : { ...status.access, oldPasswordUsers: [] },
     jobs: canDescribeAll ? jobs : jobs.map(withoutErrors),
     limits: limits.map((limit) =>
       (limit.by?.user ? canDescribeAll : canDescribe(authorizer, limit.by ?? {}))

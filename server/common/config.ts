@@ -73,6 +73,8 @@ export interface NodeConfig
   memoryBytes?: number;
   /** The passwords that authenticate clients and other nodes. They can change at run time. Default: none. */
   passwords?: Passwords;
+  /** Returns the expiry time of the current TLS certificate in Unix milliseconds, or `null` without TLS. */
+  certificateExpiryMs?: () => number | null;
   /** Whether a host is a trusted proxy that may report its clients' addresses. Default: no host is trusted. */
   isProxy?: (host: string) => boolean;
   /** Lets a node with an empty disk join a cluster that has users (membership/cluster_keys.ts). Default: none. */

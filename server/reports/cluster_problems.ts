@@ -9,6 +9,7 @@ import type { NodeReport } from "../common/mod.ts";
 import { chooseVoters, Topology } from "../cluster/placement/mod.ts";
 import { backupProblems } from "./backup_problems.ts";
 import { jobProblems } from "./job_problems.ts";
+import { accessProblems, certificateProblems } from "./security_problems.ts";
 import { limitProblems } from "./limit_problems.ts";
 import type { AffectedSegments, UnhealthyPartitions } from "./unhealthy_partitions.ts";
 import type { NodeStatus } from "./node_status.ts";
@@ -50,6 +51,8 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
     ...all.flatMap(compactionProblems),
     ...all.flatMap(tieredStorageProblems),
     ...all.flatMap(queueProblems),
+    ...all.flatMap(certificateProblems),
+    ...accessProblems(queriedNode.access),
   ];
 }
 

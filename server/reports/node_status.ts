@@ -32,6 +32,7 @@ import type { QueueRow } from "../features/queues/mod.ts";
 import type { RebalanceReport } from "../cluster/repair/mod.ts";
 import type { AppendMeter, AppendReport, Segments } from "../replication/mod.ts";
 import { defineService, type Endpoints, type Peers, rpc, serve } from "../rpc/mod.ts";
+import { type AccessReport, accessReport } from "./security_problems.ts";
 import { type TieredStorageReport, tieredStorageReport } from "./tiered_storage_report.ts";
 import type { WaitingPartition } from "./transactions_report.ts";
 
@@ -66,6 +67,9 @@ export interface NodeStatus {
   readonly openTransactions: readonly WaitingPartition[];
   readonly queues: readonly QueueRow[];
   readonly limits: readonly LimitReport[];
+  /** Time until the TLS certificate expires. Negative if it has expired, and `null` without TLS. */
+  readonly certificateLeftMs: number | null;
+  readonly access: AccessReport;
 }
 
 /** The sources of a node's status. */
@@ -79,7 +83,7 @@ export interface StatusDeps {
   store: LogStore;
   meter: AppendMeter;
   registry: MetricRegistry;
-  clock: Pick<Clock, "nowMs">;
+  clock: Pick<Clock, "nowMs" | "wallMs">;
   /** The node's start time, by `clock`. */
   startedMs: number;
   isDiskFull: () => boolean;
@@ -96,7 +100,7 @@ export async function nodeStatus(
   openTransactions: readonly WaitingPartition[],
 ): Promise<NodeStatus> {
   const { identity, store } = deps, state = deps.metadata(), nowMs = deps.clock.nowMs();
-  const bucket = deps.bucket();
+  const bucket = deps.bucket(), expiryMs = deps.config.certificateExpiryMs?.() ?? null;
   const status = {
     ...nodeInfo(deps),
     uptimeMs: Math.round(nowMs - deps.startedMs),
@@ -114,6 +118,8 @@ export async function nodeStatus(
     rebalance: deps.rebalance(),
     compaction: deps.compaction(),
     openTransactions,
+    certificateLeftMs: expiryMs === null ? null : expiryMs - deps.clock.wallMs(),
+    access: accessReport(state.users),
   };
   const [queues, limits] = await Promise.all([deps.queues(), deps.registry.limits()]);
   return { ...status, queues, limits };

@@ -5,9 +5,13 @@
  */
 
 import assert from "node:assert/strict";
+import type { Authorizer } from "../../server/auth/authorizer.ts";
+import { visibleStatus } from "../../server/auth/visible_reports.ts";
+import { NO_QUOTA } from "../../server/common/mod.ts";
 import { isOffloaded, totalSegmentsOf } from "../../server/metadata/mod.ts";
 import { problemLine, problemsOf, tieredStorageLines } from "../../server/reports/mod.ts";
 import { backupProblems } from "../../server/reports/backup_problems.ts";
+import { fake } from "../helpers/fake.ts";
 import { producedBatch } from "../helpers/records/mod.ts";
 import { setUp as setUpQueues } from "./queues/directed.ts";
 import type { Shape } from "./shape.ts";
@@ -151,6 +155,30 @@ Deno.test("check counts all under-replicated partitions, and names the node that
     /under-replicated: .* and 2\d more partitions\. .*: node 3$/m,
   );
   cluster.finish();
+});
+
+Deno.test("check notes the ACLs of anonymous and old passwords, until they are revoked", async () => {
+  const { call, check, finish, machines } = await setUp("access", "rf=1", { nodes: 1 });
+  const acls = [{ operation: "read", resource: "topic", name: "t", isPrefix: false } as const];
+  await call(({ users }) => users.alterAcls("anonymous", { add: acls }));
+  // Password hashing takes real time, so add the user directly.
+  const old = { credentials: [], version: 1 },
+    { byName } = machines[0]!.node!.inspect().metadata.users;
+  byName.set("alice", { name: "alice", credentials: [], version: 2, quota: NO_QUOTA, old });
+  assert.match(
+    await check(),
+    /^note .* ACLs of anonymous.*\nnote .* password alice --discard-old$/,
+  );
+  const limited = fake<Authorizer>({
+    canDescribeTopic: () => false,
+    canDescribeGroup: () => false,
+  });
+  const status = visibleStatus(limited, await call((broker) => broker.status()));
+  assert.doesNotMatch(JSON.stringify(status), /alice/);
+  await call(({ users }) => users.alterAcls("anonymous", { remove: acls }));
+  byName.set("alice", { ...byName.get("alice")!, old: null });
+  assert.equal(await check(), "");
+  finish();
 });
 
 Deno.test("No background job fails after a failover or a brief loss of quorum", async () => {

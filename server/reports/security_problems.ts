@@ -1,0 +1,73 @@
+/**
+ * Reports expiring certificates and temporary access that is still granted, for `check`.
+ *
+ * @module
+ */
+
+import { ANONYMOUS, type UserTable } from "../metadata/mod.ts";
+import { spanText } from "./backup_problems.ts";
+import { type ClusterProblem, listNames, NAMED_MAX } from "./problem.ts";
+
+const DAY_MS = 86_400_000;
+/** Remaining validity below which a certificate is reported. The alert `WalrusCertificateExpiring` uses the same. */
+const CERTIFICATE_LEFT_MS_MIN = 21 * DAY_MS;
+
+/** Access that is usually meant to last only for a migration or a password rotation. */
+export interface AccessReport {
+  readonly hasAnonymousAcls: boolean;
+  /** Number of users whose old password is still valid. */
+  readonly oldPasswords: number;
+  /** The first few of those users. Empty if the caller may not see user names. */
+  readonly oldPasswordUsers: readonly string[];
+}
+
+/** Builds the report. */
+export function accessReport({ acls, byName }: UserTable): AccessReport {
+  const rotating = byName.values().filter(({ old }) => old !== null).toArray();
+  return {
+    hasAnonymousAcls: acls.has(ANONYMOUS),
+    oldPasswords: rotating.length,
+    oldPasswordUsers: rotating.slice(0, NAMED_MAX).map(({ name }) => name),
+  };
+}
+
+/** Returns notes for the ACLs of `anonymous`, and for unfinished password rotations. */
+export function accessProblems(report: AccessReport): ClusterProblem[] {
+  const { oldPasswords: total, oldPasswordUsers: names } = report;
+  const problems: ClusterProblem[] = [];
+  if (report.hasAnonymousAcls) {
+    problems.push({
+      severity: "note",
+      text: `unauthenticated clients have access through the ACLs of ${ANONYMOUS}`,
+      advice:
+        `When all clients authenticate, list the ACLs with walrus cli users, and remove them with walrus cli revoke ${ANONYMOUS}`,
+    });
+  }
+  if (total > 0) {
+    const users = total === 1 ? "1 user" : `${total} users`;
+    const listed = names.length > 0 ? `: ${listNames(names, { total })}` : "";
+    const name = names.length === 1 ? names[0] : "NAME";
+    problems.push({
+      severity: "note",
+      text: `the old password is still valid for ${users}${listed}`,
+      advice:
+        `When all clients use the new password, run: walrus cli users password ${name} --discard-old`,
+    });
+  }
+  return problems;
+}
+
+/** Reports a node whose TLS certificate has expired or expires soon. */
+export function certificateProblems(
+  { certificateLeftMs: leftMs, id }: { certificateLeftMs: number | null; id: number },
+): ClusterProblem[] {
+  if (leftMs === null || leftMs >= CERTIFICATE_LEFT_MS_MIN) return [];
+  const span = leftMs < 2 * DAY_MS ? spanText(leftMs) : `${Math.floor(leftMs / DAY_MS)} days`;
+  const state = leftMs > 0 ? `expires in ${span}` : "has expired, so new connections fail";
+  return [{
+    severity: leftMs > 0 ? "note" : "error",
+    text: `the TLS certificate of node ${id} ${state}`,
+    advice:
+      "Renew it, and send SIGHUP to the node. See docs/operating/runbooks/certificate-expiring.md",
+  }];
+}
