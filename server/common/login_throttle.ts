@@ -59,6 +59,8 @@ const LOG_EVERY_MS = 10_000;
 interface Host {
   count: number;
   lastMs: number;
+  /** The username of the last failed login, truncated. Nodes send none. */
+  user: string | undefined;
 }
 
 /** The attempts of one host to log in as one user. */
@@ -180,7 +182,11 @@ export class LoginThrottle {
     }
     const previous = this.#hosts.get(name);
     const isRecent = previous !== undefined && nowMs - previous.lastMs <= HOST_EXPIRY_MS;
-    this.#hosts.renew(name, { count: isRecent ? previous.count + 1 : 1, lastMs: nowMs });
+    this.#hosts.renew(name, {
+      count: isRecent ? previous.count + 1 : 1,
+      lastMs: nowMs,
+      user: user?.slice(0, NAME_CHARS_MAX),
+    });
     if (!this.#isLogPaused) this.#log();
   }
 
@@ -194,9 +200,10 @@ export class LoginThrottle {
   }
 
   #log(): void {
-    const [host, { count }] = [...this.#hosts].at(-1)!;
+    const [host, { count, user }] = [...this.#hosts].at(-1)!;
     this.#logger.log("warn", "authentication failed", {
       host,
+      ...user && { user },
       fromHost: count,
       sinceLastLine: this.count - this.#loggedCount,
     });

@@ -105,7 +105,8 @@ export class SecretRotation {
     this.#passwordJob = deps.jobs.register({
       name: "password-rotation",
       impact: "anyone with the removed node's --password-file has full access",
-      advice: "Change the password: see docs/operating/secrets.md",
+      advice:
+        "Change the cluster password: see docs/operating/security.md#change-the-cluster-password",
       severity: "note",
       graceMs: 0,
     });
