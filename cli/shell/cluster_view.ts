@@ -84,7 +84,8 @@ function topicsTableWith(topics: readonly Topic[], nameCharsMax: number): string
     topic.leaders.length > 1 ? `${topic.leaders.length} nodes` : `node ${topic.leaders[0]}`,
     String(topic.partitionCount),
     String(topic.segments),
-    countText(topic.messages),
+    // Compaction leaves gaps, so only the range of offsets is known.
+    countText(topic.messages) + (topic.isCompacted && topic.messages ? " offsets" : ""),
     countText(topic.unread),
     (topic.bytes / MEGABYTE).toFixed(1),
     String(topic.replicationFactor),

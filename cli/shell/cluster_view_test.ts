@@ -150,3 +150,7 @@ Deno.test("alignedTable() accepts more rows than the engine's argument limit", (
   const rows = Array.from({ length: 150_000 }, () => ["logs"]);
   strictEqual(alignedTable(["topic"], rows, { right: [] }).length, rows.length + 1);
 });
+
+Deno.test("topicsTable() shows the count of a compacted topic as offsets", () => {
+  match(topicsTable([topic("t", { messages: 5001, isCompacted: true })])[1]!, / 5,001 offsets /);
+});

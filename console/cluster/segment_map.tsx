@@ -110,6 +110,6 @@ function titleOf(
       : `led by node ${leader}, on ${replicas.length === 1 ? "node" : "nodes"} ${
         replicas.join(", ")
       }`,
-    ...(messages === null ? [] : [`${count(messages)} messages`]),
+    ...(messages === null ? [] : [`${count(messages)} offsets`]),
   ].join("\n");
 }

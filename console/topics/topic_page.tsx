@@ -54,9 +54,9 @@ export function TopicPage({ name, tab }: { name: string; tab: string }): JSX.Ele
   );
 }
 
-function summaryOf({ bytes: size, messages, partitionCount }: TopicDetails): string {
+function summaryOf({ bytes: size, isCompacted, messages, partitionCount }: TopicDetails): string {
   return [
-    messages === null ? "" : counted(messages, "message"),
+    messages === null ? "" : counted(messages, isCompacted ? "offset" : "message"),
     size === 0 ? "" : bytesText(size),
     partitionCount === 1 ? "" : counted(partitionCount, "partition"),
   ].filter((text) => text !== "").join(" · ");
@@ -67,19 +67,19 @@ function Partitions({ topic }: { topic: TopicDetails }): JSX.Element {
   const link = ({ partition }: Partition) => (
     <a href={linkTo(["topics", topic.name], { partition })}>Partition {partition}</a>
   );
+  const range: Column<Partition> = [
+    topic.isCompacted ? "Offsets" : "Messages",
+    ({ firstOffset, nextOffset }) => count(nextOffset && nextOffset - firstOffset),
+    "number",
+  ];
   return (
     <div class="scroll">
-      <Table columns={[["Partition", link], ...COLUMNS]} rows={topic.partitions} />
+      <Table columns={[["Partition", link], range, ...COLUMNS]} rows={topic.partitions} />
     </div>
   );
 }
 
 const COLUMNS: readonly Column<Partition>[] = [
-  [
-    "Messages",
-    ({ firstOffset, nextOffset }) => count(nextOffset && nextOffset - firstOffset),
-    "number",
-  ],
   ["Start offset", ({ firstOffset }) => count(firstOffset), "number"],
   ["End offset", ({ nextOffset }) => count(nextOffset), "number"],
   ["Size", ({ bytes }) => bytesText(bytes), "number"],

@@ -42,7 +42,7 @@ export function TopicsPage({ canDescribeAll }: { canDescribeAll: boolean }): JSX
       source={source}
       one="topic"
       columns={[
-        ["Messages", ({ messages }) => count(messages), "number"],
+        ["Messages", messagesText, "number"],
         ["Rate", ({ name }) => <Rate perSecond={history.rateOf(`topic ${name}`)} />, "number"],
         ["Size", ({ bytes }) => bytesText(bytes), "number"],
         ["Partitions", ({ partitionCount }) => partitionCount, "number"],
@@ -75,6 +75,11 @@ export function TopicsPage({ canDescribeAll }: { canDescribeAll: boolean }): JSX
       {isCreating && <CreateTopicDialog onClose={() => setCreating(false)} />}
     </ListView>
   );
+}
+
+/** Compaction leaves gaps, so only the range of offsets is known for a compacted topic. */
+function messagesText({ isCompacted, messages }: Topic): string {
+  return count(messages) + (isCompacted && messages ? " offsets" : "");
 }
 
 function Rate({ perSecond }: { perSecond: number | null }): JSX.Element | null {

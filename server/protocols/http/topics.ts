@@ -39,7 +39,9 @@ export const Topic = z.object({
   leaders: z.array(count).describe("The nodes that lead its partitions"),
   replicationFactor: count,
   fsync: z.string().nullable().describe("The fsync policy; null for the node default"),
-  messages: count.nullable().describe("Retained messages; null if a leader is unavailable"),
+  messages: count.nullable().describe(
+    "Retained offsets, including gaps left by compaction; null if a leader is unavailable",
+  ),
   appended: count.nullable().describe(
     "Total number of messages ever appended; null if a leader is unavailable",
   ),
