@@ -15,6 +15,8 @@ import { pause } from "./signals.ts";
 import { counted } from "../../world/units.ts";
 
 const POLL_MS = 500;
+/** Maximum time to wait for pending results, such as the backup lag after a restart, even without `--within`. */
+const PENDING_MS_MAX = 10_000;
 
 /** Options of {@link checkCluster}. */
 export interface CheckOptions {
@@ -64,6 +66,7 @@ async function checkUntil(
   client: WalrusClient,
   { endMs, nodesMin = 1, signal }: CheckOptions,
 ): Promise<Cluster> {
+  const pendingEndMs = performance.now() + PENDING_MS_MAX;
   while (true) {
     const isLast = performance.now() >= endMs || signal.aborted;
     const result = await client.http<Cluster>("GET /v1/cluster").catch((error) => {
@@ -78,7 +81,12 @@ async function checkUntil(
           "Start the other nodes with --join. If they are running, check their logs for join errors",
       });
     }
-    if (result !== null && (isLast || result.problems.every(isNote))) return result;
+    if (result !== null) {
+      const failures = result.problems.filter((problem) => !isNote(problem));
+      const mayWait = failures.every(({ isPending }) => isPending) &&
+        performance.now() < pendingEndMs && !signal.aborted;
+      if (failures.length === 0 || (isLast && !mayWait)) return result;
+    }
     await pause(POLL_MS, signal);
   }
 }

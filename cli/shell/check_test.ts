@@ -68,3 +68,9 @@ Deno.test("checkCluster() lists the last success and last error of each job", as
     `${table.join("\n")}\n${HEALTHY}`,
   ]);
 });
+
+Deno.test("checkCluster() waits for a pending result, unless another problem fails the check", async () => {
+  const pending = { ...ERROR, isPending: true };
+  deepStrictEqual(await check([[pending, NOTE], []]), [0, HEALTHY]);
+  deepStrictEqual((await check([[pending, ERROR], []]))[0], 1);
+});

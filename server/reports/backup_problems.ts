@@ -119,6 +119,7 @@ function progressProblems(report: BucketReport | null): ClusterProblem[] {
   } else if (!report.isLagKnown) {
     problems.push({
       severity: "warning",
+      isPending: error === null,
       text: `the backup lag is unknown since the restart${error === null ? "" : `: ${error}`}`,
       advice: error === null
         ? "Wait for the next backup cycle: walrus cli check --within 600"

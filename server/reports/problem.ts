@@ -10,6 +10,8 @@ export interface ClusterProblem {
   readonly severity: "error" | "warning" | "note";
   readonly text: string;
   readonly advice: string;
+  /** Whether the cluster is still determining this state. `check` waits briefly for the result. */
+  readonly isPending?: boolean | undefined;
 }
 
 /** Maximum number of partitions, groups or objects to name in one problem. A failed node can affect all of them. */

@@ -79,6 +79,7 @@ export const ClusterProblem = z.object({
   text: z.string().describe("Description of the problem"),
   advice: z.string().describe("Recommended action"),
   severity: z.enum(["error", "warning", "note"]),
+  isPending: z.boolean().optional().describe("Whether the state is still being determined"),
 }).openapi("ClusterProblem");
 export type ClusterProblem = z.infer<typeof ClusterProblem>;
 
