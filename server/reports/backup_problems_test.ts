@@ -13,6 +13,7 @@ const WELL: BucketReport = {
   warnings: [],
   unseenNodes: [],
   backupLagMs: 42_000,
+  isLagKnown: true,
   lagThresholdMs: 300_000,
   pendingBytes: 0,
   error: null,
@@ -118,4 +119,7 @@ Deno.test("backupProblems() fails until the first restore point exists", () => {
 
 Deno.test("verificationLines() doesn't cite a verification that predates the corruption", () => {
   deepStrictEqual(verificationLines(nodes({ damage: "x" })), ["the backup in c is corrupt"]);
+  deepStrictEqual(verificationLines(nodes({ missing: ["x"] })), [
+    "the backup in c has unreadable objects",
+  ]);
 });

@@ -5,9 +5,13 @@
  */
 
 import assert from "node:assert/strict";
+import type { Authorizer } from "../../server/auth/authorizer.ts";
+import { visibleStatus } from "../../server/auth/visible_reports.ts";
+import { NO_QUOTA } from "../../server/common/mod.ts";
 import { isOffloaded, totalSegmentsOf } from "../../server/metadata/mod.ts";
-import { problemLine, problemsOf } from "../../server/reports/mod.ts";
+import { problemLine, problemsOf, tieredStorageLines } from "../../server/reports/mod.ts";
 import { backupProblems } from "../../server/reports/backup_problems.ts";
+import { fake } from "../helpers/fake.ts";
 import { producedBatch } from "../helpers/records/mod.ts";
 import { setUp as setUpQueues } from "./queues/directed.ts";
 import type { Shape } from "./shape.ts";
@@ -101,6 +105,80 @@ Deno.test("check fails after one failed read of an offloaded segment, until the 
   await wait(40_000);
   assert.doesNotMatch(await check(), /offloaded-read/);
   cluster.finish();
+});
+
+for (const outage of ["uploads", "all requests"]) {
+  Deno.test(`A restart doesn't hide the backup lag while the bucket refuses ${outage}`, async () => {
+    const cluster = await setUp("lag", "rf=1", {
+      bucket: { ...BUCKET, everyMs: 20_000 },
+      nodes: 1,
+    });
+    const { bucket, call, check, clock } = cluster, machine = cluster.machines[0]!;
+    await cluster.write(2);
+    await clock.runFor(60_000);
+    bucket.intercept = ({ kind, name }) =>
+      outage !== "uploads" || (kind === "put" && !name.includes("/probes/"))
+        ? "refused"
+        : undefined;
+    await cluster.write(1);
+    machine.crash();
+    await clock.runFor(3_600_000);
+    machine.start();
+    await clock.runUntil(() => machine.state === "up", UNTIL);
+    for (let second = 0; second < 12; second++) {
+      assert.match(await check(), /^warning the backup (lag is unknown|is 6\d min behind)/m);
+      const { tieredStorage } = await call((broker) => broker.status());
+      assert.doesNotMatch(tieredStorageLines(tieredStorage).join(), /first backup/);
+      for (const { metrics, rows } of await clock.settle(machine.node!.metrics.collect())) {
+        for (const name of ["lag", "verification_age"]) {
+          const seconds = metrics[`walrus_backup_${name}_seconds`]?.read(rows[0]!) ?? Infinity;
+          assert.ok(Number(seconds) > 3600, `${name}: ${seconds}`);
+        }
+      }
+      await clock.runFor(1000);
+    }
+    assert.match(await check(), outage === "uploads" ? /6\d min behind/ : /lag is unknown/);
+    bucket.intercept = () => undefined;
+    await clock.runFor(120_000);
+    assert.equal(await check(), "");
+    cluster.finish();
+  });
+}
+
+Deno.test("check counts all under-replicated partitions, and names the node that is down", async () => {
+  const cluster = await setUp("node down", "rf=3 partitions=25", {});
+  await cluster.call((broker) => broker.expectNodes(4));
+  cluster.machines[2]!.crash();
+  await cluster.wait(20_000);
+  assert.match(
+    await cluster.check(),
+    /under-replicated: .* and 2\d more partitions\. .*: node 3$/m,
+  );
+  cluster.finish();
+});
+
+Deno.test("check notes the ACLs of anonymous and old passwords, until they are revoked", async () => {
+  const { call, check, finish, machines } = await setUp("access", "rf=1", { nodes: 1 });
+  const acls = [{ operation: "read", resource: "topic", name: "t", isPrefix: false } as const];
+  await call(({ users }) => users.alterAcls("anonymous", { add: acls }));
+  // Password hashing takes real time, so add the user directly.
+  const old = { credentials: [], version: 1 },
+    { byName } = machines[0]!.node!.inspect().metadata.users;
+  byName.set("alice", { name: "alice", credentials: [], version: 2, quota: NO_QUOTA, old });
+  assert.match(
+    await check(),
+    /^note .* ACLs of anonymous.*\nnote .* password alice --discard-old$/,
+  );
+  const limited = fake<Authorizer>({
+    canDescribeTopic: () => false,
+    canDescribeGroup: () => false,
+  });
+  const status = visibleStatus(limited, await call((broker) => broker.status()));
+  assert.doesNotMatch(JSON.stringify(status), /alice/);
+  await call(({ users }) => users.alterAcls("anonymous", { remove: acls }));
+  byName.set("alice", { ...byName.get("alice")!, old: null });
+  assert.equal(await check(), "");
+  finish();
 });
 
 Deno.test("No background job fails after a failover or a brief loss of quorum", async () => {
