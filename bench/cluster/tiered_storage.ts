@@ -70,10 +70,10 @@ async function measure(
   { clientPorts: [port], nodes: [node] }: RunningCluster,
   proxy: { requests: number },
 ): Promise<void> {
-  const topics = { disk: "backup.enable=false", bucket: "local_retention_bytes=0" };
+  const topics = { disk: "backup.enable=false", bucket: "local.retention.bytes=0" };
   const count = megabytes * 1e6 / messageBytes;
   for (const [topic, setting] of Object.entries(topics)) {
-    await requestOnce(port!, `REGISTER ${topic} segment_bytes=${SEGMENT_BYTES} ${setting}`);
+    await requestOnce(port!, `REGISTER ${topic} segment.bytes=${SEGMENT_BYTES} ${setting}`);
     // The last sealed segment is not offloaded.
     for (let left = count + 2.2 * SEGMENT_BYTES / messageBytes; left > 0; left -= LINES.length) {
       await kcat(port!, ["-P", "-t", topic], LINES);

@@ -71,7 +71,7 @@ Deno.test("No file contains a value that was removed by topic deletion, retentio
         for (const folder of folders) assert.deepEqual(topicsIn(folder, all), topics, folder);
         return true;
       });
-    await register("table cleanup_policy=compact max_compaction_lag_ms=1000");
+    await register("table cleanup.policy=compact max.compaction.lag.ms=1000");
     for (const topic of ["deleted", "expired", "kept"]) await register(topic);
     for (const [at, length] of LENGTHS.entries()) {
       for (const topic of all) {
@@ -84,7 +84,7 @@ Deno.test("No file contains a value that was removed by topic deletion, retentio
       await requestHttp(port, "DELETE /v1/topics/deleted").catch(() => {});
       return (await requestOnce(port, "STATE deleted")).startsWith("ERR unknown topic");
     });
-    await register("expired retention_ms=1000");
+    await register("expired retention.ms=1000");
     for (const at of LENGTHS.keys()) await append(port, "table", { key: `${at}`, value: null });
     await untilOnly(["kept"]);
 

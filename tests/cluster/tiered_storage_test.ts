@@ -49,7 +49,7 @@ async function thereAndBack(
   const step = stepsOf(t), [port, second, third] = running.clientPorts as [number, number, number];
   let middleMs = 0;
   await step("segments are offloaded", async () => {
-    const settings = `partitions=${PARTITIONS} segment_bytes=1500000 local_retention_bytes=0`;
+    const settings = `partitions=${PARTITIONS} segment.bytes=1500000 local.retention.bytes=0`;
     assert.equal(await requestOnce(port, `REGISTER old ${settings}`), "OK");
     for (const lines of [LINES.slice(0, 1000), LINES.slice(1000)]) {
       middleMs = Date.now();
@@ -98,7 +98,7 @@ async function thereAndBack(
     await removeFolder?.(id);
   });
   await step("segments are rehydrated after the local limit is removed", async () => {
-    assert.equal(await requestOnce(port, "REGISTER old local_retention_bytes=-2"), "OK");
+    assert.equal(await requestOnce(port, "REGISTER old local.retention.bytes=-2"), "OK");
     await until(
       "check says so",
       async () => /^all segments have local replicas/m.test(await tieredStorageOf(running)),

@@ -341,7 +341,7 @@ Deno.test("Backup: restore points are marked partial while the only replica of a
 });
 
 for (
-  const settings of ["cleanup_policy=compact min_cleanable_dirty_ratio=0", "retention_entries=1"]
+  const settings of ["cleanup.policy=compact min.cleanable.dirty.ratio=0", "retention.entries=1"]
 ) {
   Deno.test(`Backup: logs that are deleted during a slow cycle are still in its restore point: ${settings}`, async () => {
     const { backedUp, bucket, clock, finish, inspect, write } = await setUp("withheld", settings);
@@ -363,7 +363,7 @@ for (
   });
 }
 
-const TABLE = "cleanup_policy=compact min_cleanable_dirty_ratio=0";
+const TABLE = "cleanup.policy=compact min.cleanable.dirty.ratio=0";
 
 /** Delays the upload of every object whose name contains the given string. */
 function delayUploads(
@@ -377,7 +377,7 @@ function delayUploads(
 }
 
 Deno.test("Backup: every restore point has all keys of a compacted topic while compaction uploads are slow", async () => {
-  const settings = `${TABLE} min_compaction_lag_ms=3600000`;
+  const settings = `${TABLE} min.compaction.lag.ms=3600000`;
   const cluster = await setUp("slow table", settings, { silentMs: 2000 });
   const { administer, ask, backedUp, bucket, clock, inspect, newest, until, write } = cluster;
   const table = () => inspect().metadata.partitions.get("t")!;
@@ -527,7 +527,7 @@ Deno.test("Sweep: rewrites a busy partition only after it stops sealing segments
 });
 
 Deno.test("Sweep: missing or archived objects are uploaded again or reported", async () => {
-  const cluster = await setUp("vanished", "local_retention_ms=3600000", SWEEPS);
+  const cluster = await setUp("vanished", "local.retention.ms=3600000", SWEEPS);
   const { administer, bucket, clock, inspect, names, newest, until, write } = cluster;
   await write(14);
   await clock.runFor(2 * SWEEPS.sweepEveryMs);
@@ -588,7 +588,7 @@ Deno.test("Backup: a clone of the cluster detects that the bucket is ahead befor
 });
 
 Deno.test("segment.ms seals an idle segment of any topic", async () => {
-  const { clock, finish, names, open, write } = await setUp("segment.ms", "segment_ms=5000");
+  const { clock, finish, names, open, write } = await setUp("segment.ms", "segment.ms=5000");
   await write(1);
   await clock.runFor(4000);
   assert.equal(open().number, 1);

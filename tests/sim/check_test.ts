@@ -14,7 +14,7 @@ import type { Shape } from "./shape.ts";
 
 const CYCLE_MS = 1000;
 const BUCKET = { everyMs: CYCLE_MS, keepMs: 3_600_000 };
-const OFFLOADED = "local_retention_bytes=0";
+const OFFLOADED = "local.retention.bytes=0";
 const UNTIL = { maxMs: 120_000 };
 
 /** Starts a cluster with four messages per segment. */
@@ -104,7 +104,7 @@ Deno.test("check fails after one failed read of an offloaded segment, until the 
 });
 
 Deno.test("No background job fails after a failover or a brief loss of quorum", async () => {
-  const cluster = await setUp("restarts", `${OFFLOADED} retention_bytes=400`, { bucket: BUCKET });
+  const cluster = await setUp("restarts", `${OFFLOADED} retention.bytes=400`, { bucket: BUCKET });
   const { machines } = cluster;
   const jobs = () => machines.flatMap(({ node, state }) => state === "up" ? node!.jobs.report : []);
   let failures = 0;

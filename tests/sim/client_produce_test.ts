@@ -63,7 +63,7 @@ Deno.test("produce() does not mistake a new batch for a duplicate of an abandone
   }));
 
 Deno.test("produce() fails only the rejected call of a batch", () =>
-  clientCluster({ settings: "cleanup_policy=compact" }, async ({ client }) => {
+  clientCluster({ settings: "cleanup.policy=compact" }, async ({ client }) => {
     const calls = ["a", null, "c"].map((key) => client.produce("t", { key, value: `${key}` }));
     await assert.rejects(calls[1]!, ServerError);
     await Promise.allSettled(calls);
@@ -111,7 +111,7 @@ Deno.test("produce() and fetch() do not open a connection per partition", () =>
 
 Deno.test("produce() settles each batch of a combined request, and stores it once if the response is lost", () =>
   clientCluster(
-    { settings: "partitions=40 cleanup_policy=compact" },
+    { settings: "partitions=40 cleanup.policy=compact" },
     async ({ client, faults }) => {
       let losses = 0;
       faults.isLost = (line) => line.includes("/produce?") && ++losses <= 3;

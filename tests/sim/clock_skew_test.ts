@@ -9,7 +9,7 @@ Deno.test("A node retains segments that it sealed while its clock was set to 197
   await start();
   const put = async (segments: number) => {
     const ask = await connect("n1");
-    assert.equal(await ask(`REGISTER t retention_ms=${7 * DAY_MS}`), "OK");
+    assert.equal(await ask(`REGISTER t retention.ms=${7 * DAY_MS}`), "OK");
     for (let i = 0; i < segments * ENTRIES_PER_SEGMENT; i++) {
       assert.equal(await ask("PUT t entry"), "OK");
     }
@@ -39,7 +39,7 @@ for (
     shape.monitorCheckMs = 300;
     await start();
     const ask = await connect("n1");
-    assert.equal(await ask("REGISTER t retention_ms=3600000"), "OK");
+    assert.equal(await ask("REGISTER t retention.ms=3600000"), "OK");
     const put = async () => {
       for (let i = 0; i < 2 * ENTRIES_PER_SEGMENT; i++) {
         assert.equal(await ask("PUT t entry"), "OK");
@@ -68,7 +68,7 @@ for (const [name, days] of [["a year ahead", 365], ["a year behind", -365]] as c
     wrong.dateErrorMs = days * DAY_MS;
     await start();
     const ask = await connect("n1");
-    assert.equal(await ask(`REGISTER t retention_ms=${7 * DAY_MS}`), "OK");
+    assert.equal(await ask(`REGISTER t retention.ms=${7 * DAY_MS}`), "OK");
     await clock.runFor(2000);
     // Each node leads some segments, so the other nodes see segments with skewed seal timestamps.
     const segments = 9;
@@ -92,7 +92,7 @@ for (const [name, days] of [["a year ahead", 365], ["a month behind", -30]] as c
     const [first, wrong, dead] = machines;
     await start();
     const ask = await connect("n1");
-    assert.equal(await ask(`REGISTER t retention_ms=${7 * DAY_MS}`), "OK");
+    assert.equal(await ask(`REGISTER t retention.ms=${7 * DAY_MS}`), "OK");
     const put = async (segments: number) => {
       for (let i = 0; i < segments * ENTRIES_PER_SEGMENT; i++) {
         assert.equal(await ask(`PUT t entry ${i}`), "OK");

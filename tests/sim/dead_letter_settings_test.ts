@@ -43,7 +43,7 @@ async function setUp(seed: string, settings: string) {
 }
 
 Deno.test("A new dead-letter topic inherits the backup exclusion and the retention of its source", async () => {
-  const cluster = await setUp("inherits", `${PRIVATE} retention_ms=60000`);
+  const cluster = await setUp("inherits", `${PRIVATE} retention.ms=60000`);
   await cluster.reject(SECRET);
   assert.deepEqual(await cluster.letter("dlq.t.q", 0), { value: SECRET, isOmitted: false });
   assert.equal(cluster.isInBucket(SECRET), false);

@@ -133,10 +133,10 @@ export function drawShape(
 
 function drawRetention(random: SeededRandom): string {
   return random.pick([
-    `retention_entries=${5 + random.below(60)}`,
-    `retention_bytes=${100 + random.below(3000)}`,
-    `retention_ms=${200 + random.below(3000)}`,
-    `retention_entries=${5 + random.below(60)} retention_ms=${200 + random.below(3000)}`,
+    `retention.entries=${5 + random.below(60)}`,
+    `retention.bytes=${100 + random.below(3000)}`,
+    `retention.ms=${200 + random.below(3000)}`,
+    `retention.entries=${5 + random.below(60)} retention.ms=${200 + random.below(3000)}`,
   ]);
 }
 

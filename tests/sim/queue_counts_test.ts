@@ -80,7 +80,7 @@ Deno.test("A new leader does not count the transaction marker of an acknowledged
 Deno.test("The waiting count excludes messages that compaction has removed", async () => {
   const { clock, finish, partition, put, report, take } = await withQueue(
     "compacted counts",
-    "cleanup_policy=compact min_cleanable_dirty_ratio=0",
+    "cleanup.policy=compact min.cleanable.dirty.ratio=0",
   );
   await put(1);
   await put(7, "key");

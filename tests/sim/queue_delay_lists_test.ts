@@ -60,7 +60,7 @@ Deno.test("A segment without messages is retained only while one of its delay li
 Deno.test("Compaction carries a delay list forward, and its messages are delivered once and on time", async () => {
   const cluster = await setUp(
     "lists compacted",
-    "cleanup_policy=compact min_cleanable_dirty_ratio=0",
+    "cleanup.policy=compact min.cleanable.dirty.ratio=0",
   );
   const { finish, leader, partition, put, report, say, take, wait } = cluster;
   await listInEmptySegment(cluster);
@@ -80,7 +80,7 @@ Deno.test("Compaction carries a delay list forward, and its messages are deliver
 });
 
 Deno.test("A delay list does not postpone max.compaction.lag.ms in an idle partition", async () => {
-  const cluster = await setUp("lists quiet", "cleanup_policy=compact max_compaction_lag_ms=1000");
+  const cluster = await setUp("lists quiet", "cleanup.policy=compact max.compaction.lag.ms=1000");
   const { finish, partition, put, take, wait } = cluster;
   await listInEmptySegment(cluster);
   await put(2, "key");
@@ -173,11 +173,11 @@ Deno.test("A delay list that fails on a full disk is retried, and no other list 
 });
 
 Deno.test("The status report flags due times that are invalid or beyond the retention", async () => {
-  const { ask, delay, finish, report, take } = await setUp("dates", "retention_ms=30000");
+  const { ask, delay, finish, report, take } = await setUp("dates", "retention.ms=30000");
   await delay(LATER_MS);
   assert.deepEqual(await take("a"), []);
   assert.match((await report()).problem!, /retention\.ms=30000 may delete them/);
-  assert.equal(await ask("REGISTER t retention_ms=50000"), "OK");
+  assert.equal(await ask("REGISTER t retention.ms=50000"), "OK");
   assert.equal((await report()).problem, null);
   await delay(2 * DELAY_MS_MAX);
   assert.deepEqual(await take("a"), []);

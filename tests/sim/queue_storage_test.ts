@@ -150,7 +150,7 @@ Deno.test("A consumer makes queues store at most twice its quota, and does not s
   finish();
 });
 
-for (const settings of ["", "retention_bytes=1000000", "cleanup_policy=compact"]) {
+for (const settings of ["", "retention.bytes=1000000", "cleanup.policy=compact"]) {
   Deno.test(`Old queue state records are removed from sealed segments, and all messages are retained: ${settings}`, async () => {
     const cluster = await setUp(`old records ${settings}`, settings, { maxSegmentBytes: 1e6 });
     const { clock, delay, finish, leader, partition, put, report, say, take } = cluster;
@@ -193,7 +193,7 @@ Deno.test("Old queue state records are removed from an idle partition, even if i
 });
 
 Deno.test("Removing old queue state records exposes no aborted message", async () => {
-  const cluster = await setUp("aborted", "retention_ms=100000000", { maxSegmentBytes: 1e6 });
+  const cluster = await setUp("aborted", "retention.ms=100000000", { maxSegmentBytes: 1e6 });
   const { clock, finish, partition, put, take } = cluster;
   await put(1);
   const row = { key: "aborted", value: "x", timestampMs: 0 };

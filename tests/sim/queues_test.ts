@@ -143,7 +143,7 @@ Deno.test("A queue is deleted with its topic or by a command, and a recreated qu
 Deno.test("No acknowledged message is redelivered after compaction replaces the segment with the latest queue state", async () => {
   const { clock, finish, leader, partition, put, say, take, wait } = await setUp(
     "compacted",
-    "cleanup_policy=compact min_cleanable_dirty_ratio=0",
+    "cleanup.policy=compact min.cleanable.dirty.ratio=0",
   );
   await put(2);
   assert.deepEqual(await take("a"), [0, 1]);
@@ -275,7 +275,7 @@ Deno.test("Dead letters are also redriven from a previous dead-letter topic, and
   assert.ok(await say("a", "reject", 2));
   await wait(1000);
   await call((broker) => broker.deleteRecords("t", 1));
-  assert.equal(await ask("REGISTER t max_message_bytes=1000"), "OK");
+  assert.equal(await ask("REGISTER t max.message.bytes=1000"), "OK");
   await wait(500);
   const result = await call(({ queues }) => queues.redriveMessages(QUEUE));
   assert.deepEqual([result, await take("b")], [{ redriven: 2, deleted: 1, remaining: 0 }, [1, 2]]);
@@ -350,7 +350,7 @@ Deno.test("An operator can list, release and dead-letter the oldest pending mess
 Deno.test("A message that compaction removes counts as acknowledged, regardless of its state", async () => {
   const { call, clock, configure, finish, partition, put, report, say, take, wait } = await setUp(
     "replaced",
-    "cleanup_policy=compact min_cleanable_dirty_ratio=0",
+    "cleanup.policy=compact min.cleanable.dirty.ratio=0",
   );
   await configure("share.release.backoff.mode", "off");
   await put(3, "key");

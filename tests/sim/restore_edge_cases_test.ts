@@ -254,7 +254,7 @@ Deno.test("A queue skips only the transactions whose outcome was in a hole", asy
 });
 
 Deno.test("Key lookups continue after a hole, and flag results that may be stale", async () => {
-  const cluster = await backedUp("table", "cleanup_policy=compact min_compaction_lag_ms=3600000");
+  const cluster = await backedUp("table", "cleanup.policy=compact min.compaction.lag.ms=3600000");
   await cluster.put(20);
   assert.deepEqual(await restoreWithout(cluster, 2), [[4, 8]]);
   await cluster.put(1, "new");
@@ -273,7 +273,7 @@ Deno.test("Key lookups continue after a hole, and flag results that may be stale
 Deno.test("Compaction continues after a hole, and preserves the hole", async () => {
   const cluster = await backedUp(
     "compaction",
-    "cleanup_policy=compact min_compaction_lag_ms=3600000",
+    "cleanup.policy=compact min.compaction.lag.ms=3600000",
   );
   const { call, finish, keysFrom, put, wait } = cluster;
   await put(16);
@@ -424,7 +424,7 @@ Deno.test("Data that is restored after a week has not aged", async () => {
   const { restoreCluster, clock, finish, keysFrom, loseAll, nextRestorePoint, put, wait } =
     await backedUp(
       "ages",
-      "retention_ms=10000",
+      "retention.ms=10000",
     );
   await put(9);
   await nextRestorePoint();

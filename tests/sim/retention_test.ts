@@ -8,7 +8,7 @@ Deno.test("A topic retains retention.bytes of messages, regardless of how often 
   const entries = Array.from({ length: 10 * ENTRIES_PER_SEGMENT }, (_, i) => `value ${i + 10}`);
   const { length } = storedValues([new TextEncoder().encode(entries[0])]).bytes;
   const bytes = entries.length * length;
-  assert.equal(await ask(`REGISTER t retention_bytes=${bytes}`), "OK");
+  assert.equal(await ask(`REGISTER t retention.bytes=${bytes}`), "OK");
   for (const entry of entries) assert.equal(await ask(`PUT t ${entry}`), "OK");
   for (const entry of entries) {
     assert.equal(await ask("GET t"), `OK ${entry}`);
@@ -22,7 +22,7 @@ Deno.test("Uncommitted messages do not trigger retention", async () => {
     nodes: 5,
     shape: { monitorCheckMs: 300 },
   });
-  assert.equal(await ask("REGISTER t retention_bytes=300"), "OK");
+  assert.equal(await ask("REGISTER t retention.bytes=300"), "OK");
   for (let i = 0; i < 3 * ENTRIES_PER_SEGMENT + 1; i++) {
     assert.equal(await ask(`PUT t ${"x".repeat(100)}`), "OK");
   }
@@ -55,7 +55,7 @@ Deno.test("An idle topic retains its messages for about retention.ms, and create
   });
   const kafka = await connectKafka();
   const keepMs = 5000;
-  assert.equal(await ask(`REGISTER t retention_ms=${keepMs}`), "OK");
+  assert.equal(await ask(`REGISTER t retention.ms=${keepMs}`), "OK");
   assert.equal(await ask("PUT t entry"), "OK");
   await clock.runFor(keepMs - 100);
   assert.deepEqual(await kafka.offsets("t"), [0, 1]);
@@ -92,7 +92,7 @@ Deno.test("Restarts do not extend retention.ms on a single node", async () => {
   const cluster = await startedCluster("restarts", { nodes: 1, shape });
   const { clock, machines: [machine] } = cluster;
   let { ask } = cluster;
-  assert.equal(await ask("REGISTER t retention_ms=5000"), "OK");
+  assert.equal(await ask("REGISTER t retention.ms=5000"), "OK");
   for (let i = 0; i < 10; i++) {
     assert.equal(await ask("PUT t entry"), "OK");
     await clock.runFor(4000);

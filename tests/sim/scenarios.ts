@@ -427,7 +427,7 @@ export const SCENARIOS = {
   /** Topics have a short retention, and no client trims them. */
   retention: {
     topics: ["t", "u"],
-    settings: ["retention_entries=30", "retention_entries=10 retention_ms=1500"],
+    settings: ["retention.entries=30", "retention.entries=10 retention.ms=1500"],
     maxSegmentEntries: 6,
     producers: 4,
     thinkMsMax: 10,

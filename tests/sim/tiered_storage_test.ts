@@ -24,7 +24,7 @@ import { setUp as setUpQueues } from "./queues/directed.ts";
 import { bloat, LONG_HOLDER, readAll } from "./queues/storage.ts";
 import { SeededRandom } from "./world/mod.ts";
 
-const LOCAL = "local_retention_bytes=0";
+const LOCAL = "local.retention.bytes=0";
 const HOSTS = ["n1", "n2", "n3"];
 const DECODER = new TextDecoder();
 
@@ -112,7 +112,7 @@ Deno.test("Old segments are offloaded from all disks, are readable on every node
 Deno.test("Each local retention limit applies independently to all partitions, and so does its removal", async () => {
   const { clock, finish, machines, set, until, write } = await setUp(
     "limits",
-    "partitions=2 local_retention_bytes=1000000 local_retention_ms=30000",
+    "partitions=2 local.retention.bytes=1000000 local.retention.ms=30000",
   );
   const released = () =>
     machines[0]!.node!.inspect().metadata.partitions.get("t/1")!.segments.filter(isOffloaded)
@@ -128,7 +128,7 @@ Deno.test("Each local retention limit applies independently to all partitions, a
 });
 
 Deno.test("local.retention.ms offloads an idle partition completely, even with producer and queue state", async () => {
-  const cluster = await setUp("quiet", "local_retention_ms=3000");
+  const cluster = await setUp("quiet", "local.retention.ms=3000");
   const { bucket, call, clock, finish, holders, leader, partition, say, take } = cluster;
   const once = producedBatch({ producerId: 7n, values: ["once"] });
   const send = () => call((broker) => broker.openAppends().append("t", once));
@@ -153,7 +153,7 @@ Deno.test("local.retention.ms offloads an idle partition completely, even with p
 Deno.test("local.retention.bytes seals a segment, and offloads a burst that no further writes follow", async () => {
   const { call, clock, finish, holders, partition } = await setUp(
     "burst",
-    "local_retention_bytes=100000 segment_bytes=100000000",
+    "local.retention.bytes=100000 segment.bytes=100000000",
   );
   const batch = producedBatch({ values: ["x".repeat(750_000)] });
   await call((broker) => {
@@ -396,7 +396,7 @@ Deno.test("Old queue state records are removed from offloaded segments, and a de
 Deno.test("A compacted topic is cleaned from the bucket, and its compacted segments are offloaded", async () => {
   const cluster = await setUp(
     "compacted",
-    `${LOCAL} cleanup_policy=compact min_cleanable_dirty_ratio=0`,
+    `${LOCAL} cleanup.policy=compact min.cleanable.dirty.ratio=0`,
   );
   const { call, finish, partition, read, until } = cluster;
   const write = async (...texts: string[]) => {

@@ -1,8 +1,7 @@
 /**
  * Parses the settings in `REGISTER <topic> partitions=12 retention.ms=86400000`.
  *
- * The text protocol also accepts aliases, which only this file handles: `rf` is `replication.factor`, and `_` may replace
- * `.`.
+ * The text protocol also accepts `rf` as an alias for `replication.factor`.
  *
  * @module
  */
@@ -29,7 +28,7 @@ export function parseTopicSettings(text: string): NewTopic {
     if (name === "partitions") {
       partitions = Number(parseValue(integer(1, PARTITIONS_MAX), { name, value }));
     } else {
-      const setting = name === "rf" ? "replication.factor" : name.replaceAll("_", ".");
+      const setting = name === "rf" ? "replication.factor" : name;
       entries.push([setting, value]);
     }
   }

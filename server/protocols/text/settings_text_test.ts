@@ -8,7 +8,7 @@ Deno.test("parseTopicSettings() accepts all settings in any order, and none", ()
     partitions: 12,
     settings: { "replication.factor": "2", fsync: "none" },
   });
-  assert.deepEqual(parseTopicSettings("fsync=200ms cleanup_policy=compact").settings, {
+  assert.deepEqual(parseTopicSettings("fsync=200ms cleanup.policy=compact").settings, {
     fsync: "200ms",
     "cleanup.policy": "compact",
   });
@@ -17,9 +17,10 @@ Deno.test("parseTopicSettings() accepts all settings in any order, and none", ()
 Deno.test("parseTopicSettings() names the invalid setting", () => {
   for (
     const text of [
-      "retention_ms=",
-      "retention_bytes=-2",
+      "retention.ms=",
+      "retention.bytes=-2",
       "retention=5",
+      "retention_ms=0",
       "rf=0",
       "rf=8",
       "rf=x",
@@ -31,13 +32,13 @@ Deno.test("parseTopicSettings() names the invalid setting", () => {
       "x=1",
       "partitions=0",
       "partitions=100000",
-      "cleanup_policy=none",
-      "segment_bytes=5",
+      "cleanup.policy=none",
+      "segment.bytes=5",
     ]
   ) {
     assert.throws(() => parseTopicSettings(text), (error) => {
       assert.ok(error instanceof InvalidSettingError);
-      const token = text.replace("rf=", "replication.factor=").replace("_", ".");
+      const token = text.replace("rf=", "replication.factor=");
       const [name, value] = token.split("=");
       const expected = [
         `invalid value "${value}" for ${name}:`,
@@ -51,13 +52,11 @@ Deno.test("parseTopicSettings() names the invalid setting", () => {
 });
 
 Deno.test("parseTopicSettings() parses retention limits, where 0 is the lowest limit", () => {
-  const { settings } = parseTopicSettings("retention_bytes=1000 retention_ms=0 rf=1");
+  const { settings } = parseTopicSettings("retention.bytes=1000 retention.ms=0 rf=1");
   assert.deepEqual(settings, {
     "retention.bytes": "1000",
     "retention.ms": "0",
     "replication.factor": "1",
   });
-  // With Kafka's spelling, the value has Kafka's meaning.
-  assert.deepEqual(parseTopicSettings("retention.ms=0").settings, { "retention.ms": "0" });
-  assert.deepEqual(parseTopicSettings("retention_ms=-1").settings, { "retention.ms": "-1" });
+  assert.deepEqual(parseTopicSettings("retention.ms=-1").settings, { "retention.ms": "-1" });
 });
