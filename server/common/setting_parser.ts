@@ -6,19 +6,7 @@
 
 import { InvalidSettingError } from "./errors.ts";
 import type { SettingChanges, SettingTable, SettingType } from "./setting.ts";
-
-const DURATION_UNITS = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
-const SIZE_UNITS = {
-  B: 1,
-  KB: 1e3,
-  MB: 1e6,
-  GB: 1e9,
-  TB: 1e12,
-  KiB: 2 ** 10,
-  MiB: 2 ** 20,
-  GiB: 2 ** 30,
-  TiB: 2 ** 40,
-};
+import { unitsOf, withoutUnit } from "./setting_units.ts";
 
 /**
  * Validates and normalizes changes to settings.
@@ -62,21 +50,11 @@ export function parseValue(
   { name, value }: { name: string; value: string },
 ): string {
   const text = (type.name === "boolean" ? value.toLowerCase() : value).trim();
-  const units = type.unit && (type.unit === "milliseconds" ? DURATION_UNITS : SIZE_UNITS);
+  const units = type.unit && unitsOf(type.unit);
   const plain = units ? withoutUnit(text, units) : text;
   if (type.isValid(plain)) return type.normalize?.(plain) ?? plain;
   const hint = units ? ` (${type.unit}, or add a unit: ${Object.keys(units).join(", ")})` : "";
   throw new InvalidSettingError(
     `invalid value "${value}" for ${name}: expected ${type.validValues}${hint}`,
   );
-}
-
-/** Converts a number with a unit, and returns other text unchanged. ⛔ Case matters: `6M` may mean months. */
-function withoutUnit(text: string, units: Readonly<Record<string, number>>): string {
-  const [, whole, fraction = "", unit = ""] =
-    /^(\d{1,19})(?:\.(\d{1,9}))? ?([A-Za-z]+)$/.exec(text) ?? [];
-  if (!Object.hasOwn(units, unit)) return text;
-  // Round up, because 0 has a special meaning in many settings.
-  const divisor = 10n ** BigInt(fraction.length);
-  return `${(BigInt(whole + fraction) * BigInt(units[unit]!) + divisor - 1n) / divisor}`;
 }
