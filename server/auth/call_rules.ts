@@ -198,6 +198,7 @@ export const BROKER_RULES: Rules<Broker> = {
     audit: ([name, settings, options]) =>
       options?.validateOnly ? [] : audited("alter topic", name, textOf(settings)),
   },
+  previewSettings: { needs: topic("alter") },
   // A reassignment moves data between nodes, so `alter` on the topic is not sufficient. Kafka has the same rule.
   reassign: {
     needs: cluster("alter"),

@@ -215,6 +215,19 @@ export class TopicAdmin {
     await this.#proposeSettings(existing, settings, options);
   }
 
+  /** Validates the changes without applying them. Returns the topic, and the settings that would be in effect. */
+  async previewSettings(
+    name: string,
+    changes: SettingChanges,
+  ): Promise<{ topic: TopicInfo; settings: SettingValues }> {
+    const topic = await this.#mustFind(name);
+    validateReadOnlySettings(topic, changes);
+    await this.#proposeSettings(topic, changes, { validateOnly: true });
+    const ownSettings = withSettings(topic.ownSettings, changes);
+    const defaults = topicDefaultsOf(this.#deps.metadata.state);
+    return { topic, settings: effectiveSettingsOf({ name, ownSettings }, defaults) };
+  }
+
   /** Deletes the topic and its messages. Does nothing if it doesn't exist. */
   async delete(topic: string, topicId: string | null): Promise<void> {
     const { metadata, topicIds } = this.#deps;

@@ -16,6 +16,7 @@ export * from "./failure_timeouts.ts";
 export * from "./memory_budget.ts";
 export * from "./memory_pool.ts";
 export * from "./linear_search.ts";
+export * from "./message_count.ts";
 export * from "./passwords.ts";
 export type * from "./report_types.ts";
 export * from "./guarded_clock.ts";

@@ -56,7 +56,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
   ]),
   disks: filePart("power cuts, and full, corrupt, missing or rolled-back disks", [
     ...clusterFiles("power_cut", "full_disk", "corrupt_disk", "missing_disk"),
-    ...clusterFiles("rolled_back_directory", "trim", "erasure", "segment_cost"),
+    ...clusterFiles("rolled_back_directory", "trim", "erasure", "deletion_preview", "segment_cost"),
   ]),
   features: filePart("transactions, queues, backups and tiered storage on real nodes", [
     ...clusterFiles("transaction_kills", "http_transactions", "hanging_transactions"),

@@ -7,7 +7,7 @@
 
 import { bool, list, orNull, string, struct, u32, u64 } from "../../../world/mod.ts";
 import { openSegmentOf } from "../../metadata/mod.ts";
-import { type TransactionSummary, transactionSummary } from "../../replication/mod.ts";
+import { openSizeOf, type TransactionSummary, transactionSummary } from "../../replication/mod.ts";
 import { binary, defineService, type Endpoints, rpc, serve } from "../../rpc/mod.ts";
 import type { Routes } from "../routing/routes.ts";
 
@@ -24,6 +24,10 @@ export interface PartitionEnd {
   readonly cursor: number;
   /** The number of the open segment. */
   readonly segment: number;
+  /** Size of the open segment's committed messages, as retention counts it. */
+  readonly openBytes: number;
+  /** See `OpenSegment.firstMessageMs`. */
+  readonly firstMessageMs: number | null;
   /** The transaction state at the high watermark. */
   readonly transactions: TransactionSummary;
   /** Whether the leader holds a lease and the segment is not closed. */
@@ -41,6 +45,8 @@ export const END_OFFSETS_RPC = defineService("partitions", {
             next: u64,
             cursor: u64,
             segment: u32,
+            openBytes: u64,
+            firstMessageMs: orNull(u64),
             transactions: transactionSummary,
             isActiveLeader: bool,
           }),
@@ -92,6 +98,15 @@ export function localEndOffsets(routes: Routes, names: readonly string[]): (Part
     const isCurrent = info !== undefined && open?.number === openSegmentOf(info).number;
     if (!isCurrent) return null;
     const { highWatermark: next, cursorOffset: cursor, number: segment, transactions } = open;
-    return { next, cursor, segment, transactions, isActiveLeader: open.writer.isActiveLeader };
+    return {
+      next,
+      cursor,
+      segment,
+      // Uncommitted control records can make the size negative.
+      openBytes: Math.max(0, openSizeOf(open).openBytes),
+      firstMessageMs: open.firstMessageMs && Math.floor(open.firstMessageMs),
+      transactions,
+      isActiveLeader: open.writer.isActiveLeader,
+    };
   });
 }

@@ -6,7 +6,13 @@
 
 import { z } from "@hono/zod-openapi";
 import type { Broker, SelectedTopics, TopicDescription } from "../../broker/mod.ts";
-import { parseSettings, type PartitionRow, UnknownTopicError } from "../../common/mod.ts";
+import {
+  type MessageCount,
+  messageCountText,
+  parseSettings,
+  type PartitionRow,
+  UnknownTopicError,
+} from "../../common/mod.ts";
 import { isCompacted, partitionName, retentionIn, TOPIC_SETTINGS } from "../../metadata/mod.ts";
 import { jsonOf, noContent, type Route, route } from "./routes.ts";
 import {
@@ -113,6 +119,23 @@ const TopicChange = changeOf({
   settings: SettingChanges.optional(),
 }).openapi("TopicChange");
 
+/** The irreversible effects that an update would have. */
+export const TopicChangePreview = z.object({
+  deletedMessages: count.nullable().describe(
+    "Stored messages that the update would delete; null if a leader is unavailable",
+  ),
+  isUpperBound: z.boolean().describe("Whether the update may delete fewer messages"),
+  warnings: z.array(z.string()).describe("The irreversible effects, for a confirmation prompt"),
+}).openapi("TopicChangePreview");
+export type TopicChangePreview = z.infer<typeof TopicChangePreview>;
+
+/** Query parameters of a topic update. */
+const ChangeQuery = z.object({
+  dryRun: z.enum(["true", "false"]).default("false").describe(
+    "Validate the update and return its effects without applying it",
+  ),
+});
+
 /** Query parameters of a topic deletion. */
 const TopicIdQuery = z.object({
   id: z.string().max(36).optional().describe("Delete only the topic with this id"),
@@ -164,14 +187,21 @@ export const TOPIC_ROUTES: readonly Route[] = [
   route("PATCH /v1/topics/{topic}", {
     summary: "Update a topic",
     params: TopicPath,
+    query: ChangeQuery,
     json: TopicChange,
-    response: jsonOf(TopicDetails, "The topic"),
-  }, async ({ broker, json: { partitions, settings }, params: { topic } }) => {
+    response: jsonOf(
+      z.union([TopicDetails, TopicChangePreview]),
+      "The topic, or the result of a dry run",
+    ),
+  }, async ({ broker, json: { partitions, settings }, params: { topic }, query }) => {
     const changes = parseSettings(TOPIC_SETTINGS, Object.entries(settings ?? {}));
     const current = await requireTopic(broker, topic);
     const newCount = current.partitions.length === partitions ? undefined : partitions;
     // Adding partitions is irreversible, so do it last, after every other step has succeeded.
     if (newCount !== undefined) await broker.addPartitions(topic, newCount, { validateOnly: true });
+    if (query.dryRun === "true") {
+      return previewOf(await broker.previewSettings(topic, changes), newCount);
+    }
     if (settings !== undefined) await broker.changeSettings(topic, changes);
     if (newCount !== undefined) await broker.addPartitions(topic, newCount);
     return await detailsOf(broker, topic);
@@ -205,6 +235,17 @@ export async function requireTopic(broker: Broker, topic: string): Promise<Topic
   const description = await broker.describeTopic(topic);
   if (description === null) throw new UnknownTopicError(topic);
   return description;
+}
+
+function previewOf(deleted: Required<MessageCount>, partitions?: number): TopicChangePreview {
+  const warnings = [];
+  if (deleted.count !== 0) warnings.push(`The new settings delete ${messageCountText(deleted)}.`);
+  if (partitions !== undefined) {
+    warnings.push(
+      `The partition count increases to ${partitions}, and can't be decreased. Keys may map to other partitions.`,
+    );
+  }
+  return { deletedMessages: deleted.count, isUpperBound: deleted.isUpperBound, warnings };
 }
 
 async function detailsOf(broker: Broker, name: string): Promise<TopicDetails> {

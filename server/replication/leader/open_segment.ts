@@ -248,6 +248,11 @@ export class OpenSegment {
     if (this.transactions.firstUnstableOffset !== null) this.batches.carryOver().catch(() => {});
   }
 
+  /** When the periodic check first saw a message in the segment, in Unix milliseconds, or `null` if it has not. */
+  get firstMessageMs(): number | null {
+    return this.#firstMessageMs;
+  }
+
   /** Whether the segment's first message is at least `ageMs` old. Call it periodically, with the wall-clock time. */
   isOlderThan(ageMs: number, nowMs: number): boolean {
     if (this.writer.committed.offset === 0) return false;
