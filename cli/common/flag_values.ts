@@ -5,6 +5,7 @@
  */
 
 import { InvalidArgumentError, Option } from "commander";
+import { amountOf } from "../../server/common/setting_units.ts";
 import { type Address, parseAddress } from "../../world/mod.ts";
 
 /** Returns a parser for integers from `min` to `max`, inclusive. */
@@ -12,9 +13,53 @@ export function integerBetween(min: number, max: number): (text: string) => numb
   return (text) => {
     const value = /^\d{1,16}$/.test(text) ? Number(text) : NaN;
     if (value >= min && value <= max) return value;
-    const range = max === Number.MAX_SAFE_INTEGER ? `of at least ${min}` : `from ${min} to ${max}`;
-    throw new InvalidArgumentError(`Expected an integer ${range}.`);
+    throw new InvalidArgumentError(`Expected an integer ${rangeText(min, max)}.`);
   };
+}
+
+/** Returns a parser for a size in bytes, or with a unit as in settings. */
+export function bytesBetween(min: number, max: number): (text: string) => number {
+  return amountBetween(min, { max, unit: "bytes", expected: "bytes, or a size such as 10MiB" });
+}
+
+/** Returns a parser for a duration in milliseconds, or with a unit as in settings. */
+export function millisecondsBetween(min: number, max: number): (text: string) => number {
+  return amountBetween(min, {
+    max,
+    unit: "milliseconds",
+    expected: "milliseconds, or a duration such as 30s",
+  });
+}
+
+/** Returns a parser for a duration in whole seconds, or with a unit as in settings. */
+export function secondsBetween(min: number, max: number): (text: string) => number {
+  return amountBetween(min, {
+    max,
+    unit: "milliseconds",
+    scale: 1000,
+    expected: "seconds, or a duration such as 2m",
+  });
+}
+
+/** `scale` is the size of the flag's own unit, in `unit`. */
+function amountBetween(
+  min: number,
+  { expected, max, scale = 1, unit }: {
+    expected: string;
+    max: number;
+    scale?: number;
+    unit: string;
+  },
+): (text: string) => number {
+  return (text) => {
+    const value = /^\d+$/.test(text) ? Number(text) : amountOf(text, unit) / scale;
+    if (Number.isInteger(value) && value >= min && value <= max) return value;
+    throw new InvalidArgumentError(`Expected an integer ${rangeText(min, max)} (${expected}).`);
+  };
+}
+
+function rangeText(min: number, max: number): string {
+  return max === Number.MAX_SAFE_INTEGER ? `of at least ${min}` : `from ${min} to ${max}`;
 }
 
 /** Parses an integer of at least 1. */

@@ -15,7 +15,7 @@ import type {
   TopicDetails,
 } from "../../server/protocols/http/api.ts";
 import { printableJson } from "../../world/mod.ts";
-import { integerBetween, positiveInteger } from "../common/mod.ts";
+import { integerBetween, positiveInteger, secondsBetween } from "../common/mod.ts";
 import { problemLine, storageFailureOf } from "../../server/reports/problem.ts";
 import { checkCluster } from "./check.ts";
 import { nodesTable, topicsTable } from "./cluster_view.ts";
@@ -34,7 +34,7 @@ import {
 import { replicationCommand } from "./replication_command.ts";
 import { showJson } from "./show.ts";
 import { watchCluster, type WatchFlags } from "./watch.ts";
-import { grouped } from "../../world/units.ts";
+import { messageCountText } from "../../server/common/message_count.ts";
 
 const WITHIN_SECONDS_MAX = 86_400;
 const INTERVAL_SECONDS_MAX = 3600;
@@ -154,7 +154,7 @@ function checkCommand(deps: ShellDeps): Command {
   }).option(
     "--within <seconds>",
     "wait up to this long for a healthy cluster",
-    integerBetween(0, WITHIN_SECONDS_MAX),
+    secondsBetween(0, WITHIN_SECONDS_MAX),
     0,
   )
     .option("--nodes <n>", "fail if the cluster has fewer nodes", positiveInteger)
@@ -178,7 +178,7 @@ function watchCommand(deps: ShellDeps): Command {
   }).option(
     "-i, --interval <seconds>",
     "time between updates",
-    integerBetween(1, INTERVAL_SECONDS_MAX),
+    secondsBetween(1, INTERVAL_SECONDS_MAX),
     1,
   )
     .option("-n, --count <n>", "stop after n updates", positiveInteger)
@@ -200,10 +200,12 @@ function deleteCommand(deps: ShellDeps): Command {
   }).argument("<topic>", "", topicName)
     .option("-y, --yes", "don't prompt for confirmation")
     .clientAction(async (client, topic: string, { yes }: YesFlag) => {
-      const { id, messages } = await client.http<TopicDetails>(`GET /v1/topics/${topic}`);
+      const { id, isCompacted, messages } = await client.http<TopicDetails>(
+        `GET /v1/topics/${topic}`,
+      );
       // The message count is unknown if a partition has no leader, but the topic can still be deleted.
-      const count = messages === null ? "" : `${grouped(messages)} `;
-      const question = `Delete ${topic} and all its ${count}messages?`;
+      const count = messageCountText({ count: messages, isUpperBound: isCompacted });
+      const question = `Delete ${topic} with ${count}?`;
       await requireConfirmation(deps, { question, cancelMessage: "Nothing was deleted.", yes });
       // Pass the topic id, so that a re-created topic with the same name isn't deleted.
       await client.http(`DELETE /v1/topics/${topic}?id=${id}`);
@@ -215,7 +217,8 @@ function trimCommand(deps: ShellDeps): Command {
   return shellCommand(deps, {
     name: "trim",
     summary: "Delete the messages before an offset.",
-    note: "Disk space is freed only when a complete segment is deleted (see state).",
+    note: "Disk space is freed only when a complete segment is deleted (see state).\n" +
+      "Prompts for confirmation if standard input is a terminal.",
     examples: ["trim logs 1000000", "trim logs/3 1200"],
   }).argument("<topic>", "topic, or partition such as logs/3", partitionOrTopic)
     .argument(
@@ -223,12 +226,22 @@ function trimCommand(deps: ShellDeps): Command {
       "offset of the first message to retain",
       integerBetween(0, Number.MAX_SAFE_INTEGER),
     )
-    .clientAction(async (client, name: string, offset: number) => {
+    .option("-y, --yes", "don't prompt for confirmation")
+    .clientAction(async (client, name: string, offset: number, { yes }: YesFlag) => {
       const { partition, topic } = splitPartition(name)!;
       const path = `/v1/topics/${topic}` as const;
       const startOffsetOf = ({ partitions }: TopicDetails) =>
         partitions[partition ?? 0]!.firstOffset;
-      const before = startOffsetOf(await client.http(`GET ${path}`));
+      const details = await client.http<TopicDetails>(`GET ${path}`);
+      const before = startOffsetOf(details);
+      // The node rejects a request that names none of several partitions.
+      if (offset > before && (partition !== null || details.partitionCount === 1)) {
+        const end = details.partitions[partition ?? 0]!.nextOffset ?? 0;
+        const isUpperBound = details.isCompacted || offset > end;
+        const count = messageCountText({ count: offset - before, isUpperBound });
+        const question = `Delete ${count} of ${name}?`;
+        await requireConfirmation(deps, { question, cancelMessage: "Nothing was deleted.", yes });
+      }
       const query = `before=${offset}${partition === null ? "" : `&partition=${partition}`}`;
       const first = startOffsetOf(await client.http(`DELETE ${path}/messages?${query}`));
       printOk(
@@ -283,7 +296,13 @@ function removeNodeCommand(deps: ShellDeps): Command {
     examples: ["remove-node 3", "nodes"],
   }).argument("<id>", "", positiveInteger)
     .option("--accept-loss", "declare the node lost, even if it has the only copy of some messages")
-    .clientAction(async (client, id: number, flags: { acceptLoss?: boolean }) => {
+    .option("-y, --yes", "don't prompt for confirmation")
+    .clientAction(async (client, id: number, flags: YesFlag & { acceptLoss?: boolean }) => {
+      if (flags.acceptLoss) {
+        const question =
+          `An unknown number of messages may exist only on node ${id}. Declare it lost?`;
+        await requireConfirmation(deps, { question, yes: flags.yes });
+      }
       await client.http(`DELETE /v1/nodes/${id}?acceptLoss=${flags.acceptLoss === true}`);
       const nodes = `${deps.prefix}nodes`;
       printOk(

@@ -140,9 +140,12 @@ export function topicName(text: string): string {
 export async function requireConfirmation(
   { confirm }: ShellDeps,
   { question, cancelMessage = "Nothing was changed.", yes }: YesFlag & {
-    question: string;
+    /** A function is called only if the user can be asked. It returns `null` if there is nothing to confirm. */
+    question: string | (() => Promise<string | null>);
     cancelMessage?: string;
   },
 ): Promise<void> {
-  if (!yes && confirm !== null && !await confirm(question)) throw new FailureError(cancelMessage);
+  if (yes || confirm === null) return;
+  const text = typeof question === "string" ? question : await question();
+  if (text !== null && !await confirm(text)) throw new FailureError(cancelMessage);
 }

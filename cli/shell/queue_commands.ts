@@ -6,6 +6,12 @@
 
 import { type Command, InvalidArgumentError } from "commander";
 import { splitPartition } from "../../client/wire/mod.ts";
+import {
+  messageCountText,
+  purgedCountOf,
+  skippedCountOf,
+  unacknowledgedCountOf,
+} from "../../server/common/message_count.ts";
 import type {
   DeadLetterPage,
   Queue,
@@ -131,7 +137,11 @@ function purgeCommand(deps: ShellDeps): Command {
   }).argument("<topic>").argument("<queue>")
     .option("-y, --yes", "don't prompt for confirmation")
     .clientAction(async (client, topic: string, queue: string, { yes }: YesFlag) => {
-      const question = `Discard all available and delayed messages of ${printableText(queue)}?`;
+      const question = async () => {
+        const purged = purgedCountOf(await client.http(`GET ${pathOf(topic, queue)}`));
+        const count = messageCountText(purged, "available or delayed message");
+        return purged.count === 0 ? null : `Discard ${count} of ${printableText(queue)}?`;
+      };
       await requireConfirmation(deps, { question, cancelMessage: "Nothing was purged.", yes });
       const { purged } = await client.http<QueuePurge>(`POST ${pathOf(topic, queue)}/purge`);
       printOk(deps.output, ` ${counted(purged, "message")} purged`);
@@ -161,11 +171,19 @@ function seekCommand(deps: ShellDeps): Command {
     .option("-y, --yes", "don't prompt for confirmation")
     .clientAction(async (client, name: string, queue: string, flags: ResetFlags & YesFlag) => {
       const { dryRun = false, json, to, yes } = flags;
-      const question = `Reset the offsets of ${printableText(queue)} and revoke all its leases?`;
-      await requireConfirmation(deps, { question, yes: yes || dryRun });
       const { partition, topic } = splitPartition(name)!;
       const path = pathOf(topic, queue),
         body = { ...to, partition: partition ?? undefined, dryRun };
+      const question = async () => {
+        const preview = await client.http<QueueChanges>(`POST ${path}/seek`, {
+          ...body,
+          dryRun: true,
+        });
+        const count = messageCountText(skippedCountOf(preview.changes)),
+          label = printableText(queue);
+        return `This skips ${count}. Reset the offsets of ${label} and revoke all its leases?`;
+      };
+      await requireConfirmation(deps, { question, yes: yes || dryRun });
       const { changes } = await client.http<QueueChanges>(`POST ${path}/seek`, body);
       const rows = changes.map((change) => ({ ...change, topic }));
       printTable(deps, { changes }, { json, table: () => changesTable(rows, dryRun) });
@@ -250,7 +268,14 @@ function deleteCommand(deps: ShellDeps): Command {
   }).argument("<topic>").argument("<queue>")
     .option("-y, --yes", "don't prompt for confirmation")
     .clientAction(async (client, topic: string, queue: string, { yes }: YesFlag) => {
-      const question = `Delete ${printableText(queue)} and its delivery state?`;
+      const question = async () => {
+        // The deletion can succeed without a report: it also removes the settings of a queue that no longer exists.
+        const count = await client.http<QueueDetails>(`GET ${pathOf(topic, queue)}`).then(
+          (details) => messageCountText(unacknowledgedCountOf(details), "unacknowledged message"),
+          () => "an unknown number of unacknowledged messages",
+        );
+        return `Delete ${printableText(queue)} and its delivery state, with ${count}?`;
+      };
       await requireConfirmation(deps, { question, cancelMessage: "Nothing was deleted.", yes });
       await client.http(`DELETE ${pathOf(topic, queue)}`);
       printOk(deps.output);

@@ -17,11 +17,12 @@ import {
   confirmAtTerminal,
   EXIT,
   FailureError,
-  integerBetween,
+  millisecondsBetween,
   type Output,
   OWNER_SOCKET_ADDRESS,
   passwordPrompt,
   promptSecretAtTerminal,
+  secondsBetween,
 } from "../common/mod.ts";
 import type { LocalNode } from "../../server/protocols/http/api.ts";
 import { type ShellDeps, unknownCommandError } from "./parts.ts";
@@ -50,13 +51,13 @@ export function makeShellCommand(output: Output, onExitCode: (code: number) => v
     .option(
       "--timeout <ms>",
       "request timeout",
-      integerBetween(1, TIMEOUT_MS_MAX),
+      millisecondsBetween(1, TIMEOUT_MS_MAX),
       TIMEOUT_MS_DEFAULT,
     )
     .option(
       "--wait <seconds>",
       "wait for a node to become ready",
-      integerBetween(0, WAIT_SECONDS_MAX),
+      secondsBetween(0, WAIT_SECONDS_MAX),
       0,
     )
     .usage("[options] [command]")

@@ -7,7 +7,7 @@
 import { type Command, InvalidArgumentError, Option } from "commander";
 import type { AclBinding, Quota, Session, User } from "../../server/protocols/http/api.ts";
 import { readLines } from "../../world/mod.ts";
-import { FailureError, nearest, positiveInteger, UsageError } from "../common/mod.ts";
+import { bytesBetween, FailureError, nearest, positiveInteger, UsageError } from "../common/mod.ts";
 import { alignedTable, NONE } from "./cluster_view.ts";
 import { listOf } from "./lists.ts";
 import {
@@ -227,6 +227,8 @@ function passwordCommand(deps: ShellDeps): Command {
 
 function quotaCommand(deps: ShellDeps): Command {
   const limit = (text: string): Limit => text === NO_LIMIT ? text : positiveInteger(text);
+  const size = (text: string): Limit =>
+    text === NO_LIMIT ? text : bytesBetween(1, Number.MAX_SAFE_INTEGER)(text);
   const applyFlag = (current: number | null, flag: Limit | undefined) =>
     flag === NO_LIMIT ? null : flag ?? current;
   return shellCommand(deps, {
@@ -236,13 +238,13 @@ function quotaCommand(deps: ShellDeps): Command {
       "is throttled. Without a partition or group quota, a user gets a fair share of\n" +
       "the cluster's free capacity.\n" +
       "Quotas that you don't specify are unchanged. The value none removes a quota.",
-    examples: ["users quota alice --in 10000000 --connections 100", "users quota alice --in none"],
+    examples: ["users quota alice --in 10MB --connections 100", "users quota alice --in none"],
   }).argument("<user>", "", userName)
-    .option("--in <bytes>", "inbound bytes per second, including state writes", limit)
-    .option("--out <bytes>", "outbound bytes per second", limit)
+    .option("--in <bytes>", "inbound bytes per second, including state writes", size)
+    .option("--out <bytes>", "outbound bytes per second", size)
     .option("--connections <n>", "concurrent connections", limit)
     .option("--partitions <n>", "total partitions in topics that the user creates", limit)
-    .option("--group-bytes <bytes>", "memory for the user's groups and offsets", limit)
+    .option("--group-bytes <bytes>", "memory for the user's groups and offsets", size)
     .clientAction(async (client, name: string, flags: QuotaFlags) => {
       if (Object.keys(flags).length === 0) {
         throw new UsageError(
