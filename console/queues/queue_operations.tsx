@@ -7,6 +7,11 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import {
+  messageCountText,
+  purgedCountOf,
+  skippedCountOf,
+} from "../../server/common/message_count.ts";
+import {
   apiPath,
   type DeadLetter,
   type DeadLetterPage,
@@ -18,7 +23,6 @@ import {
   ago,
   type Column,
   count,
-  counted,
   Notice,
   RequestDialog,
   Table,
@@ -57,7 +61,7 @@ export function QueueActions({ onChange, queue }: Props): JSX.Element {
         >
           <p>
             This discards{" "}
-            {counted(queue.waiting + queue.delayed, "available or delayed message")}. In-flight
+            {messageCountText(purgedCountOf(queue), "available or delayed message")}. In-flight
             messages, dead letters and the topic are not affected.
           </p>
         </RequestDialog>
@@ -90,6 +94,9 @@ function SeekDialog({ onClose, queue }: { queue: QueueDetails; onClose: () => vo
         were acknowledged. All leases are revoked.
       </p>
       {preview.problem !== null && <Notice isWarning>{preview.problem}</Notice>}
+      {preview.value !== null && (
+        <p>This skips {messageCountText(skippedCountOf(preview.value.changes))}.</p>
+      )}
       {preview.value !== null && <Table columns={CHANGE_COLUMNS} rows={preview.value.changes} />}
     </RequestDialog>
   );

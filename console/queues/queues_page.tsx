@@ -7,6 +7,7 @@
 import "./queues.css";
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
+import { messageCountText, unacknowledgedCountOf } from "../../server/common/message_count.ts";
 import {
   apiPath,
   type Queue,
@@ -177,6 +178,9 @@ function DeleteDialog({ onClose, queue }: DialogProps): JSX.Element {
       path={pathOf(queue)}
       onClose={onClose}
     >
+      <p>
+        The queue has {messageCountText(unacknowledgedCountOf(queue), "unacknowledged message")}.
+      </p>
       <p>
         The topic retains its messages. Workers receive errors until you recreate the queue with
         {" "}

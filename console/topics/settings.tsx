@@ -6,16 +6,31 @@
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import { apiPath, request, type Setting, type TopicDetails } from "../api/mod.ts";
+import { messageCountText } from "../../server/common/message_count.ts";
+import { amountOf } from "../../server/common/setting_units.ts";
+import {
+  apiPath,
+  request,
+  type Setting,
+  type TopicChangePreview,
+  type TopicDetails,
+} from "../api/mod.ts";
 import {
   bytesText,
   DeleteDialog,
+  Dialog,
   durationText,
   Field,
   Input,
   Notice,
   useAction,
 } from "../ui/mod.ts";
+
+/** The body of a topic update. */
+interface Update {
+  settings?: Readonly<Record<string, string>>;
+  partitions?: number;
+}
 
 /** A form for a topic's partition count and settings, and a button that deletes the topic. */
 export function Settings(
@@ -28,17 +43,26 @@ export function Settings(
   const [isSaved, setSaved] = useState(false);
   const [isDeleting, setDeleting] = useState(false);
   const isChanged = Object.keys(changes).length > 0 || partitions !== topic.partitionCount;
+  /** The update that awaits confirmation. The form may have been edited since its dry run. */
+  const [pending, setPending] = useState<{ body: Update; warnings: string[] } | null>(null);
+  const apply = async (body: Update) => {
+    await request(apiPath(["topics", topic.name]), { method: "PATCH", body });
+    setPending(null);
+    setChanges({});
+    setRequested(null);
+    setSaved(true);
+    onChanged();
+  };
   const { problem, run: save } = useAction(async (event: Event) => {
     event.preventDefault();
     const body = {
       ...(Object.keys(changes).length > 0 && { settings: changes }),
       ...(partitions !== topic.partitionCount && { partitions }),
     };
-    await request(apiPath(["topics", topic.name]), { method: "PATCH", body });
-    setChanges({});
-    setRequested(null);
-    setSaved(true);
-    onChanged();
+    const dryRun = apiPath(["topics", topic.name], { dryRun: "true" });
+    const { warnings } = await request<TopicChangePreview>(dryRun, { method: "PATCH", body });
+    if (warnings.length > 0) setPending({ body, warnings });
+    else await apply(body);
   });
   const change = ({ name, value }: Setting, text: string) => {
     const { [name]: _, ...others } = changes;
@@ -47,6 +71,7 @@ export function Settings(
   return (
     <div class="scroll">
       <form class="settings" onSubmit={save}>
+        <p class="quiet">Durations and sizes accept units, such as 12h, 7d and 10GiB.</p>
         <SettingRow name="partitions" description="Can be increased, but not decreased.">
           <Input
             type="number"
@@ -88,15 +113,24 @@ export function Settings(
         <p>All its messages are deleted from all nodes, immediately and permanently.</p>
         <button type="button" class="danger" onClick={() => setDeleting(true)}>Delete…</button>
       </section>
-      {isDeleting && <DeleteTopicDialog name={topic.name} onClose={() => setDeleting(false)} />}
+      {pending !== null && (
+        <ChangeDialog
+          {...pending}
+          topic={topic}
+          onClose={() => setPending(null)}
+          onSubmit={() => apply(pending.body)}
+        />
+      )}
+      {isDeleting && <DeleteTopicDialog topic={topic} onClose={() => setDeleting(false)} />}
     </div>
   );
 }
 
 /** Formats a numeric setting with its unit: `7 days`, `1.1 GB`. */
 function formatSetting({ unit }: Setting, value: string): string {
-  const amount = Number(value);
-  if (unit === null || value === "" || Number.isNaN(amount)) return "";
+  if (unit === null) return "";
+  const amount = amountOf(value, unit);
+  if (Number.isNaN(amount)) return unit === "milliseconds" ? "such as 7d" : "such as 10GiB";
   if (amount < 0 || amount > Number.MAX_SAFE_INTEGER) return "no limit";
   return unit === "milliseconds" ? durationText(amount) : bytesText(amount);
 }
@@ -113,7 +147,34 @@ function SettingRow(
   );
 }
 
-function DeleteTopicDialog({ name, onClose }: { name: string; onClose: () => void }): JSX.Element {
+/** Confirms an irreversible update. The focus starts on Close, so that a second Enter doesn't confirm. */
+function ChangeDialog({ body: { settings = {} }, topic, warnings, ...props }: {
+  body: Update;
+  topic: TopicDetails;
+  warnings: readonly string[];
+  onClose: () => void;
+  onSubmit: () => Promise<void>;
+}): JSX.Element {
+  const textOf = (setting: Setting, value: string) => formatSetting(setting, value) || value;
+  return (
+    <Dialog title={`Change ${topic.name}?`} action="Change topic" isDangerous {...props}>
+      {topic.settings.filter(({ name }) => name in settings).map((setting) => (
+        <p key={setting.name}>
+          <code>{setting.name}</code>
+          {`: ${textOf(setting, setting.value)} → ${textOf(setting, settings[setting.name]!)}`}
+        </p>
+      ))}
+      {warnings.map((warning) => <Notice key={warning} isWarning>{warning}</Notice>)}
+      <p>This can't be undone.</p>
+    </Dialog>
+  );
+}
+
+function DeleteTopicDialog(
+  { onClose, topic }: { topic: TopicDetails; onClose: () => void },
+): JSX.Element {
+  const { isCompacted, messages, name } = topic;
+  const count = messageCountText({ count: messages, isUpperBound: isCompacted });
   const [confirmation, setConfirmation] = useState("");
   return (
     <DeleteDialog
@@ -123,7 +184,7 @@ function DeleteTopicDialog({ name, onClose }: { name: string; onClose: () => voi
       isDisabled={confirmation !== name}
       onClose={onClose}
     >
-      <p>All its messages are deleted. This can't be undone.</p>
+      <p>This deletes the topic with {count}. It can't be undone.</p>
       <Field label={`Type ${name} to confirm`}>
         <Input autofocus value={confirmation} onText={setConfirmation} />
       </Field>

@@ -9,6 +9,7 @@ import axe from "axe-core";
 import type { Page } from "playwright-core";
 import { readOwnerToken } from "../../cli/common/mod.ts";
 import { WalrusClient } from "../../client/mod.ts";
+import type { Topic } from "../../server/protocols/http/api.ts";
 import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { openTransaction, type RunningCluster, stepsOf, withCluster } from "../cluster/mod.ts";
 import { BROWSER_PATH, type TestBrowser, WHY_SKIPPED, withBrowser } from "./browser.ts";
@@ -62,6 +63,44 @@ Deno.test({
           await page.getByText("all segments have local replicas").waitFor();
         }), { nodes: 1 });
     }),
+});
+
+Deno.test({
+  name: `The console asks before a setting deletes messages${WHY_SKIPPED}`,
+  ignore: BROWSER_PATH === null,
+  sanitizeOps: false,
+  sanitizeResources: false,
+  fn: () =>
+    withCluster({}, ({ clientPorts: [port] }) =>
+      withBrowser(async (browser) => {
+        await using client = await WalrusClient.connect(`127.0.0.1:${port}`, LONG_TIMEOUT);
+        await client.register("orders");
+        await client.produce("orders", Array(ORDERS).fill("order"));
+        const retentionMs = async () =>
+          (await client.http<Topic>("GET /v1/topics/orders")).retention.ms;
+        const page = await browser.open(`http://127.0.0.1:${port}/#/topics/orders/settings`);
+        const field = page.getByLabel("retention.ms", { exact: true });
+        const dialog = page.getByRole("dialog");
+
+        await field.fill("9d");
+        await page.getByText("9 days").waitFor();
+        await field.press("Enter");
+        await page.getByText("Saved.").waitFor();
+
+        await field.fill("7");
+        await field.press("Enter");
+        await dialog.getByText("The new settings delete up to 1,000 messages.").waitFor();
+        await dialog.getByText("9 days → 7 ms").waitFor();
+        await page.keyboard.press("Enter");
+        await dialog.waitFor({ state: "detached" });
+        assert.equal(await retentionMs(), 9 * 86_400_000);
+
+        await field.press("Enter");
+        await dialog.getByRole("button", { name: "Change topic" }).click();
+        await page.getByText("Saved.").waitFor();
+        assert.equal(await retentionMs(), 7);
+        assert.deepEqual(browser.problems, []);
+      }), { nodes: 1 }),
 });
 
 async function useConsole(
@@ -305,6 +344,8 @@ async function useConsole(
         await other.goto(`${address}#/${place}`);
         await other.getByRole("heading", { level: 1 }).waitFor();
         await other.waitForLoadState("networkidle");
+        // The loading notice fades in, so its contrast is briefly too low.
+        await other.locator(".notice.loading").first().waitFor({ state: "detached" });
         found.push(...(await faultsOf(other)).map((fault) => `${colorScheme} ${place}: ${fault}`));
       }
       await other.close();
