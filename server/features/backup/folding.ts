@@ -22,6 +22,7 @@ import {
   type PartitionInfo,
   segmentCountOf,
   type SegmentInfo,
+  splitFirst,
   summaryOf,
   type UnfoldedSegment,
   withAborts,
@@ -222,19 +223,6 @@ export function nextRunOf(
     count += segmentCountOf(entry);
   }
   return null;
-}
-
-/** Splits a range into its first segment and the remainder, for evaluating retention. */
-function splitFirst(range: FoldedRange): SegmentInfo[] {
-  const { first } = range.manifest;
-  return [{ ...range, ...first }, {
-    ...range,
-    number: range.number + 1,
-    baseOffset: range.baseOffset + first.count,
-    count: range.count! - first.count,
-    length: range.length! - first.length,
-    bytes: range.bytes! - first.bytes,
-  }];
 }
 
 function rangeIdOf(

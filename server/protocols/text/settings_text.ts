@@ -1,7 +1,7 @@
 /**
  * Parses the settings in `REGISTER <topic> partitions=12 retention.ms=86400000`.
  *
- * The text protocol also accepts `rf` as an alias for `replication.factor`.
+ * The text protocol also accepts two aliases.
  *
  * @module
  */
@@ -16,6 +16,11 @@ import {
 } from "../../common/mod.ts";
 import { TOPIC_SETTINGS } from "../../metadata/mod.ts";
 
+const ALIASES: ReadonlyMap<string, string> = new Map([["rf", "replication.factor"], [
+  "segment_bytes",
+  "segment.bytes",
+]]);
+
 /** Parses space-separated settings. The string may be empty. @throws {InvalidSettingError} */
 export function parseTopicSettings(text: string): NewTopic {
   let partitions: number | null = null;
@@ -28,7 +33,7 @@ export function parseTopicSettings(text: string): NewTopic {
     if (name === "partitions") {
       partitions = Number(parseValue(integer(1, PARTITIONS_MAX), { name, value }));
     } else {
-      const setting = name === "rf" ? "replication.factor" : name;
+      const setting = ALIASES.get(name) ?? name;
       entries.push([setting, value]);
     }
   }
