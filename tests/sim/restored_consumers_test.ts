@@ -34,7 +34,8 @@ async function backedUp(seed: string, nodes: number) {
       await wait(5 * EVERY_MS);
       return await call(async (broker) => {
         const backup = await Backup.open({ store: bucket.store("restore"), clock, crc32c });
-        const plan = await planRestore(backup, { topic: "t" }), { imports } = broker;
+        const plan = await planRestore(backup, { topic: "t", atMs: clock.wallMs() }),
+          { imports } = broker;
         await broker.deleteTopic("t");
         const id = await imports.begin("t", { partitions: 1, settings: {} });
         await readPartitions(plan, {
@@ -133,5 +134,16 @@ Deno.test("A restored queue with delay lists rewinds, says so, and loses no mess
   const taken: number[] = [];
   for (let more; (more = await take("w", 100, "q", 1000)).length > 0;) taken.push(...more);
   assert.equal(new Set(taken).size, 300);
+  finish();
+});
+
+Deno.test("A queue that is restored twice without a worker repeats no acknowledged message", async () => {
+  const { deleteAndSend, finish, put, say, take } = await backedUp("twice", 1);
+  await put(3);
+  assert.deepEqual(await take("w"), [0, 1, 2]);
+  assert.ok(await say("w", "accept", 0, 2));
+  await (await deleteAndSend()).complete();
+  await (await deleteAndSend()).complete();
+  assert.deepEqual(await take("v", 100, "q", 1000), [2]);
   finish();
 });

@@ -9,7 +9,7 @@ import { joinBytes } from "../../../../world/mod.ts";
 import { isFolded, type QueueInfo } from "../../../metadata/mod.ts";
 import { LOST_QUEUES } from "../../../replication/mod.ts";
 import { decodeControl, decodeQueues as decodeRecord } from "../../../replication/segment/mod.ts";
-import { decodeQueues, encodeStartState } from "../../queues/queue_record.ts";
+import { decodeQueues, decodeStartState, encodeStartState } from "../../queues/queue_record.ts";
 import { QueueState, type StoredQueue } from "../../queues/queue_state.ts";
 import { restoredQueues } from "./closing_segment.ts";
 import { type PlannedPartition, type RestorePlan, segmentToRestore } from "./plan.ts";
@@ -54,7 +54,10 @@ export async function readCursorAndQueues(
     ? new Map<number, StoredQueue>()
     : decodeQueues(restoredQueues(record, { atEnd, endOffset }), { nowMs: 0, dateMs: 0 });
   const queues = all.map((queue) => {
-    const stored = states.get(queue.id) ?? QueueState.at(0).stored;
+    // An imported queue has no state record until it is used.
+    const imported = isLost ? undefined : queue.startStates[info.index];
+    const stored = states.get(queue.id) ??
+      (imported?.length ? decodeStartState(imported) : QueueState.at(0).stored);
     const hasDeadLetters = stored.deadLetterRanges.length > 0;
     const exact = encodeStartState({ ...stored, deadLetterRanges: [] });
     // Delay lists are control records of the original logs, which an import doesn't copy.
