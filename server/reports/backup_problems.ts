@@ -5,7 +5,7 @@
  */
 
 import type { BucketReport, NodeStatus } from "./node_status.ts";
-import { type ClusterProblem, NAMED_MAX } from "./problem.ts";
+import { type ClusterProblem, NAMED_MAX, spanText } from "./problem.ts";
 
 /** The fields of a node's status that concern the backup. */
 export type BucketStatus = Pick<
@@ -182,10 +182,4 @@ function listSample(names: readonly string[]): string {
 function progressText({ backupLagMs, isLagKnown, pendingBytes: bytes }: BucketReport): string {
   const pending = bytes >= 1e6 ? `, with ${Math.round(bytes / 1e6)} MB to upload` : "";
   return (isLagKnown ? `${spanText(backupLagMs)} behind` : "lag unknown") + pending;
-}
-
-/** Formats a duration: `42 s`, `5 min`, `3 h`. */
-export function spanText(ms: number): string {
-  if (ms < 120_000) return `${Math.round(ms / 1000)} s`;
-  return ms < 7_200_000 ? `${Math.round(ms / 60_000)} min` : `${Math.round(ms / 3_600_000)} h`;
 }

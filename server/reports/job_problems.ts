@@ -4,9 +4,8 @@
  * @module
  */
 
-import { spanText } from "./backup_problems.ts";
 import type { NodeStatus } from "./node_status.ts";
-import type { ClusterProblem } from "./problem.ts";
+import { type ClusterProblem, spanText } from "./problem.ts";
 
 /** Returns one problem for each failing or stalled job of a node. */
 export function jobProblems({ id, jobs }: NodeStatus): ClusterProblem[] {

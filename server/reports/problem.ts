@@ -51,3 +51,9 @@ export function storageFailureOf(
       "Repair its disk, then restart it",
   };
 }
+
+/** Formats a duration: `42 s`, `5 min`, `3 h`. */
+export function spanText(ms: number): string {
+  if (ms < 120_000) return `${Math.round(ms / 1000)} s`;
+  return ms < 7_200_000 ? `${Math.round(ms / 60_000)} min` : `${Math.round(ms / 3_600_000)} h`;
+}

@@ -5,8 +5,7 @@
  */
 
 import { ANONYMOUS, type UserTable } from "../metadata/mod.ts";
-import { spanText } from "./backup_problems.ts";
-import { type ClusterProblem, listNames, NAMED_MAX } from "./problem.ts";
+import { type ClusterProblem, listNames, NAMED_MAX, spanText } from "./problem.ts";
 
 const DAY_MS = 86_400_000;
 /** Remaining validity below which a certificate is reported. The alert `WalrusCertificateExpiring` uses the same. */
