@@ -36,6 +36,8 @@ const KEEP_ALIVE_MS = 60_000;
 /** Maximum request size. A larger record is sent in a request of its own. */
 const REQUEST_BYTES = 1024 * 1024;
 
+const NO_RECORDS: Uint8Array = new Uint8Array(0);
+
 /** Runs the import and returns the exit code. @throws {FailureError | RestoreError | ClientError} */
 export async function restoreIntoCluster(
   flags: RestoreFlags,
@@ -67,10 +69,25 @@ export async function restoreIntoCluster(
       ? `, with ${consumers}`
       : `, without ${consumers} (see --consumers)`;
     const losses = describeLosses(plan, holes);
-    output.out(`${[...notes, ...losses].join("")}Restored ${flags.topic} as ${name}${suffix}.\n`);
+    output.out(
+      `${
+        [...pinnedSettingsOf(plan), ...notes, ...losses].join("")
+      }Restored ${flags.topic} as ${name}${suffix}.\n`,
+    );
     if (losses.length > 0) output.out(await suggestRestorePoint(plan, flags.topic));
     return losses.length > 0 ? EXIT.failure : EXIT.ok;
   });
+}
+
+/** Returns a line about the cluster defaults that the original had inherited. */
+function pinnedSettingsOf({ partitions }: RestorePlan): string[] {
+  const { ownSettings, settings } = partitions[0]!.info.topic;
+  const pinned = Object.entries(settings).filter(([name]) => ownSettings[name] === undefined)
+    .map((entry) => entry.join("=")).join(", ");
+  if (pinned === "") return [];
+  return [
+    `NOTE these settings are now the topic's own, and ignore the cluster's defaults: ${pinned}\n`,
+  ];
 }
 
 function topicExistsError(name: string): FailureError {
@@ -84,8 +101,10 @@ async function sendAll(
   plan: RestorePlan,
   { client, id, output }: { client: WalrusClient; id: number; output: Output },
 ): Promise<Hole[]> {
-  const post = (partition: number, offset: number, bytes = new Uint8Array(0) as Uint8Array) =>
-    client.http(`POST /v1/imports/${id}/records?partition=${partition}&offset=${offset}`, bytes);
+  const routeOf = (partition: number, offset: number) =>
+    `POST /v1/imports/${id}/records?partition=${partition}&offset=${offset}` as const;
+  const post = (partition: number, offset: number, bytes = NO_RECORDS) =>
+    client.http(routeOf(partition, offset), bytes);
   const batch = new RecordBatchBuilder();
   let position = { partition: 0, offset: 0 };
   const flush = async () => {
@@ -117,9 +136,9 @@ async function sendAll(
         }),
     );
     await flush();
-    // Send the end offset of each empty partition, so that new messages continue at that offset.
-    for (const { endOffset, info: { index, segments } } of plan.partitions) {
-      if (endOffset > 0 && segments.every(({ count }) => count === 0)) await post(index, endOffset);
+    // Send the end offset of each partition, so that new messages continue at that offset.
+    for (const { endOffset, info: { index } } of plan.partitions) {
+      if (endOffset > 0) await client.http(`${routeOf(index, endOffset)}&end=true`, NO_RECORDS);
     }
     return holes;
   } finally {

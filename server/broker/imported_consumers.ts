@@ -61,7 +61,7 @@ export class ImportedConsumers {
 
   /**
    * Adds consumers of a partition whose imported messages span `range`. ⛔ M11: positions are moved into that range. An
-   * import drops gaps at both ends, and a position outside would reset its consumer or skip new messages.
+   * import drops a leading gap, and a position outside would reset its consumer or skip new messages.
    *
    * @throws {RejectedError}
    */

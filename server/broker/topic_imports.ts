@@ -25,10 +25,11 @@ import {
   type Owned,
   RejectedError,
   TopicExistsError,
+  transactionNumber,
 } from "../common/mod.ts";
 import { addGap } from "../features/compaction/cleaner.ts";
 import { LOG_OFFSETS_MAX } from "../features/compaction/plan.ts";
-import { decodeBatchHeader, isTimestamp, plainBatch } from "../records/mod.ts";
+import { decodeBatchHeader, encodeMarker, isTimestamp, plainBatch } from "../records/mod.ts";
 import { type CommandOf, isInternal, partitionName, segmentBytesOf } from "../metadata/mod.ts";
 import { openSegmentLog, parseSegmentLogName, wallTimestampMs } from "../replication/mod.ts";
 import type { NewTopic } from "./broker_types.ts";
@@ -50,11 +51,18 @@ const IDLE_MS_MAX = 600_000;
 const RETRY_MS = 500;
 /**
  * An import skips between one and two times this many topic epochs. ⛔ M11: its offsets are committed before its topic
- * exists. If it then fails, they must not apply to the next topic with that name.
+ * exists. If it then fails, they must not apply to the next topic with that name. A full restore skips more.
  */
-const SKIPPED_EPOCHS = 1000;
+const SKIPPED_EPOCHS = 250;
 /** Maximum number of groups whose offsets are committed concurrently. */
 const COMMIT_LIMIT = { concurrency: 16 };
+/** The content of a transaction marker that only occupies an offset. */
+const NO_TRANSACTION = {
+  isCommit: true,
+  producerId: 0n,
+  producerEpoch: 0,
+  transaction: transactionNumber(0, 0),
+};
 
 /** Dependencies of {@link TopicImports}. */
 export interface TopicImportsDeps extends
@@ -71,6 +79,8 @@ export interface ImportedRecords {
   readonly partition: number;
   readonly offset: number;
   readonly bytes: Uint8Array;
+  /** Whether the partition ends after these records. */
+  readonly isEnd?: boolean;
 }
 
 interface Import {
@@ -130,8 +140,8 @@ export class TopicImports {
   }
 
   /**
-   * Appends records to a partition. The partition spans its first to its last message, because consumers would stall at
-   * a trailing gap. A partition without messages starts and ends after its last records. A failure aborts the import.
+   * Appends records to a partition, which starts at its first message. A partition without messages starts and ends after
+   * its last records. A failure aborts the import.
    *
    * @throws {RejectedError | DiskFullError}
    */
@@ -169,7 +179,7 @@ export class TopicImports {
   async #append(
     id: number,
     session: Import,
-    { bytes, offset, partition: index }: ImportedRecords,
+    { bytes, isEnd = false, offset, partition: index }: ImportedRecords,
   ): Promise<void> {
     const { creation } = session, partition = session.partitions[index];
     const counts = countRecords(bytes);
@@ -184,7 +194,7 @@ export class TopicImports {
       throw new RejectedError(`batches at offset ${offset} end above the limit of ${OFFSET_MAX}`);
     }
     // An empty request is a keepalive, and is allowed at any time.
-    if (counts.count > 0 && session.appending.has(index)) {
+    if ((counts.count > 0 || isEnd) && session.appending.has(index)) {
       throw new RejectedError(
         `the import of ${creation.topic}/${index} has a request in flight: wait for its response`,
       );
@@ -192,7 +202,12 @@ export class TopicImports {
     const { config, crc32c, store } = this.#deps, { logs } = partition;
     const bytesMax = segmentBytesOf(creation, config.maxSegmentBytes);
     const logsLeft = SEGMENTS_MAX - session.segmentCount;
-    const spans = splitIntoLogs({ bytes, offset }, { partition, bytesMax, crc32c, logsLeft });
+    const spans = splitIntoLogs({ bytes, isEnd, offset }, {
+      partition,
+      bytesMax,
+      crc32c,
+      logsLeft,
+    });
     for (const { isNewLog, records, timestampMsMax } of spans) {
       this.#mustFind(id); // the import may have been aborted during the last write
       if (isNewLog) {
@@ -311,7 +326,7 @@ interface LogSpan {
  * @throws {RejectedError}
  */
 function* splitIntoLogs(
-  { bytes, offset }: Pick<ImportedRecords, "bytes" | "offset">,
+  { bytes, isEnd, offset }: Omit<ImportedRecords, "partition">,
   { bytesMax, crc32c, logsLeft, partition }: {
     partition: Import["partitions"][number];
     bytesMax: number;
@@ -329,6 +344,18 @@ function* splitIntoLogs(
   let isEmpty = last === undefined;
   let end = logs.reduce((sum, { log }) => sum + log.endOffset, isEmpty ? 0 : partition.baseOffset);
   let logStart = hasCapacity ? end - last.log.endOffset : end;
+  /** Adds the gap before a record of `count` offsets. */
+  function* skipTo(offset: number, count: number): Generator<LogSpan> {
+    if (offset - end > logsLeft * LOG_OFFSETS_MAX) throw tooManySegments();
+    while (offset + count > logStart + LOG_OFFSETS_MAX) {
+      const logEnd = Math.min(offset, logStart + LOG_OFFSETS_MAX);
+      addGap(span.records, { gap: logEnd - end, timestampMs: span.timestampMsMax });
+      if (span.records.count > 0) yield span;
+      span = newSpan();
+      logStart = end = logEnd;
+    }
+    addGap(span.records, { gap: offset - end, timestampMs: span.timestampMsMax });
+  }
   for (const reader = new RecordReader(bytes); reader.next(); offset += reader.offsets) {
     if (reader.isBlank) continue;
     const header = decodeBatchHeader(reader.payload());
@@ -343,19 +370,19 @@ function* splitIntoLogs(
     }
     if (isEmpty) logStart = end = partition.baseOffset = offset;
     isEmpty = false;
-    if (offset - end > logsLeft * LOG_OFFSETS_MAX) throw tooManySegments();
-    while (offset + reader.offsets > logStart + LOG_OFFSETS_MAX) {
-      const logEnd = Math.min(offset, logStart + LOG_OFFSETS_MAX);
-      addGap(span.records, { gap: logEnd - end, timestampMs: span.timestampMsMax });
-      if (span.records.count > 0) yield span;
-      span = newSpan();
-      logStart = end = logEnd;
-    }
-    addGap(span.records, { gap: offset - end, timestampMs: span.timestampMsMax });
+    yield* skipTo(offset, reader.offsets);
     const timestampMs = span.timestampMsMax = Math.max(span.timestampMsMax, header.maxTimestampMs);
     const place = { messages: reader.offsets, timestampMs };
     span.records.addBatch(plainBatch(reader.payload(), crc32c), place);
     end = offset + reader.offsets;
+  }
+  if (isEnd && !isEmpty && end < offset) {
+    // ⛔ M11: keep a trailing gap, or a running consumer would skip the messages that reuse its offsets. It ends with a
+    // marker, as after compaction, because consumers need a batch to reach the end.
+    yield* skipTo(offset - 1, 1);
+    const timestampMs = span.timestampMsMax;
+    const marker = encodeMarker(NO_TRANSACTION, { offset: 0, timestampMs, leaderEpoch: 0, crc32c });
+    span.records.addBatch(marker, { messages: 1, isBlank: true, timestampMs });
   }
   if (isEmpty) partition.baseOffset = offset;
   else if (span.records.count > 0) yield span;

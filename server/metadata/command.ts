@@ -208,7 +208,7 @@ export interface FirstNodes {
 const segmentNodes: Field<readonly FirstNodes[]> = dictionaryList(mapped(
   struct<Required<FirstNodes>>({ leader: u32, replicas: nodeIds, assigned: nodeIds }),
   {
-    from: (nodes: FirstNodes) => ({ assigned: [], settings: {}, ...nodes }),
+    from: (nodes: FirstNodes) => ({ assigned: [], ...nodes }),
     to: ({ assigned, ...nodes }) => assigned.length > 0 ? { ...nodes, assigned } : nodes,
   },
 ));

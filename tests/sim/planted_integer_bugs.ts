@@ -16,7 +16,7 @@ const cluster = (filter: string) => ({ file: "tests/sim/large_numbers_test.ts", 
 export const PLANTED_INTEGER_BUGS: Readonly<Record<string, PlantedBug>> = {
   importedLogTooLong: bug("an imported log has at most 2^31 offsets", cluster("An import splits"), {
     file: "server/broker/topic_imports.ts",
-    from: "while (offset + reader.offsets > logStart + LOG_OFFSETS_MAX) {",
+    from: "while (offset + count > logStart + LOG_OFFSETS_MAX) {",
     to: "while (logStart < 0) {",
   }),
 };

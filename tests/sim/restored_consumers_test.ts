@@ -12,6 +12,7 @@ import { NON_MEMBER } from "../../server/features/groups/mod.ts";
 import { leaderEpochOf } from "../../server/metadata/mod.ts";
 import { crc32cByTables as crc32c } from "../../storage/mod.ts";
 import { committedOffset } from "./committed_offset.ts";
+import { sendHttp } from "./http_client.ts";
 import { setUp } from "./queues/directed.ts";
 
 const EVERY_MS = 200;
@@ -42,6 +43,8 @@ async function backedUp(seed: string, nodes: number) {
           take: (_, { bytes, firstOffset: offset }) =>
             imports.append(id, { partition: 0, offset, bytes }),
         });
+        const end = { offset: plan.partitions[0]!.endOffset, isEnd: true };
+        await imports.append(id, { partition: 0, bytes: new Uint8Array(0), ...end });
         const send = imports.addConsumers.bind(imports, id);
         const notes = await sendConsumers(plan, { isSameTopic: true, send });
         return { notes, complete: () => clock.settle(imports.finish(id)) };
@@ -145,5 +148,22 @@ Deno.test("A queue that is restored twice without a worker repeats no acknowledg
   await (await deleteAndSend()).complete();
   await (await deleteAndSend()).complete();
   assert.deepEqual(await take("v", 100, "q", 1000), [2]);
+  finish();
+});
+
+Deno.test("A restored topic doesn't reuse the offset of its last transaction marker", async () => {
+  const cluster = await backedUp("marker", 1),
+    { call, clock, deleteAndSend, finish, put, take } = cluster;
+  const body = { messages: [{ topic: "t", value: "v" }] };
+  assert.equal(
+    (await clock.settle(sendHttp(cluster, { line: "POST /v1/transactions", body }))).status,
+    200,
+  );
+  for (let round = 0; round < 2; round++) {
+    await (await deleteAndSend()).complete();
+    assert.equal((await call((broker) => broker.offsets("t"))).stable, 2);
+  }
+  await put(1);
+  assert.deepEqual(await take("w"), [0, 2]);
   finish();
 });

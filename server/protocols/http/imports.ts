@@ -21,6 +21,7 @@ const ImportPath = z.object({ id: integer(0, 2 ** 32) });
 const RecordsQuery = z.object({
   partition: integer(0, PARTITION_MAX),
   offset: integer(0, Number.MAX_SAFE_INTEGER).describe("Offset of the first record"),
+  end: z.literal("true").optional().describe("Set if the partition ends after these records"),
 });
 
 const name = z.string().max(NAME_CHARS_MAX);
@@ -63,7 +64,7 @@ export const IMPORT_ROUTES: readonly Route[] = [
     response: noContent("The records are stored on this node"),
   }, async ({ broker, context, params, query }) => {
     const bytes = new Uint8Array(await context.req.arrayBuffer());
-    await broker.imports.append(params.id, { ...query, bytes });
+    await broker.imports.append(params.id, { ...query, bytes, isEnd: query.end !== undefined });
   }),
 
   route("POST /v1/imports/{id}/consumers", {
