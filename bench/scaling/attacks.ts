@@ -137,6 +137,9 @@ async function setUpUsers(address: string, token: string): Promise<void> {
   await using owner = await WalrusClient.connect(address, { password: token });
   for (const topic of ["logs", "shared", "secret"]) await owner.register(topic);
   await usersBy(owner).setPassword("mallory", PASSWORD);
+  // Lift the fair share of connections, which would reject some attacks before they start.
+  const quota = { inBytesPerSecond: null, outBytesPerSecond: null, connections: 20_000 };
+  await owner.http("PUT /v1/users/mallory", { quota });
   const name = "mallory*";
   await usersBy(owner).grant("mallory", [
     ...(["create", "write", "read"] as const).map((operation) => (
