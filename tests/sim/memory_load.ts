@@ -83,7 +83,13 @@ export class MemoryLoad {
   /** Produces messages one at a time over Kafka's protocol. */
   produce(
     bytes: number,
-    { bytesPerSecond = Infinity, count = 1, index = 0, topic = "uploads" } = {},
+    {
+      bytesPerSecond = Infinity,
+      count = 1,
+      index = 0,
+      onSent = (): void => {},
+      topic = "uploads",
+    } = {},
   ): Promise<void> {
     return this.withKafka(async (kafka) => {
       const records = producedBatch({ values: ["x".repeat(bytes)] });
@@ -95,6 +101,7 @@ export class MemoryLoad {
           topicData,
         });
         assert.equal(responses[0]!.partitionResponses[0]!.errorCode, 0);
+        onSent();
       }
     }, bytesPerSecond);
   }
