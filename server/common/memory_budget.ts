@@ -7,6 +7,7 @@
 
 import { assert, type Clock } from "../../world/mod.ts";
 import { counter, defineMetrics, defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
+import { BufferPool } from "./buffer_pool.ts";
 import { MemoryPool } from "./memory_pool.ts";
 
 const MIB = 1024 * 1024;
@@ -28,7 +29,7 @@ export const MEMORY_SHARES = {
   largeRequests: { percent: 6, mibMax: Infinity },
   /** Per-partition and per-item state of running requests, and unsent responses without records. */
   requestState: { percent: 4, mibMax: Infinity },
-  /** Fetched records and pages that clients have not read yet. */
+  /** Fetched records and pages that clients have not read yet, and their idle buffers. */
   responses: { percent: 4, mibMax: Infinity },
   /** Decompressed messages above 1 MiB. Each counts from the time it is read until the client has received it. */
   largeMessages: { percent: 8, mibMax: Infinity },
@@ -109,6 +110,8 @@ export interface ShareReport {
  */
 export class MemoryBudget {
   readonly totalBytes: number;
+  /** The buffers of the `responses` share. */
+  readonly buffers: BufferPool;
   readonly #clock: Clock;
   readonly #pools: Map<MemoryShare, MemoryPool> = new Map();
   readonly #observers: Map<MemoryShare, () => number> = new Map();
@@ -140,6 +143,8 @@ export class MemoryBudget {
     assert(totalBytes >= MEMORY_BYTES_MIN, "the memory budget is at least the minimum");
     this.totalBytes = totalBytes;
     this.#clock = clock;
+    const responses = this.pool("responses");
+    this.buffers = new BufferPool(clock, () => responses.capacityBytes - responses.usedBytes);
   }
 
   /** Size of a share, in bytes. */

@@ -13,6 +13,7 @@ export * from "./config.ts";
 export * from "./counts.ts";
 export * from "./errors.ts";
 export * from "./failure_timeouts.ts";
+export * from "./buffer_pool.ts";
 export * from "./memory_budget.ts";
 export * from "./memory_pool.ts";
 export * from "./linear_search.ts";

@@ -9,8 +9,8 @@ import type { Claimant, MemoryPool, Reservation } from "../common/mod.ts";
 
 /** Fraction of the share that reservations leave free, because session buffers grow without one. */
 const HEADROOM_FRACTION = 1 / 4;
-/** Maximum size of the buffer that one connection retains. */
-const RETAINED_BYTES_MAX = 512 * 1024;
+/** Maximum size of the buffer that one connection retains. It fits a Kafka producer's default request size. */
+const RETAINED_BYTES_MAX = 1024 * 1024;
 
 /** Reserves memory in the `connections` pool that the session buffers don't need. Returns `null` if there is none. */
 export function tryReserveSpare(

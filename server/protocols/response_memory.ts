@@ -68,6 +68,12 @@ export class ResponseMemory {
     else if (bytes < this.bytes) this.#reservation!.resize(bytes);
   }
 
+  /** Sets the reservation to the size of the response's buffers, which may be up to twice the size of its records. */
+  settle(bufferBytes: number): void {
+    this.shrink(bufferBytes);
+    if (bufferBytes > this.bytes) this.#reservation?.resize(bufferBytes);
+  }
+
   /** Records that a response is being sent. A client that soon asks for more has consumed it. */
   countSent(lengthBytes: number): void {
     this.#window.add(lengthBytes);

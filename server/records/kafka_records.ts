@@ -17,7 +17,7 @@ import type { StoredRecords } from "./message_reader.ts";
 import { assignBatch, isControlBatch, producerIdOf } from "./record_batch.ts";
 
 /** Minimum size of a batch that is sent as a separate slice, in bytes. A smaller one is faster to move. */
-const SLICE_BYTES_MIN = 32 * 1024;
+const SLICE_BYTES_MIN = 8 * 1024;
 
 /** Tells a client to drop the producer's transactional batches from `firstOffset` up to the next abort marker. */
 export interface AbortedTransaction {

@@ -26,8 +26,7 @@ export function readJournaled(
     const first = { position, offset, payload: 0 };
     out.take({ count, entryCount, body, isContinued: false }, { at: first, validEnd });
   }
-  const result = out!.finish({ mayMove: false });
-  return { ...result, bytes: result.bytes.slice() };
+  return out!.copyTo(limits.window);
 }
 
 /** Returns the position of the last frame that contains a control record, or -1 if there is none. */

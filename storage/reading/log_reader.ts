@@ -263,7 +263,7 @@ export class LogReader {
     if (out === null || out.count === 0) throw new StaleRead();
     const isCutShort = !out.isFull && cursor.at.position === validEnd &&
       validEnd < log.writtenPosition;
-    return out.finish({ mayMove: true, isCutShort });
+    return out.finish({ isCutShort });
   }
 
   async #pointOnce(

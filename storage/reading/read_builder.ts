@@ -5,7 +5,7 @@
  */
 
 import { assert, joinBytes } from "../../world/mod.ts";
-import type { LogPoint } from "../layout/mod.ts";
+import { FRAME_HEADER_BYTES, type LogPoint } from "../layout/mod.ts";
 import { type ReadLimits, type ReadResult, RecordReader } from "../common/mod.ts";
 
 /** The contents of a validated frame. */
@@ -63,9 +63,28 @@ export class ReadBuilder {
     }
   }
 
-  /** @param mayMove Whether the frames are in order in one buffer that may be overwritten. */
-  finish({ mayMove, isCutShort = false }: { mayMove: boolean; isCutShort?: boolean }): ReadResult {
-    const bytes = mayMove && this.#slices.length > 1 ? this.#compact() : joinBytes(this.#slices);
+  /** Returns the result in place. The frames must be in order in one buffer, which may be overwritten. */
+  finish({ isCutShort }: { isCutShort: boolean }): ReadResult {
+    return this.#resultOf(
+      this.#slices.length > 1 ? this.#compact() : joinBytes(this.#slices),
+      isCutShort,
+    );
+  }
+
+  /** Returns the result as a copy: in `window` if it fits. As with a disk read, a header fits in front of it. */
+  copyTo(window: Uint8Array | undefined): ReadResult {
+    const end = FRAME_HEADER_BYTES + this.#bytes,
+      fits = window !== undefined && end <= window.length;
+    const bytes = fits ? window.subarray(FRAME_HEADER_BYTES, end) : new Uint8Array(this.#bytes);
+    let at = 0;
+    for (const slice of this.#slices) {
+      bytes.set(slice, at);
+      at += slice.length;
+    }
+    return this.#resultOf(bytes, false);
+  }
+
+  #resultOf(bytes: Uint8Array, isCutShort: boolean): ReadResult {
     return {
       bytes,
       count: this.count,

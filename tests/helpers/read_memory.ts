@@ -4,10 +4,14 @@
  * @module
  */
 
+import { BufferPool } from "../../server/common/mod.ts";
 import { RangeCache, ReadBuffers, type ReadMemory } from "../../server/partitions/cache/mod.ts";
 import { SimClock } from "../sim/world/mod.ts";
 
 /** Returns an empty cache of `bytesMax` bytes. The default is the cache's default memory share. */
 export function newReadMemory(clock: SimClock = new SimClock(), bytesMax?: number): ReadMemory {
-  return { cache: new RangeCache(clock, bytesMax), buffers: new ReadBuffers(clock) };
+  return {
+    cache: new RangeCache(clock, bytesMax),
+    buffers: new ReadBuffers(clock, new BufferPool(clock, () => Infinity)),
+  };
 }

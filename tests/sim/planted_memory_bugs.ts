@@ -9,6 +9,7 @@ import type { Edit, PlantedBug } from "./planted_bugs.ts";
 const ADMISSION = "server/protocols/admission.ts";
 const ADMISSION_TEST = "tests/sim/admission_test.ts";
 const TIGHT_TEST = "tests/sim/tight_memory_test.ts";
+const REUSE_TEST: [string, string] = ["tests/sim/buffer_reuse_test.ts", "only its own"];
 const GROUP_QUOTAS = "server/features/groups/group_quotas.ts";
 const GROUP_TEST = "tests/sim/group_memory_test.ts";
 const HANG_UP_TEST: [string, string] = ["tests/sim/storage_quota_test.ts", "client disconnects"];
@@ -64,6 +65,16 @@ export const PLANTED_MEMORY_BUGS: Readonly<Record<string, PlantedBug>> = {
     [TIGHT_TEST, "Slow consumers"],
     { file: "server/protocols/response_memory.ts", from: ", this.#window.bytes)", to: ")" },
   ),
+  unsentBufferReused: tested("Y8: a response owns its buffers until they are sent", REUSE_TEST, {
+    file: "server/protocols/kafka/response_buffers.ts",
+    from: " || buffers.has(buffer)",
+    to: "",
+  }),
+  staleBytesSent: tested("Y8: a response sends only bytes that it wrote", REUSE_TEST, {
+    file: "server/common/buffer_pool.ts",
+    from: "leased.subarray(0, lengthBytes)",
+    to: "leased",
+  }),
   noHeadroomForGroups: tested("Y4: existing groups continue when new ones are rejected", [
     GROUP_TEST,
     "idle group",

@@ -6,7 +6,7 @@
 
 import { type Crc32c, RecordBatchBuilder, RecordReader } from "../../../storage/mod.ts";
 import type { Clock } from "../../../world/mod.ts";
-import { READ_BYTES_MAX } from "../../common/mod.ts";
+import { POOLED_BYTES_MAX, READ_BYTES_MAX } from "../../common/mod.ts";
 import {
   type BatchReader,
   decodeBatchHeader,
@@ -18,7 +18,7 @@ import {
   SERVER_EPOCH,
   type StoredRecords,
 } from "../../records/mod.ts";
-import { BUFFER_BYTES, fetchPastHoles, type RangeKind, type Routes } from "../../partitions/mod.ts";
+import { fetchPastHoles, type RangeKind, type Routes } from "../../partitions/mod.ts";
 import type { AcquireRequest } from "./queue_messages.ts";
 import type { FoundMessages } from "./queue_state.ts";
 import type { Span } from "./queue_types.ts";
@@ -136,7 +136,7 @@ export class QueueReads {
     let remainder = this.#remainderAt(queue, request), lost = NOTHING_LOST;
     const readsAhead = remainder !== null ||
       (aheadEnd > end &&
-        cache.makeSpace(QUEUE_REMAINDERS, { bytes: BUFFER_BYTES, priority: "prefetch" }));
+        cache.makeSpace(QUEUE_REMAINDERS, { bytes: POOLED_BYTES_MAX, priority: "prefetch" }));
     if (remainder === null) {
       const maxBytes = readsAhead
         ? READ_BYTES_MAX

@@ -11,7 +11,7 @@
 import { listOf, ShortLivedMap } from "../../../world/mod.ts";
 import { segmentBytesOf } from "../../metadata/mod.ts";
 import type { Routes } from "../routing/routes.ts";
-import { BufferPool } from "./buffer_pool.ts";
+import { AppendBuffers } from "./append_buffers.ts";
 import { type AppendContext, PendingAppend, type TransactionalProducer } from "./pending_append.ts";
 import { RejectedBatches } from "./rejected_batches.ts";
 
@@ -38,7 +38,7 @@ export class Accumulator {
    * `partition_queue.ts`). Smaller appends benefit more from merging.
    */
   constructor(routes: Routes, earlyBytes: number = MERGED_BYTES_MAX) {
-    const buffers = new BufferPool(routes.memory);
+    const buffers = new AppendBuffers(routes.memory);
     this.#context = {
       routes,
       buffers,

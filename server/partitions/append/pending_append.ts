@@ -34,7 +34,7 @@ import { openSegmentOf, type TopicInfo } from "../../metadata/mod.ts";
 import type { BatchesWaiter, BatchResult, OpenSegment } from "../../replication/mod.ts";
 import { isNotLeading, type Routes } from "../routing/routes.ts";
 import { BatchChecks } from "./batch_checks.ts";
-import type { BufferPool } from "./buffer_pool.ts";
+import type { AppendBuffers } from "./append_buffers.ts";
 import { sendToLeader } from "./forward.ts";
 import type { RejectedBatches } from "./rejected_batches.ts";
 
@@ -68,7 +68,7 @@ export interface TransactionalProducer {
 /** State shared by the appends of a node. */
 export interface AppendContext {
   readonly routes: Routes;
-  readonly buffers: BufferPool;
+  readonly buffers: AppendBuffers;
   readonly rejected: RejectedBatches;
   /** Only appends above this size are sent early. */
   readonly earlyBytes: number;

@@ -9,9 +9,10 @@
  */
 
 import type { Log } from "../../../storage/mod.ts";
+import { POOLED_BYTES_MAX } from "../../common/mod.ts";
 import { readMessagesBefore } from "../../replication/mod.ts";
 import type { RangeKind } from "./range_cache.ts";
-import { BUFFER_BYTES, type ReadBuffers, type ReadMemory } from "./read_buffers.ts";
+import type { ReadBuffers, ReadMemory } from "./read_buffers.ts";
 import { type LocatedMessages, type RequestedMessages, sliceMessages } from "./record_slices.ts";
 
 /** Minimum `maxBytes` of a read that triggers a prefetch. */
@@ -63,7 +64,7 @@ function maybePrefetch({ buffers, cache }: ReadMemory, requested: DiskRead): voi
     key: requested.log,
     start: requested.offset,
     end: requested.offset + 1,
-    expectedBytes: BUFFER_BYTES,
+    expectedBytes: POOLED_BYTES_MAX,
     priority: "prefetch",
     load: () => readIntoBuffer(buffers, requested),
   });
@@ -90,16 +91,19 @@ async function readIntoBuffer(buffers: ReadBuffers, requested: DiskRead): Promis
   const admission = buffers.begin(count);
   if (admission !== undefined) await admission;
   try {
-    const window = buffers.take(maxBytes);
-    const limits = window === undefined ? { maxBytes } : { maxBytes, window };
+    const lease = buffers.take(maxBytes);
+    const limits = lease === undefined ? { maxBytes } : { maxBytes, window: lease.bytes };
     const read = await readMessagesBefore(log, { offset, end: offset + count, limits });
     let found: LocatedMessages = read.messages;
-    if (window === undefined) return found;
-    const isInWindow = found.bytes.buffer === window.buffer;
-    if (isInWindow && read.isCutShort) found = await extendRead(found, requested, window);
+    if (lease === undefined) return found;
+    const { bytes: window, release } = lease;
+    if (found.bytes.buffer !== window.buffer) {
+      release();
+      return { ...found, release };
+    }
+    if (read.isCutShort) found = await extendRead(found, requested, window);
     // The bytes before the records in the buffer are a frame header, which the caller may overwrite.
-    const headroomBefore = isInWindow ? found.bytes.byteOffset : 0;
-    return { ...found, headroomBefore, release: () => buffers.release(window) };
+    return { ...found, headroomBefore: found.bytes.byteOffset, release };
   } finally {
     buffers.end(count);
   }

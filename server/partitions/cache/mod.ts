@@ -8,7 +8,7 @@
  * | bucket (`features/backup/`) | blocks, indexes, manifests | the cache; copy the bytes before the next `await` |
  *
  * The cache also holds the lists of aborted transactions, and the read-ahead for queues and for `GET` requests.
- * `read_buffers.ts` pools the buffers. This directory depends on no other directory of `partitions/`.
+ * `read_buffers.ts` sizes the buffers. This directory depends on no other directory of `partitions/`.
  *
  * @module
  */

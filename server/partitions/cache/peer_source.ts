@@ -7,7 +7,7 @@
  * @module
  */
 
-import { READ_BYTES_MAX } from "../../common/mod.ts";
+import { type BufferLease, READ_BYTES_MAX } from "../../common/mod.ts";
 import type { ResponseMemory } from "../../rpc/mod.ts";
 import type { CachedRange, Priority, RangeKind } from "./range_cache.ts";
 import type { ReadMemory } from "./read_buffers.ts";
@@ -105,8 +105,15 @@ function findOrLoad(
     expectedBytes: Math.max(maxBytes, previousBytes, RANGE_BYTES_MIN),
     priority,
     load: async () => {
-      const entries = await readRange(request, (bytes) => buffers.takeFor(bytes));
-      const release = () => buffers.release(new Uint8Array(entries.bytes.buffer));
+      let lease: BufferLease | undefined;
+      const entries = await readRange(
+        request,
+        (bytes) => (lease = buffers.pool.lease(bytes)).bytes,
+      );
+      const release = () => {
+        // The response to a call that timed out may still be arriving in its buffer.
+        if (lease?.bytes.buffer === entries.bytes.buffer) lease.release();
+      };
       return { entries: { ...entries, release }, isSequential, rest: entries };
     },
   });

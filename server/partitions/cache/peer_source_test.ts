@@ -131,7 +131,7 @@ Deno.test("readFromPeer() fetches once for consumers at nearby offsets, and pref
 
 Deno.test("readFromPeer() evicts the oldest ranges, but never one that is being read", async () => {
   const segment = longSegment(100);
-  const memory = newReadMemory(undefined, 64 * 1024 * 1024);
+  const memory = newReadMemory(undefined, 32 * 1024 * 1024);
   const reads = Array.from(
     { length: 100 },
     (_, i) => readFromPeer(memory, segment, { ...all, offset: i }),

@@ -1,10 +1,11 @@
 import assert from "node:assert/strict";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
+import { BufferPool } from "../../common/mod.ts";
 import { ReadBuffers } from "./read_buffers.ts";
 
 Deno.test("ReadBuffers.begin() limits concurrent reads, and starts queued reads in order", async () => {
   const clock = new SimClock();
-  const buffers = new ReadBuffers(clock);
+  const buffers = new ReadBuffers(clock, new BufferPool(clock, () => 0));
   await clock.settle(Promise.all(Array.from({ length: 32 }, () => buffers.begin(1000))));
   await clock.runFor(1);
   const begun: number[] = [];
@@ -30,7 +31,7 @@ Deno.test("ReadBuffers yields to the event loop when reads have used their time 
     for (const task of rounds.splice(0)) task();
     await new Promise((resolve) => setTimeout(resolve));
   };
-  const buffers = new ReadBuffers(clock);
+  const buffers = new ReadBuffers(clock, new BufferPool(clock, () => 0));
   let done = 0;
   const read = async () => {
     await buffers.begin(1000);
@@ -44,23 +45,4 @@ Deno.test("ReadBuffers yields to the event loop when reads have used their time 
     assert.ok(done <= most, `${done} reads in round ${round}`);
     assert.ok(round < 1000);
   }
-});
-
-const MIB = 1024 * 1024;
-
-Deno.test("ReadBuffers pools only as many buffers as recent reads needed", async () => {
-  const clock = new SimClock(), buffers = new ReadBuffers(clock);
-  const readAtOnce = (count: number) => {
-    const taken = Array.from({ length: count }, () => buffers.take(MIB)!);
-    for (const buffer of taken) buffers.release(buffer);
-    return new Set(taken);
-  };
-  const burst = readAtOnce(10);
-  await clock.runFor(500);
-  assert.equal(readAtOnce(10).intersection(burst).size, 10);
-  for (let i = 0; i < 4; i++) {
-    await clock.runFor(500);
-    readAtOnce(2);
-  }
-  assert.equal(readAtOnce(10).intersection(burst).size, 2);
 });

@@ -157,7 +157,7 @@ export class Routes {
     this.crc32c = deps.crc32c;
     this.#random = deps.random;
     this.zones = new ZoneTraffic(this.nodeId, (id) => this.#metadata.state.nodes.get(id)?.zone);
-    this.buffers = new ReadBuffers(deps.clock);
+    this.buffers = new ReadBuffers(deps.clock, this.memory.buffers);
     this.cache = deps.cache;
     this.#startMs = deps.clock.nowMs();
   }

@@ -312,9 +312,10 @@ export class KafkaSession implements Session {
         if (this.#reader.isMidFrame && scheduler.isTimeUp) await scheduler.next("request");
       }
       if (status === "impossible") await this.#serveOversized();
-      // A large buffer is never retained. Left to the garbage collector, it would outlive its reservation.
-      const isLarge = this.#reader.bytes.length >= LARGE_REQUEST_BYTES_MIN;
-      if (isLarge && !this.#reader.isMidFrame) this.#freeFrames();
+      // Left to the garbage collector, a large buffer would outlive its reservation.
+      const { bytes: { length }, isMidFrame } = this.#reader;
+      const isLarge = length >= LARGE_REQUEST_BYTES_MIN;
+      if (isLarge && !isMidFrame && !this.#retained.mayRetain(length)) this.#freeFrames();
       // ⛔ Clear the flag before yielding, so that the next iteration handles the data of a pending read-ahead.
       this.#isServing = false;
       if (scheduler.isTimeUp) await scheduler.rest();

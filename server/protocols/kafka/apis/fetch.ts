@@ -4,7 +4,6 @@
  * @module
  */
 
-import { concatBytes } from "../../../../world/mod.ts";
 import { OffsetOutOfRangeError, READ_BYTES_MAX } from "../../../common/mod.ts";
 import { INTERNAL_OFFSETS_TOPIC } from "../../../features/groups/offsets/mod.ts";
 import { kafkaRecordsOf } from "../../../records/mod.ts";
@@ -33,7 +32,6 @@ import {
   type FetchedMessages,
   type Isolation,
   longPoll,
-  mayKeepBuffer,
   type PollResult,
   requireLeaderEpoch,
   type ZoneFetch,
@@ -50,8 +48,6 @@ const RESPONSE_BYTES_MAX = 4 * READ_BYTES_MAX;
 const DELAY_MS_MAX = 5000;
 /** Upper bound of a request's `maxWaitMs`. */
 const WAIT_MS_MAX = 60_000;
-/** Minimum size of a result that is sent directly from its read buffer, in bytes. Smaller results are copied out. */
-const OWN_BUFFER_BYTES_MIN = 128 * 1024;
 
 /** Number of idle partitions that are checked between two opportunities to yield. */
 const PARTITIONS_PER_YIELD_CHECK = 16;
@@ -174,6 +170,10 @@ function emptyResult(partitionIndex: number, errorCode: number): PartitionResult
   return { partitionIndex, errorCode, highWatermark: -1, records: [] };
 }
 
+function fillsBuffer(lengthBytes: number, buffer: ArrayBufferLike): boolean {
+  return 2 * lengthBytes >= buffer.byteLength;
+}
+
 /** State that all rounds of a request share. */
 interface FetchState {
   readonly leadershipCheck: () => LeadershipCheck;
@@ -236,7 +236,7 @@ class FetchRound implements PollResult {
     const round = new FetchRound(request, call, shared);
     try {
       await round.#read();
-      call.memory.responses.shrink(round.#retainedBytes);
+      call.memory.responses.settle(round.#retainedBytes);
     } catch (error) {
       round.release();
       throw error;
@@ -413,18 +413,23 @@ class FetchRound implements PollResult {
     }
   }
 
-  /** Keeps the memory that a read's records need in the response. */
-  #keep(
-    { bytes: { buffer }, held, release }: Admitted<FetchedMessages>,
-    { isCopied, length }: { isCopied: boolean; length: number },
-  ): void {
-    if (held === undefined) this.#retainedBytes += isCopied ? length : buffer.byteLength;
-    if (release === undefined) return;
-    if (!isCopied) return void this.borrowed.push({ release, buffer });
-    // ⛔ Release the buffer of copied records now, because the client may stall.
-    if (held === undefined) return release();
-    held.releaseBuffer?.();
-    this.borrowed.push({ release: held.reservation.release, buffer: undefined });
+  /**
+   * Returns a read's records in memory that the response owns. ⛔ Records that fill little of their read buffer are
+   * copied. Otherwise thousands of stalled clients could each pin a large buffer.
+   */
+  #keep({ bytes, held, release }: Admitted<FetchedMessages>, records: Uint8Array[]): Uint8Array[] {
+    let releaseBuffer = held === undefined ? release : held.releaseBuffer;
+    if (records[0]?.buffer !== bytes.buffer || !fillsBuffer(lengthOf(records), bytes.buffer)) {
+      const copy = records.length === 0 ? null : this.#call.budgets.memory.buffers.concat(records);
+      releaseBuffer?.();
+      releaseBuffer = copy?.release;
+      if (copy !== null) records = [copy.bytes];
+    }
+    const buffer = records[0]?.buffer;
+    if (releaseBuffer !== undefined) this.borrowed.push({ release: releaseBuffer, buffer });
+    if (held === undefined) this.#retainedBytes += buffer?.byteLength ?? 0;
+    else this.borrowed.push({ release: held.reservation.release, buffer });
+    return records;
   }
 
   /** Reads one partition. */
@@ -467,10 +472,11 @@ class FetchRound implements PollResult {
     );
     const visibleEnd = isUncommitted ? end : lastStableOffset;
     const stored = { bytes: found.bytes, firstOffset };
-    const { aborted, isHidden, ...sent } = isOffsets
+    const allowsSlices = this.#call.supportsVectoredWrites() ||
+      !fillsBuffer(found.bytes.length, found.bytes.buffer);
+    const { aborted, isHidden, records } = isOffsets
       ? offsetsRecordsOf(stored, { call: this.#call, leaderEpoch, offset })
-      : kafkaRecordsOf(stored, leaderEpoch, { allowsSlices: this.#call.supportsVectoredWrites() });
-    let { records } = sent;
+      : kafkaRecordsOf(stored, leaderEpoch, { allowsSlices });
     const next = Math.max(offset, firstOffset + found.count);
     // ⛔ Skip aborted batches even if they end at the local LSO. The leader's LSO may already be past the abort marker.
     const mustSkipAhead = isHidden
@@ -486,16 +492,7 @@ class FetchRound implements PollResult {
     }
     // The marker becomes visible when the LSO advances. Until then, report the fetch offset as the LSO.
     const isHeldBack = !isUncommitted && abortedReads > 0 && records.length === 0 && !isSkipped;
-    const { buffer } = found.bytes;
-    const length = lengthOf(records);
-    if (records[0]?.buffer === buffer) {
-      const isLarge = length >= OWN_BUFFER_BYTES_MIN;
-      const mayRetain = (isLarge || release === undefined) &&
-        mayKeepBuffer({ buffer, length }, responses.bytes - this.#retainedBytes);
-      if (!mayRetain) records = [concatBytes(records)];
-    }
-    this.#keep(found, { isCopied: records[0]?.buffer !== buffer, length });
-    this.bytes += length;
+    this.bytes += lengthOf(records);
     this.hasMore ||= batches === null || (found.count > 0 && next < visibleEnd);
     if (batches !== "notYet") this.targets.push({ partition, offset: next, isUncommitted });
     return {
@@ -504,7 +501,7 @@ class FetchRound implements PollResult {
       lastStableOffset: isHeldBack ? requestedOffset : lastStableOffset,
       abortedTransactions: isUncommitted ? [] : aborted,
       logStartOffset: startOffset,
-      records,
+      records: this.#keep(found, records),
     };
   }
 }

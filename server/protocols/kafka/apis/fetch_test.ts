@@ -106,7 +106,7 @@ Deno.test("Fetch yields between many partitions that it redirects to another rep
     countSent: () => {},
   };
   const call = fake<Call>({
-    memory: { responses: { shrink: () => {} } },
+    memory: { responses: { settle: () => {} } },
     clock,
     delayMs: () => 0,
     onSent: () => {},

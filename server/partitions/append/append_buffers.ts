@@ -11,7 +11,7 @@ import type { MemoryBudget } from "../../common/mod.ts";
 const CAPACITY_BYTES_MAX = 2 * 1024 * 1024;
 
 /** Owns a node's idle append buffers, up to their part of the memory budget. Called by `PendingAppend`. */
-export class BufferPool {
+export class AppendBuffers {
   readonly #idle: RecordBatchBuilder[] = [];
   readonly #idleBytesMax: number;
   #idleBytes = 0;
