@@ -16,9 +16,6 @@ import { isAbortMarker } from "./marker.ts";
 import type { StoredRecords } from "./message_reader.ts";
 import { assignBatch, isControlBatch, producerIdOf } from "./record_batch.ts";
 
-/** Minimum size of a batch that is sent as a separate slice, in bytes. A smaller one is faster to move. */
-const SLICE_BYTES_MIN = 8 * 1024;
-
 /** Tells a client to drop the producer's transactional batches from `firstOffset` up to the next abort marker. */
 export interface AbortedTransaction {
   readonly producerId: bigint;
@@ -43,12 +40,12 @@ export interface KafkaRecords {
  * Converts log records to Kafka batches.
  *
  * @param records ⛔ Modified in place, so the caller must have exclusive access to the bytes.
- * @param options.allowsSlices Whether the result may consist of several slices.
+ * @param options.sliceBytesMin A batch of at least this size starts a new slice instead of being moved.
  */
 export function kafkaRecordsOf(
   { bytes, firstOffset }: StoredRecords,
   leaderEpoch: number,
-  { allowsSlices = false } = {},
+  { sliceBytesMin = Infinity } = {},
 ): KafkaRecords {
   const reader = new RecordReader(bytes);
   const aborted: AbortedTransaction[] = [];
@@ -70,7 +67,7 @@ export function kafkaRecordsOf(
       }
       assignBatch(bytes, { baseOffset, leaderEpoch, at });
       if (start === end) start = end = at;
-      else if (allowsSlices && reader.end - at >= SLICE_BYTES_MIN) {
+      else if (reader.end - at >= sliceBytesMin) {
         records.push(bytes.subarray(start, end));
         start = end = at;
       } else bytes.copyWithin(end, at, reader.end);

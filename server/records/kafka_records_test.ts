@@ -55,8 +55,8 @@ Deno.test("kafkaRecordsOf() starts a new slice at each large batch, if slices ar
     const batch = producedBatch({ values: [`${index}`.repeat(length)] });
     stored.addBatch(batch, { messages: 1, timestampMs: 0 });
   }
-  const [whole, pieces] = [false, true].map((allowsSlices) =>
-    kafkaRecordsOf({ bytes: stored.copy().bytes, firstOffset: 0 }, 1, { allowsSlices }).records
+  const [whole, pieces] = [Infinity, 32 * 1024].map((sliceBytesMin) =>
+    kafkaRecordsOf({ bytes: stored.copy().bytes, firstOffset: 0 }, 1, { sliceBytesMin }).records
   );
   assert.deepEqual(whole!.map(offsetsIn), [[0, 1, 2, 3, 4, 5]]);
   assert.deepEqual(pieces!.map(offsetsIn), [[0, 1], [2], [3, 4, 5]]);

@@ -12,7 +12,7 @@ import type { Log } from "../../../storage/mod.ts";
 import { POOLED_BYTES_MAX } from "../../common/mod.ts";
 import { readMessagesBefore } from "../../replication/mod.ts";
 import type { RangeKind } from "./range_cache.ts";
-import type { ReadBuffers, ReadMemory } from "./read_buffers.ts";
+import { COPIED_BYTES_MAX, type ReadBuffers, type ReadMemory } from "./read_buffers.ts";
 import { type LocatedMessages, type RequestedMessages, sliceMessages } from "./record_slices.ts";
 
 /** Minimum `maxBytes` of a read that triggers a prefetch. */
@@ -102,6 +102,11 @@ async function readIntoBuffer(buffers: ReadBuffers, requested: DiskRead): Promis
       return { ...found, release };
     }
     if (read.isCutShort) found = await extendRead(found, requested, window);
+    if (found.bytes.length <= COPIED_BYTES_MAX) {
+      const copy = buffers.copyOf(found.bytes);
+      release();
+      return { ...found, ...copy };
+    }
     // The bytes before the records in the buffer are a frame header, which the caller may overwrite.
     return { ...found, headroomBefore: found.bytes.byteOffset, release };
   } finally {

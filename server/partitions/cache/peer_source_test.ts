@@ -61,9 +61,9 @@ class Segment implements PeerSegment {
 const all = { offset: 0, count: Infinity, maxBytes: 1024 * 1024 };
 
 /** A segment with the given number of ranges. One message fills each range. */
-function longSegment(ranges: number): Segment {
+function longSegment(ranges: number, rangeBytes = 1_000_000): Segment {
   const segment = new Segment();
-  for (let i = 0; i < ranges; i++) segment.add(1, 1_000_000);
+  for (let i = 0; i < ranges; i++) segment.add(1, rangeBytes);
   return segment;
 }
 
@@ -130,8 +130,9 @@ Deno.test("readFromPeer() fetches once for consumers at nearby offsets, and pref
 });
 
 Deno.test("readFromPeer() evicts the oldest ranges, but never one that is being read", async () => {
-  const segment = longSegment(100);
-  const memory = newReadMemory(undefined, 32 * 1024 * 1024);
+  // These ranges are larger than expected, so the cache exceeds its limit while they are pinned.
+  const segment = longSegment(100, 1_100_000);
+  const memory = newReadMemory(undefined, 64 * 1024 * 1024);
   const reads = Array.from(
     { length: 100 },
     (_, i) => readFromPeer(memory, segment, { ...all, offset: i }),

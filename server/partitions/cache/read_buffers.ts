@@ -13,8 +13,8 @@ import {
 } from "../../common/mod.ts";
 import type { RangeCache } from "./range_cache.ts";
 
-/** Results up to this size are copied before they are sent, which frees the buffer immediately. */
-const COPIED_BYTES_MAX = 32 * 1024;
+/** Results up to this size are copied, so that no cache or response holds a large buffer for them. */
+export const COPIED_BYTES_MAX: number = 32 * 1024;
 /** Reads between {@link COPIED_BYTES_MAX} and this size get a buffer of twice this size, instead of the largest one. */
 const MID_SIZE_BYTES_MAX = 128 * 1024;
 /** Space reserved in front of a copy, for the response header. */

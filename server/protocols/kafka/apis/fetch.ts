@@ -48,6 +48,8 @@ const RESPONSE_BYTES_MAX = 4 * READ_BYTES_MAX;
 const DELAY_MS_MAX = 5000;
 /** Upper bound of a request's `maxWaitMs`. */
 const WAIT_MS_MAX = 60_000;
+/** Minimum size of a batch that is copied or sent as a separate slice, in bytes. A smaller one is faster to move. */
+const SLICE_BYTES_MIN = { copied: 4 * 1024, sent: 32 * 1024 } as const;
 
 /** Number of idle partitions that are checked between two opportunities to yield. */
 const PARTITIONS_PER_YIELD_CHECK = 16;
@@ -432,6 +434,11 @@ class FetchRound implements PollResult {
     return records;
   }
 
+  #sliceBytesMin({ buffer, length }: Uint8Array): number {
+    if (!fillsBuffer(length, buffer)) return SLICE_BYTES_MIN.copied;
+    return this.#call.supportsVectoredWrites() ? SLICE_BYTES_MIN.sent : Infinity;
+  }
+
   /** Reads one partition. */
   async #find(
     partition: string,
@@ -472,11 +479,9 @@ class FetchRound implements PollResult {
     );
     const visibleEnd = isUncommitted ? end : lastStableOffset;
     const stored = { bytes: found.bytes, firstOffset };
-    const allowsSlices = this.#call.supportsVectoredWrites() ||
-      !fillsBuffer(found.bytes.length, found.bytes.buffer);
     const { aborted, isHidden, records } = isOffsets
       ? offsetsRecordsOf(stored, { call: this.#call, leaderEpoch, offset })
-      : kafkaRecordsOf(stored, leaderEpoch, { allowsSlices });
+      : kafkaRecordsOf(stored, leaderEpoch, { sliceBytesMin: this.#sliceBytesMin(found.bytes) });
     const next = Math.max(offset, firstOffset + found.count);
     // ⛔ Skip aborted batches even if they end at the local LSO. The leader's LSO may already be past the abort marker.
     const mustSkipAhead = isHidden
