@@ -56,3 +56,19 @@ Deno.test("Walrus.batchAppendForTopic() leaves nothing of a rejected batch for t
   }
   await walrus.close();
 });
+
+Deno.test("Walrus.batchReadForTopic() returns a buffer that no other read uses", async () => {
+  // Small entries are read from the journal, and large ones from an extent.
+  for (const lengthBytes of [100, 1 << 20]) {
+    await using walrus = await openWalrusOn(newDrive());
+    const payloads = [1, 2, 3].map((fill) => new Uint8Array(lengthBytes).fill(fill));
+    await walrus.batchAppendForTopic("topic", payloads);
+    const retained: Uint8Array[] = [];
+    for (const { length: maxBytes } of payloads) {
+      const [peeked] = await walrus.batchReadForTopic("topic", { maxBytes, checkpoint: false });
+      giveAway(peeked!.fill(99));
+      retained.push(...await walrus.batchReadForTopic("topic", { maxBytes }));
+    }
+    assert.deepEqual(retained, payloads);
+  }
+});

@@ -13,6 +13,7 @@
 
 import { ByteReader, ByteWriter, type Logger } from "../../world/mod.ts";
 import {
+  type AppendWaiter,
   batchOf,
   CorruptionError,
   DiskFullError,
@@ -57,6 +58,18 @@ export function topicNameOf({ name }: Log): string {
   return name.slice(PREFIX.length);
 }
 
+/** Returns views of the first `countMax` entries in encoded records. */
+function payloadsOf(bytes: Uint8Array, countMax: number): Uint8Array[] {
+  const { buffer, byteOffset } = bytes;
+  const reader = new RecordReader(bytes);
+  const payloads: Uint8Array[] = [];
+  while (payloads.length < countMax && reader.next()) {
+    const { end, isControl, start } = reader;
+    if (!isControl) payloads.push(new Uint8Array(buffer, byteOffset + start, end - start));
+  }
+  return payloads;
+}
+
 /** Owns the read position of one topic, and trims its log as entries are consumed. Used by `Walrus`. */
 export class Topic {
   readonly log: Log;
@@ -95,40 +108,38 @@ export class Topic {
     return this.#readOffset;
   }
 
-  /** Appends a batch, and resolves with the offset of its first entry. `onFailed` saves the caller a promise. */
-  append(batch: RecordBatch, onFailed: (error: unknown) => Promise<never>): Promise<number> {
+  /** Appends a batch. The waiter must call {@link onCommitted}. */
+  appendFor(waiter: AppendWaiter, batch: RecordBatch): void {
     this.#undoRejected();
-    const { endOffset } = this.log;
-    const { entryCount } = batch;
-    return this.log.append(batch).then(() => {
-      this.#readableEndOffset = Math.max(this.#readableEndOffset, endOffset + entryCount);
-      this.wake();
-      return endOffset;
-    }, onFailed);
+    this.log.appendFor(waiter, batch);
+  }
+
+  /** Makes the entries before `endOffset` readable. */
+  onCommitted(endOffset: number): void {
+    this.#readableEndOffset = Math.max(this.#readableEndOffset, endOffset);
+    this.wake();
   }
 
   /**
    * Reads acknowledged entries from `offset`, up to `maxBytes`. Returns at least one if any exists, but maybe not all.
-   * Each has its own buffer, unless `sharesBuffer` is set.
+   * Each has its own buffer.
    */
-  async readFrom(
-    offset: number,
-    maxBytes: number,
-    { sharesBuffer = false } = {},
-  ): Promise<TopicEntry[]> {
+  async readFrom(offset: number, maxBytes: number): Promise<TopicEntry[]> {
+    const views = await this.#readViews(offset, maxBytes);
+    return views.map((view, index) => ({ offset: offset + index, payload: view.slice() }));
+  }
+
+  /** Like {@link readFrom}, but returns views of one buffer, which the caller owns. */
+  async #readViews(offset: number, maxBytes: number): Promise<Uint8Array[]> {
     if (!(maxBytes >= 0)) {
       throw new RangeError(`Invalid maxBytes ${maxBytes}: expected a non-negative number.`);
     }
-    const entries: TopicEntry[] = [];
-    if (offset >= this.#readableEndOffset) return entries;
+    if (offset >= this.#readableEndOffset) return [];
+    // ⛔ Pass no `window`, so that the result is in a buffer that is never reused.
     const { bytes } = await this.log.readFromOffset(offset, { maxBytes });
-    const reader = new RecordReader(sharesBuffer ? bytes.slice() : bytes);
-    while (offset < this.#readableEndOffset && reader.next()) {
-      if (reader.isControl) continue;
-      const payload = reader.payload();
-      entries.push({ offset: offset++, payload: sharesBuffer ? payload : payload.slice() });
-    }
-    return entries;
+    // Copy a small result, so that it does not retain a much larger buffer.
+    const isSmall = 2 * bytes.length < bytes.buffer.byteLength;
+    return payloadsOf(isSmall ? bytes.slice() : bytes, this.#readableEndOffset - offset);
   }
 
   /** Reads one entry, or up to `maxBytes`, at the read position. Advances the position if `checkpoint` is set. */
@@ -139,7 +150,7 @@ export class Topic {
     // Wait outside the queue, so that the next read can start before this update is durable.
     await moved;
     if (this.#readBytes >= this.#host.trimEveryBytes) void this.trim();
-    return entries.map(({ payload }) => payload);
+    return entries;
   }
 
   /** Persists the read position, and frees the space before it. */
@@ -165,29 +176,29 @@ export class Topic {
 
   async #consume(
     { maxBytes, checkpoint }: { maxBytes: number | null; checkpoint: boolean },
-  ): Promise<{ entries: TopicEntry[]; moved: Promise<void> | null }> {
-    let from: number, entries: TopicEntry[];
+  ): Promise<{ entries: Uint8Array[]; moved: Promise<void> | null }> {
+    let from: number, entries: Uint8Array[];
     do {
       from = await this.next();
       entries = maxBytes === null
         ? await this.#readOne(from, checkpoint)
-        : await this.readFrom(from, maxBytes, { sharesBuffer: true });
+        : await this.#readViews(from, maxBytes);
       // A rejected update may have rolled back the position while this read was waiting for the disk.
       this.#undoRejected();
     } while (this.#readOffset !== from);
     if (!checkpoint || entries.length === 0) return { entries, moved: null };
     this.#readOffset = from + entries.length;
-    for (const { payload } of entries) this.#readBytes += payload.length + ENTRY_OVERHEAD_BYTES;
+    for (const payload of entries) this.#readBytes += payload.length + ENTRY_OVERHEAD_BYTES;
     // Compare with the durable position, because everything after it is redelivered after a crash.
     const isDue = this.#readOffset - this.#durableOffset >= this.#host.persistEvery;
     return { entries, moved: isDue ? this.#persistPosition(from) : null };
   }
 
-  async #readOne(offset: number, checkpoint: boolean): Promise<TopicEntry[]> {
+  async #readOne(offset: number, checkpoint: boolean): Promise<Uint8Array[]> {
     const { ahead } = this.#host;
     let entries = ahead.get(this) ?? [];
     if (entries[0]?.offset !== offset) entries = await this.readFrom(offset, READ_AHEAD.bytes);
-    const taken = entries.slice(0, 1);
+    const taken = entries.length === 0 ? [] : [entries[0]!.payload];
     ahead.delete(this);
     if (checkpoint) entries.shift();
     if (entries.length > 0) ahead.set(this, entries);

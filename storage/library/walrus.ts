@@ -4,7 +4,7 @@
  * @module
  */
 
-import { type Disk, untilReturned } from "../../world/mod.ts";
+import { type Clock, type Disk, untilReturned } from "../../world/mod.ts";
 import { bootId, LineLogger, RealClock, RealRandom, stderrSink } from "../../world/real/mod.ts";
 import {
   DiskFullError,
@@ -17,12 +17,15 @@ import {
 } from "../common/mod.ts";
 import { openDisk } from "../disk/mod.ts";
 import { type LogStoreOptions, type LogStoreWorld, openLogStore } from "../open_log_store.ts";
+import { PendingAppends } from "./pending_appends.ts";
 import { logNameOf, Topic, type TopicEntry, type TopicHost, topicNameOf } from "./topic.ts";
 
 /** The default `maxBytes` of `batchReadForTopic` and `readFrom`. */
 const READ_BYTES = 1 << 20;
 /** Maximum size of the append buffer that is retained, in bytes. */
 const REUSED_BATCH_BYTES_MAX = 4 * 1024 * 1024;
+/** Minimum size of a load that is pipelined. Each half must reach the store's `cycleBytesMin`. */
+const PIPELINED_BYTES_MIN = 2 << 20;
 /** Number of bytes consumed from a topic between trims. */
 const TRIM_EVERY_BYTES = 4 << 20;
 /** Space reserved for read position updates, so that reads can still free space on a full disk. */
@@ -75,12 +78,28 @@ export class Walrus implements AsyncDisposable {
   readonly #disk: Disk;
   readonly #store: LogStore;
   readonly #host: TopicHost;
+  readonly #appends: PendingAppends;
   readonly #topics = new Map<string, Topic>();
   /** Encodes all appends, because the log copies a batch at once. */
   #batch = new RecordBatchBuilder();
   #closing: Promise<void> | null = null;
 
-  private constructor(disk: Disk, store: LogStore, host: TopicHost) {
+  private constructor(
+    store: LogStore,
+    { clock, disk, host, durability }: {
+      clock: Clock;
+      disk: Disk;
+      host: TopicHost;
+      durability: Durability;
+    },
+  ) {
+    // Pipelining would double the number of syncs.
+    const pipelinedBytesMin = durability === "each" ? Infinity : PIPELINED_BYTES_MIN;
+    this.#appends = new PendingAppends({
+      clock,
+      pipelinedBytesMin,
+      onFailed: this.#onAppendFailed,
+    });
     this.#disk = disk;
     this.#store = store;
     this.#host = host;
@@ -138,7 +157,7 @@ export class Walrus implements AsyncDisposable {
   ): Promise<Walrus> {
     const { fsync: durability = "each", persistEvery = 1, bootId = "", limits } = options;
     const { trimEveryBytes = TRIM_EVERY_BYTES } = options;
-    const { disk, logger } = world;
+    const { clock, disk, logger } = world;
     try {
       const mayUseReserve = (_log: string, isControl: boolean) => isControl;
       const store = await openLogStore(world, {
@@ -149,7 +168,8 @@ export class Walrus implements AsyncDisposable {
           ? { reserve: { bytes: RESERVE_BYTES, mayUseReserve } }
           : { limits }),
       });
-      return new Walrus(disk, store, { logger, persistEvery, trimEveryBytes, ahead: new Map() });
+      const host = { logger, persistEvery, trimEveryBytes, ahead: new Map() };
+      return new Walrus(store, { clock, disk, host, durability });
     } catch (error) {
       await disk.close();
       throw error;
@@ -218,7 +238,7 @@ export class Walrus implements AsyncDisposable {
       }
       for (const payload of payloads) batch.add(payloadBytes(payload));
       // Look up the topic only after validation, so that an invalid append does not create it.
-      return this.#topic(topic).append(batch, this.#onAppendFailed);
+      return this.#appends.append(this.#topic(topic), batch);
     } catch (error) {
       return this.#onAppendFailed(error);
     } finally {
@@ -457,6 +477,7 @@ export class Walrus implements AsyncDisposable {
   async sync(): Promise<void> {
     this.#assertOpen();
     await Promise.all(this.#store.list().map((log) => log.sync()));
+    this.#appends.flush();
   }
 
   /**
@@ -480,6 +501,7 @@ export class Walrus implements AsyncDisposable {
       }
     } finally {
       await this.#store.close().finally(() => this.#disk.close());
+      this.#appends.flush();
     }
     // Report a background sync failure that no caller has observed yet.
     if (this.#store.failure !== null) throw this.#store.failure;
