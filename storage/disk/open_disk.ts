@@ -24,6 +24,8 @@ export interface OpenDiskOptions {
   disableUring?: boolean;
   /** Never write or create anything, so that the directory can be mounted read-only. */
   isReadOnly?: boolean;
+  /** Write commits that do not sync through the page cache, even large ones. They then do not wait for the device. */
+  prefersPageCache?: boolean;
   /** The path of a prebuilt shim. Default: see `openShim`. */
   shimPath?: string;
   /** The process's reactor, if any. With it, inline commits need no extra thread. */
@@ -59,7 +61,15 @@ export async function openDisk(options: OpenDiskOptions): Promise<RealDisk> {
     const diskOptions = { directory, isReadOnly, lock };
     if (!rings.ok) return new FileDisk({ ...diskOptions, shim, reason: rings.reason });
     const reason = "the native shim is loaded, and the kernel supports io_uring";
-    return new UringDisk({ ...diskOptions, reason, shim: shim!, watcher, ...rings });
+    const { prefersPageCache = false } = options;
+    return new UringDisk({
+      ...diskOptions,
+      prefersPageCache,
+      reason,
+      shim: shim!,
+      watcher,
+      ...rings,
+    });
   } catch (error) {
     lock.release();
     throw diskErrorFrom(error, "open", "");

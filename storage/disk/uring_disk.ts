@@ -99,6 +99,7 @@ export class UringDisk extends DirectoryDisk implements Disk {
   readonly #commitRing: Ring;
   readonly #commitJob: Job;
   readonly #cachedJob: Job;
+  readonly #cachedWriteBytesMax: number;
   readonly #idleReaders: Worker[] = [];
   /** The ring for writes outside commits. Opened on first use. */
   #writer: Worker | null = null;
@@ -119,6 +120,7 @@ export class UringDisk extends DirectoryDisk implements Disk {
       commitRing: Ring;
       readRing: Ring;
       watcher: Watcher | null;
+      prefersPageCache?: boolean;
     },
   ) {
     super(options);
@@ -126,6 +128,7 @@ export class UringDisk extends DirectoryDisk implements Disk {
     this.#commitRing = options.commitRing;
     this.#commitJob = options.shim.newJob(COMMIT_RING_ENTRIES);
     this.#cachedJob = options.shim.newJob(CACHED_READS_MAX);
+    this.#cachedWriteBytesMax = options.prefersPageCache ? Infinity : CACHED_WRITE_BYTES_MAX;
     this.#addReader(options.readRing);
     const clock = {
       nowMs: () => performance.now(),
@@ -276,7 +279,7 @@ export class UringDisk extends DirectoryDisk implements Disk {
     job.clear();
     let allowsDirect = this.#useDirect;
     // Without a sync, nothing waits for the device, so a copy to the page cache is enough.
-    if (syncs.length === 0 && lengthOf(writes) <= CACHED_WRITE_BYTES_MAX) allowsDirect = false;
+    if (syncs.length === 0 && lengthOf(writes) <= this.#cachedWriteBytesMax) allowsDirect = false;
     for (const write of writes) {
       const { handle, directFd } = write.file as OpenFile;
       const isDirect = allowsDirect && write.throughCache !== true;

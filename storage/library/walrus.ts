@@ -139,7 +139,8 @@ export class Walrus implements AsyncDisposable {
       );
     }
     const { dataDir = "./walrus-data", disableUring = false, log = stderrSink() } = options;
-    const disk = await openDisk({ directory: dataDir, disableUring });
+    const prefersPageCache = options.fsync === "none";
+    const disk = await openDisk({ directory: dataDir, disableUring, prefersPageCache });
     const clock = new RealClock();
     const logger = new LineLogger({ threshold: "warn", sink: log, clock });
     const world = { disk, clock, random: new RealRandom(), logger, crc: disk.crc32c };
