@@ -32,45 +32,13 @@ export const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
     summary: "the storage engine",
     program: new URL("storage/main.ts", import.meta.url),
   },
-  raft: {
-    summary: "Raft's core and driver",
-    program: new URL("raft/main.ts", import.meta.url),
-  },
-  compaction: {
-    summary: "disk space, read time and memory of compacted topics",
-    program: new URL("peers/compaction.ts", import.meta.url),
-  },
   backup: {
     summary: "latency, throughput and requests of the backup",
     program: new URL("peers/bucket.ts", import.meta.url),
   },
-  "tiered-reads": {
-    summary: "reads from a slow bucket compared with local reads",
-    program: new URL("./cluster/tiered_storage.ts", import.meta.url),
-  },
-  "sealed-reads": {
-    summary: "reads through a node with and without a replica",
-    program: new URL("cluster/sealed_reads.ts", import.meta.url),
-  },
-  paths: {
-    summary: "CPU time per message of each path through a cluster",
-    program: new URL("cluster/paths.ts", import.meta.url),
-  },
-  idle: {
-    summary: "CPU time of idle nodes",
-    program: new URL("cluster/idle.ts", import.meta.url),
-  },
   failover: {
     summary: "unavailability at failovers and rollovers",
     program: new URL("cluster/failover.ts", import.meta.url),
-  },
-  "client-pauses": {
-    summary: "client stalls during node kills and rolling restarts",
-    program: new URL("cluster/clients.ts", import.meta.url),
-  },
-  scaling: {
-    summary: "cost by connections, segments and nodes",
-    program: new URL("scaling/main.ts", import.meta.url),
   },
   partitions: {
     summary: "10,000 partitions: memory, restart, failover",

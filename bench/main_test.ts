@@ -11,9 +11,9 @@ async function run(...args: string[]): Promise<{ code: number; text: string }> {
 }
 
 Deno.test("deno task benchmarks prints a benchmark's help, and lists all benchmarks for an unknown name", async () => {
-  const help = await run("idle", "--help");
+  const help = await run("groups", "--help");
   assert.equal(help.code, 0);
-  assert.match(help.text, /^`deno task benchmarks idle \[SECONDS\]`/);
+  assert.match(help.text, /^`deno task benchmarks groups[ `]/);
   const unknown = await run("nothing");
   assert.equal(unknown.code, 2);
   for (const name of Object.keys(BENCHMARKS)) assert.ok(unknown.text.includes(`  ${name} `), name);

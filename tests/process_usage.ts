@@ -1,5 +1,5 @@
 /**
- * Reads the CPU and memory usage of processes from Linux's `/proc`.
+ * Reads the CPU, memory and disk usage of processes from Linux's `/proc`.
  *
  * @module
  */
@@ -7,6 +7,7 @@
 /** Duration of a clock tick in `/proc`, in microseconds. */
 const TICK_US = 10_000;
 const BYTES_PER_KB = 1024;
+const SECTOR_BYTES = 512;
 /** The process flag `PF_KTHREAD`. */
 const KERNEL_THREAD = 0x200000;
 
@@ -68,4 +69,31 @@ export function machineTicks(): { all: number; stolen: number } {
 export function peakBytesOf(pid: number): number {
   const status = Deno.readTextFileSync(`/proc/${pid}/status`);
   return Number(/^VmHWM:\s+(\d+) kB$/m.exec(status)![1]) * BYTES_PER_KB;
+}
+
+/** Returns the CPU time of a JVM's JIT compiler threads, in microseconds. It is 0 for other processes. */
+export function jvmCompilerUsOf(pid: number): number {
+  let us = 0;
+  for (const { name } of Deno.readDirSync(`/proc/${pid}/task`)) {
+    try {
+      const thread = `${pid}/task/${name}`;
+      if (/^C\d Compiler/.test(Deno.readTextFileSync(`/proc/${thread}/comm`))) {
+        us += usedUsOf(statOf(thread));
+      }
+    } catch {
+      // The thread has just exited.
+    }
+  }
+  return us;
+}
+
+/** Returns the bytes that all processes have written to the block device of `path`, or `null` if it has none. */
+export function deviceBytesWritten(path: string): number | null {
+  const { dev } = Deno.statSync(path);
+  // The encoding of makedev(3).
+  const major = (dev >>> 8) & 0xfff, minor = (dev & 0xff) | ((dev >>> 12) & 0xfff00);
+  const fields = Deno.readTextFileSync("/proc/diskstats").split("\n")
+    .map((line) => line.trim().split(/\s+/).map(Number))
+    .find((fields) => fields[0] === major && fields[1] === minor);
+  return fields ? fields[9]! * SECTOR_BYTES : null;
 }

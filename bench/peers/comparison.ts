@@ -15,11 +15,15 @@ export function inTurn<T>(items: readonly T[], round: number): readonly T[] {
   return round % 2 === 0 ? items : items.toReversed();
 }
 
+/** Formats a value with three significant digits. */
+export function rounded(value: number): string {
+  return value.toLocaleString("en", { maximumSignificantDigits: 3 });
+}
+
 /** Formats the median, followed by the minimum and maximum in parentheses. */
 export function summary(all: readonly number[]): string {
-  const text = (value: number) => value.toLocaleString("en", { maximumSignificantDigits: 3 });
-  const range = ` (${text(Math.min(...all))}–${text(Math.max(...all))})`;
-  return text(median(all)) + (all.length > 1 ? range : "");
+  const range = ` (${rounded(Math.min(...all))}–${rounded(Math.max(...all))})`;
+  return rounded(median(all)) + (all.length > 1 ? range : "");
 }
 
 /** Returns the ratio for each round, or `undefined` if either value was not measured. */

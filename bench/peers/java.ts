@@ -18,7 +18,7 @@ export interface Java extends AsyncDisposable {
 
 /** Starts a program from its source file. */
 export function startJava(source: URL, { kafka }: Tools): Java {
-  const args = ["-Xmx512m", "-XX:+UseSerialGC", "-cp", `${kafka}/*`, fileURLToPath(source)];
+  const args = ["-Xmx2g", "-XX:+UseParallelGC", "-cp", `${kafka}/*`, fileURLToPath(source)];
   const stdio = { stdin: "piped", stdout: "piped", stderr: "inherit" } as const;
   const java = new Deno.Command("java", { args, ...stdio }).spawn();
   const [input, responses] = [

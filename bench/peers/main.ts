@@ -7,20 +7,19 @@
 
 import { parseArgs } from "node:util";
 import { print } from "../../world/real/mod.ts";
+import { publish, workloadsOf, workloadsTable } from "../published.ts";
 import { goalsReport, rowReport } from "./report.ts";
 import type { Row } from "./row.ts";
-import { append, latency, partitionsOn, put } from "./rows/appends.ts";
-import { commits } from "./rows/commits.ts";
-import { compaction } from "./rows/compaction.ts";
+import { get, latency, partitionsOn, put } from "./rows/appends.ts";
+import { everyday, SHAPE, VALUES } from "./rows/everyday.ts";
 import { consumer, load, producer } from "./rows/kafka.ts";
-import { backlog, queuePartitions, sharesBy, workerLoop, workers } from "./rows/queues.ts";
-import { rollovers, smallTransactions, transactions } from "./rows/transactions.ts";
+import { sharesBy } from "./rows/queues.ts";
+import { smallTransactions, transactions } from "./rows/transactions.ts";
 import { measureRow, type Peer, type Results } from "./turns.ts";
 import { KafkaProtocol } from "./wire/kafka_protocol.ts";
-import { NatsProtocol } from "./wire/nats_protocol.ts";
 import { RedisProtocol } from "./wire/redis_protocol.ts";
-import { ECHO, kafka, nats, redis, walrus } from "./wire/servers.ts";
-import { findSource } from "./wire/tools.ts";
+import { type Deployment, ECHO, kafka, redis, walrus } from "./wire/servers.ts";
+import { findSource, runProgram } from "./wire/tools.ts";
 import { EchoProtocol, TOPIC, WalrusProtocol } from "./wire/walrus_protocol.ts";
 
 const { values } = parseArgs({
@@ -31,38 +30,54 @@ const { values } = parseArgs({
     servers: { type: "string" },
     nodes: { type: "string" },
     partitions: { type: "string", default: "10000" },
-    rounds: { type: "string", default: "6" },
-    seconds: { type: "string", default: "1.2" },
-    "warm-up": { type: "string", default: "8" },
+    rounds: { type: "string", default: "5" },
+    seconds: { type: "string", default: "2" },
+    "warm-up": { type: "string", default: "10" },
     dir: { type: "string", default: ".cache/bench" },
+    record: { type: "boolean", default: false },
     help: { type: "boolean", default: false },
   },
 });
 const partitions = numberOf("partitions");
+if (values.record && values.nodes !== undefined) {
+  throw new Error("--record publishes the rows as they are defined: remove --nodes.");
+}
+
+const RATE = `${VALUES.rate} ÷ kafka`, CPU = `${VALUES.cpu} ÷ kafka`;
 
 /** The rows, by group. `--only` accepts both row names and group names. */
 const GROUPS: Readonly<Record<string, Readonly<Record<string, Row>>>> = {
   main: {
+    everyday: everyday("12:full:2:1", {
+      peers: ["no-io-uring", "kafka"],
+      goals: {
+        [RATE]: ["≥", 0.85],
+        [CPU]: ["≤", 0.8],
+        [VALUES.written]: ["≤", 1.15],
+        [VALUES.collections]: ["≤", 0],
+      },
+    }),
+    tls: everyday("12:full:2:1", {
+      hasTls: true,
+      goals: { [RATE]: ["≥", 0.85], [CPU]: ["≤", 0.9] },
+    }),
+    "everyday-100": everyday("100:full:2:2", { goals: { [RATE]: ["≥", 1], [CPU]: ["≤", 0.8] } }),
+    "three-nodes": everyday("100:full:2:2", { nodes: 3 }),
+    "fixed-rate": everyday("100:10000:4:4", { goals: { [`${VALUES.p99} ÷ kafka`]: ["≤", 1.2] } }),
+  },
+  paths: { load, consumer, put, get, transactions, shares: sharesBy(500) },
+  more: {
+    openmessaging: everyday("100:full:4:4", {
+      nodes: 3,
+      isTuned: true,
+      goals: { [RATE]: ["≥", 1], [CPU]: ["≤", 0.8] },
+    }),
     producer,
-    consumer,
-    load,
     partitions: partitionsOn({ nodes: 1, partitions }),
     "partitions-3": partitionsOn({ nodes: 3, partitions }),
     latency,
-  },
-  features: { transactions, compaction, shares: sharesBy(500) },
-  more: {
-    put,
-    append,
-    commits,
     "small-transactions": smallTransactions,
-    rollovers,
-    "shares-100": sharesBy(100),
     "shares-10": sharesBy(10),
-    workers,
-    backlog,
-    "worker-loop": workerLoop,
-    "queue-partitions": queuePartitions(partitions),
   },
 };
 const ROWS: Readonly<Record<string, Row>> = Object.assign({}, ...Object.values(GROUPS));
@@ -70,19 +85,25 @@ const ROWS: Readonly<Record<string, Row>> = Object.assign({}, ...Object.values(G
 const source = values.other === undefined ? undefined : await findSource(values.other);
 
 /** Returns the servers, keyed by their name in `--servers`. */
-function peersWith(nodes: number): Record<string, Peer> {
+function peersWith(deployment: Deployment): Record<string, Peer> {
   const [text, produce] = [new WalrusProtocol(TOPIC), new KafkaProtocol(TOPIC)];
   return {
-    ...source !== undefined && { other: { kind: walrus({ nodes, source }), protocol: text } },
-    walrus: { kind: walrus({ nodes }), protocol: text },
-    "walrus-kafka": { kind: walrus({ nodes }), protocol: produce },
-    "walrus-3": { kind: walrus({ nodes: 3 }), protocol: text },
-    kafka: { kind: kafka(), protocol: produce },
-    "kafka-sync": { kind: kafka("log.flush.interval.messages=1"), protocol: produce },
+    ...source !== undefined &&
+      { other: { kind: walrus({ ...deployment, source }), protocol: text } },
+    walrus: { kind: walrus(deployment), protocol: text },
+    "no-io-uring": {
+      kind: walrus({ ...deployment, environment: { WALRUS_DISABLE_IO_URING: "1" } }),
+      protocol: text,
+    },
+    "walrus-kafka": { kind: walrus(deployment), protocol: produce },
+    "walrus-3": { kind: walrus({ ...deployment, nodes: 3 }), protocol: text },
+    kafka: { kind: kafka(deployment), protocol: produce },
+    "kafka-sync": {
+      kind: kafka({ ...deployment, settings: ["log.flush.interval.messages=1"] }),
+      protocol: produce,
+    },
     redis: { kind: redis("always"), protocol: new RedisProtocol() },
     "redis-everysec": { kind: redis("everysec"), protocol: new RedisProtocol() },
-    nats: { kind: nats("always"), protocol: new NatsProtocol() },
-    "nats-default": { kind: nats("default"), protocol: new NatsProtocol() },
     echo: { kind: ECHO, protocol: new EchoProtocol(TOPIC) },
   };
 }
@@ -103,14 +124,16 @@ function numberOf(flag: "nodes" | "partitions" | "rounds" | "seconds" | "warm-up
 function printHelp(): void {
   print(`deno task benchmarks compare [FLAG…]
 
-  --only A,B…       rows or groups of rows to run (default: main)
+  --only A,B…       rows, groups of rows, or shapes to run (default: main). A shape is
+                    PARTITIONS:RATE:PRODUCERS:CONSUMERS, such as 24:full:3:2 or 12:5000:2:1
+  --record          write the main rows' results to the README's chart and the performance page
   --other VERSION   also measure this commit or source directory
-  --servers A,B…    override the row's servers: other, ${Object.keys(peersWith(1)).join(", ")}
-  --nodes N         override the row's number of nodes per version
+  --servers A,B…    override the row's servers: other, ${Object.keys(peersWith({})).join(", ")}
+  --nodes N         override the row's number of nodes
   --partitions N    partition count for the many-partition rows (default: 10000)
-  --rounds N        number of rounds (default: 6)
-  --seconds S       duration of each load (default: 1.2)
-  --warm-up S       warm-up time for each JIT-compiled server (default: 8)
+  --rounds N        number of rounds (default: 5)
+  --seconds S       duration of each load (default: 2)
+  --warm-up S       warm-up time of a node (default: 10); tripled for Kafka, doubled for clusters
   --dir D           directory for the servers' data (default: .cache/bench)`);
   for (const [group, rows] of Object.entries(GROUPS)) {
     print(`\n${group}:`);
@@ -132,11 +155,16 @@ async function compareAll(): Promise<void> {
   print(`deno task benchmarks compare ${Deno.args.join(" ")}: ${day}, ${cores} cores.`);
   print("Values are medians over the rounds (minimum–maximum). Ratios are computed per round.");
   const all: [string, Row, Results][] = [];
-  for (const [name, row] of choose(ROWS, wanted)) {
+  const shapes = wanted.filter((name) => SHAPE.test(name)).map((name) => [name, everyday(name)]);
+  const commit = values.record ? await runProgram("git", ["rev-parse", "--short=8", "HEAD"]) : "";
+  for (const [name, row] of choose<Row>({ ...ROWS, ...Object.fromEntries(shapes) }, wanted)) {
     // This version runs in the middle, adjacent to both the other version and the peers.
     const usual = [...source === undefined ? [] : ["other"], "walrus", ...row.peers ?? []];
     const nodes = values.nodes === undefined ? row.nodes ?? 1 : numberOf("nodes");
-    const peers = choose(peersWith(nodes), values.servers?.split(",") ?? usual);
+    const peers = choose(
+      peersWith({ nodes, hasTls: row.hasTls ?? false }),
+      values.servers?.split(",") ?? usual,
+    );
     print(`\n## ${name}: ${row.title}\n`);
     try {
       const results = await measureRow(row, peers, plan);
@@ -150,6 +178,17 @@ async function compareAll(): Promise<void> {
   if (all.length > 1) {
     print(`\n## Goals, after ${Math.round(performance.now() / 1000)} s\n\n${goalsReport(all)}`);
   }
+  const workloads = workloadsOf(
+    new Map(all.map(([name, , results]) => [name, results])),
+    `Walrus ${commit.trim()}, ${day}, ${cores} cores. ` +
+      `Medians of ${plan.rounds} turns of up to ${plan.seconds} s, with --warm-up ${plan.warmUpSeconds}.`,
+  );
+  if (workloads.length > 0) print(`\n## Summary\n\n${workloadsTable(workloads)}`);
+  if (!values.record) return;
+  if (workloads.length === 0) {
+    throw new Error("Nothing to record: no main row ran on both Walrus and Kafka.");
+  }
+  publish(workloads);
 }
 
 if (values.help) printHelp();

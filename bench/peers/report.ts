@@ -83,8 +83,8 @@ function cell(all: readonly number[] | undefined): string {
   return all ? summary(all) : "";
 }
 
-/** Omits columns that have only a header. */
-function table([head, ...body]: readonly (readonly string[])[]): string {
+/** Formats a Markdown table. Omits columns that have only a header. */
+export function table([head, ...body]: readonly (readonly string[])[]): string {
   const columns = [...head!.keys()].filter((i) => body.some((cells) => cells[i] !== ""));
   const widths = head!.map((text, i) => Math.max(text.length, ...body.map((c) => c[i]!.length)));
   return [head!, widths.map((width) => "-".repeat(width)), ...body]

@@ -42,8 +42,10 @@ export interface Row {
   readonly title: string;
   /** Servers to measure in addition to `walrus` and `other`. */
   readonly peers?: readonly string[];
-  /** Number of nodes per version. Default: 1. */
+  /** Number of nodes of Walrus and of Kafka. Default: 1. */
   readonly nodes?: number;
+  /** Whether Walrus and Kafka require TLS. */
+  readonly hasTls?: boolean;
   /** A metric name. A version without this metric is too old for the row, and is skipped. */
   readonly feature?: string;
   /** Source file of the program in {@link Turn.java}. */
@@ -71,6 +73,12 @@ export interface Turn {
   readonly round: number;
   /** Approximate duration of each load. */
   readonly seconds: number;
+  /** The directory that contains the data of all servers. */
+  readonly dir: string;
+  /** This turn's share of the row's disk budget, for all replicas. Only the rows of `everyday.ts` apply it. */
+  readonly diskBytesMax: number;
+  /** Syncs the disk, and waits until all servers are idle. */
+  untilQuiet(): Promise<void>;
   readonly tools: Tools;
   readonly java: Java;
   /** Message counts for this server, which persist across its turns. */

@@ -19,6 +19,8 @@ import { findTools, runProgram } from "./wire/tools.ts";
 const QUIET_CORES = 0.25;
 const QUIET_POLL_MS = 100;
 const QUIET_MS_MAX = 3000;
+/** Maximum payload that the servers of a row store in total. */
+const DISK_BYTES_MAX = 20e9;
 const PROBE_SYNCS = 25;
 const PROBE_BYTES = 4096;
 
@@ -35,7 +37,7 @@ export interface Plan {
   readonly rounds: number;
   /** Approximate duration of each load. */
   readonly seconds: number;
-  /** Warm-up time for each JIT-compiled server. Other servers warm up for one turn. */
+  /** See {@link ServerKind.warmUpFactor}. */
   readonly warmUpSeconds: number;
 }
 
@@ -61,9 +63,10 @@ export async function measureRow(
   const turns = await startAll(row, peers, { plan, results, stack });
   if (turns.length === 0) return results;
   const servers = turns.map(({ server }) => server);
-  for (const turn of turns) {
-    await row.prepare?.(turn);
-    const seconds = peers.get(turn.name)!.kind.isCompiledLate ? plan.warmUpSeconds : 0;
+  for (const turn of turns) await row.prepare?.(turn);
+  // Kafka is the last server. It warms up first, so that the others warm up with compiled clients.
+  for (const turn of turns.toReversed()) {
+    const seconds = peers.get(turn.name)!.kind.warmUpFactor * plan.warmUpSeconds;
     const endMs = performance.now() + 1000 * seconds;
     do await row.load(turn); while (performance.now() < endMs);
   }
@@ -94,7 +97,7 @@ export async function measureRow(
 async function startAll(
   row: Row,
   peers: ReadonlyMap<string, Peer>,
-  { plan: { dir, seconds }, results, stack }: {
+  { plan: { dir, rounds, seconds, warmUpSeconds }, results, stack }: {
     plan: Plan;
     results: Results;
     stack: AsyncDisposableStack;
@@ -121,7 +124,22 @@ async function startAll(
     started.push({ name, server, protocol, counts: new Counts(seconds) });
   }
   const java = row.java && started.length > 0 ? stack.use(startJava(row.java, tools)) : null;
-  return started.map((own) => ({ ...own, round: 0, seconds, tools, java: java!, keep() {} }));
+  const turnsMax = peers.values().reduce(
+    (sum, { kind }) => sum + rounds + (Math.ceil(kind.warmUpFactor * warmUpSeconds / seconds) || 1),
+    0,
+  );
+  const servers = started.map(({ server }) => server);
+  return started.map((own) => ({
+    ...own,
+    round: 0,
+    seconds,
+    dir,
+    diskBytesMax: DISK_BYTES_MAX / turnsMax,
+    untilQuiet: () => untilQuiet(servers, dir),
+    tools,
+    java: java!,
+    keep() {},
+  }));
 }
 
 async function hasFeature({ ports }: Server, metric: string): Promise<boolean> {

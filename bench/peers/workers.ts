@@ -41,5 +41,5 @@ const settings = [
   "share.coordinator.state.topic.num.partitions=1",
   "offsets.topic.num.partitions=1",
 ];
-await runAgainst("Kafka", kafka(...settings));
+await runAgainst("Kafka", kafka({ settings }));
 Deno.exit(isComplete ? 0 : 1);

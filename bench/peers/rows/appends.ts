@@ -4,15 +4,17 @@
  * @module
  */
 
+import { runBench } from "../../../cli/bench/bench.ts";
+import { RealClock, RealNetwork } from "../../../world/real/mod.ts";
 import { PartitionWriters } from "../../scaling/partition_writers.ts";
 import { inTurn } from "../comparison.ts";
-import { generate, MEMORY, type Row, type Turn } from "../row.ts";
+import { generate, MEMORY, MESSAGE_BYTES, metered, type Row, type Turn } from "../row.ts";
 import { leaderPort } from "../topics.ts";
-import { KafkaPartitionsProtocol, KafkaProtocol } from "../wire/kafka_protocol.ts";
-import { PartitionsProtocol, TOPIC } from "../wire/walrus_protocol.ts";
+import { KafkaPartitionsProtocol } from "../wire/kafka_protocol.ts";
+import { PartitionsProtocol, TOPIC, WalrusProtocol } from "../wire/walrus_protocol.ts";
 
 /** Parameters of the many-partition load. */
-export const SPREAD = { connections: 64, group: 64, sizeBytes: 100 } as const;
+const SPREAD = { connections: 64, group: 64, sizeBytes: 100 } as const;
 
 /** Deletes the previous turn's data, because Redis retains it in memory. */
 const emptyTopic = ({ protocol, server }: Turn) => protocol.prepare(server.ports[0]!);
@@ -35,14 +37,32 @@ export const put: Row = {
   },
 };
 
-/** Batch appends over the Kafka protocol. */
-export const append: Row = {
-  title: "Produce with 100 messages of 726 B, on 64 connections with 4 in flight on each",
-  compared: ["messages/s"],
-  goals: { "messages/s": ["≥", 800_000] },
+/** Reads single appends back. It uses `walrus bench`, because the load generator treats `EMPTY` as an error. */
+export const get: Row = {
+  title: "GET of 726 B on 64 connections, with 16 in flight on each",
   async load(turn) {
-    await emptyTopic(turn);
-    await generate(turn, { protocol: new KafkaProtocol(TOPIC, 100), connections: 64, group: 4 });
+    const { keep, seconds, server } = turn, port = server.ports[0]!;
+    const protocol = new WalrusProtocol(`${TOPIC}-0`);
+    await protocol.prepare(port);
+    await generate({ ...turn, keep() {} }, { protocol, connections: 256, group: 16 });
+    await turn.untilQuiet();
+    const { result, us } = await metered(turn, () =>
+      runBench({
+        kind: "get",
+        batch: null,
+        addresses: [{ host: "127.0.0.1", port }],
+        connections: 64,
+        depth: 16,
+        sizeBytes: MESSAGE_BYTES,
+        seconds,
+        warmUpSeconds: 0,
+        topics: 1,
+        topicPrefix: TOPIC,
+        ratePerSecond: null,
+        withTails: false,
+      }, { clock: new RealClock(), network: new RealNetwork() }));
+    keep("messages/s", result.messages_per_second);
+    keep("µs per message", us / result.messages);
   },
 };
 
@@ -100,12 +120,12 @@ export function partitionsOn({ nodes, partitions }: { nodes: 1 | 3; partitions: 
 }
 
 /** Returns the partition names of a topic, in the format of `PUT`. */
-export function partitionsOf(topic: string, length: number): string[] {
+function partitionsOf(topic: string, length: number): string[] {
   return Array.from({ length }, (_, i) => i === 0 ? topic : `${topic}/${i}`);
 }
 
 /** Creates a topic, and waits until each partition has accepted a message. */
-export async function openPartitions(
+async function openPartitions(
   { server: { ports } }: Turn,
   { partitions, topic }: { topic: string; partitions: number },
 ): Promise<void> {

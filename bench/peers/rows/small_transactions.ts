@@ -22,7 +22,6 @@ export interface SmallLoad {
   /** The port to which messages are sent. */
   readonly port: number;
   readonly producers: number;
-  readonly isTransactional: boolean;
   readonly valueBytes: number;
   readonly seconds: number;
   /** Called when all producers are ready and the measurement starts. */
@@ -60,7 +59,7 @@ export async function coordinatorPort(kafka: KafkaConnection, key: string): Prom
 
 /** Returns a function that writes one message. */
 async function producerOf(
-  { isTransactional, port, topic, valueBytes }: SmallLoad,
+  { port, topic, valueBytes }: SmallLoad,
   transactionalId: string,
   connect: (port: number) => Promise<KafkaConnection>,
 ): Promise<() => Promise<unknown>> {
@@ -74,17 +73,16 @@ async function producerOf(
     const request = {
       acks: -1,
       timeoutMs: TIMEOUT_MS,
-      transactionalId: isTransactional ? transactionalId : null,
+      transactionalId,
       topicData: [{ name: topic, partitionData: [{ index: 0, records }] }],
     };
     return answerOf(async () =>
       (await leader.ask("Produce", 12, request)).responses[0]!.partitionResponses[0]!
     );
   };
-  if (!isTransactional) return produce;
   const coordinator = await connect(await coordinatorPort(leader, transactionalId));
   const become = ({ producerEpoch, producerId }: { producerId: bigint; producerEpoch: number }) =>
-    producer = { producerId, producerEpoch, baseSequence: 0, isTransactional };
+    producer = { producerId, producerEpoch, baseSequence: 0, isTransactional: true };
   const start = { transactionalId, transactionTimeoutMs: TIMEOUT_MS };
   become(await answerOf(() => coordinator.ask("InitProducerId", 2, start)));
   return async () => {

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { connectKafka, stateOf } from "../../../tests/cluster/mod.ts";
+import { connectKafka } from "../../../tests/cluster/mod.ts";
 import { cpuTimeUsOf } from "../../../tests/process_usage.ts";
 import { inTurn } from "../comparison.ts";
 import { metered, named, type Row } from "../row.ts";
@@ -14,8 +14,6 @@ import { coordinatorPort, runSmallLoad } from "./small_transactions.ts";
 const FEATURE = "walrus_transaction_limit_rejections_total";
 const PRODUCERS = 100;
 const RATES_PARTITIONS = 4;
-/** Message size at which the smallest segments roll over after 250 messages. */
-const ROLLOVERS = { valueBytes: 4096, segmentBytes: 1024 * 1024 } as const;
 const COORDINATOR_CORES = "coordinator CPU cores per 10,000 transactions/s";
 
 const rateOf = (mode: string) => named(mode, "messages/s");
@@ -73,7 +71,6 @@ export const smallTransactions: Row = {
         port: await leaderPort(server, topic),
         producers: PRODUCERS,
         seconds,
-        isTransactional: true,
         valueBytes: 100,
         onStart: () => beforeUs = cpuTimeUsOf(coordinator),
       });
@@ -81,39 +78,6 @@ export const smallTransactions: Row = {
       keep("p99 ms", p99Of(timesMs));
       keep(COORDINATOR_CORES, (cpuTimeUsOf(coordinator) - beforeUs) / timesMs.length / 100);
     }),
-};
-
-/** Measures the latency that each new leader adds by loading the producer state table. */
-export const rollovers: Row = {
-  title: "small transactions on three nodes, with and without frequent rollovers",
-  nodes: 3,
-  feature: FEATURE,
-  async load({ keep, round, seconds, server }) {
-    for (const kind of ["plain", "transactions"]) {
-      const p99Ms = new Map<string, number>();
-      for (const segmentBytes of inTurn([undefined, ROLLOVERS.segmentBytes], round)) {
-        const settings = segmentBytes ? { "segment.bytes": `${segmentBytes}` } : {};
-        await withTopic(server, { partitions: 1, settings }, async (topic) => {
-          const timesMs = await runSmallLoad({
-            topic,
-            port: server.ports[0]!,
-            producers: PRODUCERS,
-            seconds,
-            isTransactional: kind !== "plain",
-            valueBytes: ROLLOVERS.valueBytes,
-          });
-          const name = segmentBytes ? `${kind} with rollovers` : kind;
-          const { current_segment: segments } = await stateOf(server.ports[0]!, topic);
-          p99Ms.set(name, p99Of(timesMs));
-          keep(rateOf(name), timesMs.length / seconds);
-          keep(named(name, "p99 ms"), p99Of(timesMs));
-          keep(named(name, "rollovers/s"), (segments - 1) / seconds);
-        });
-      }
-      const addedMs = p99Ms.get(`${kind} with rollovers`)! - p99Ms.get(kind)!;
-      keep(named(kind, "p99 increase from rollovers, ms"), addedMs);
-    }
-  },
 };
 
 function p99Of(sorted: Float64Array): number {

@@ -175,13 +175,11 @@ static int open_connections(void) {
   for (long i = 0; i < options.connections; i++) {
     struct connection *connection = &connections[i];
     if (file.length == 0) file = first;
-    struct bytes greeting = take_bytes(&file);
     connection->request_count = little_endian(take_bytes(&file).at);
     connection->requests = calloc(connection->request_count, sizeof *connection->requests);
     for (uint32_t r = 0; r < connection->request_count; r++) connection->requests[r] = take_bytes(&file);
     connection->fd = connect_to(ports[i % port_count]);
     connection->sent_at = calloc(ring_length, sizeof *connection->sent_at);
-    if (write(connection->fd, greeting.at, greeting.length) != (ssize_t)greeting.length) fail("can't greet");
     struct epoll_event event = {.events = EPOLLIN | EPOLLOUT | EPOLLRDHUP | EPOLLET, .data.ptr = connection};
     epoll_ctl(poll, EPOLL_CTL_ADD, connection->fd, &event);
   }

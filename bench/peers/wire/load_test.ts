@@ -6,7 +6,6 @@ import { skippable } from "../../../tests/helpers/world/mod.ts";
 import { text, type WireProtocol } from "./protocol.ts";
 import { KafkaProtocol } from "./kafka_protocol.ts";
 import { type LoadPlan, runLoad } from "./load.ts";
-import { NatsProtocol } from "./nats_protocol.ts";
 import { RedisProtocol } from "./redis_protocol.ts";
 import { findTools } from "./tools.ts";
 import { PartitionsProtocol, WalrusProtocol } from "./walrus_protocol.ts";
@@ -27,12 +26,6 @@ const PLAN: Omit<LoadPlan, "ports"> = {
 const CASES: readonly [string, WireProtocol, Uint8Array, Uint8Array][] = [
   ["Walrus", new WalrusProtocol("t"), text("\x02\0\0\0OK"), text("\x08\0\0\0ERR oops")],
   ["Redis", new RedisProtocol(), text("$15\r\n1700000000000-0\r\n"), text("-ERR oops\r\n")],
-  [
-    "NATS",
-    new NatsProtocol(),
-    text('PING\r\nMSG inbox.1 1 26\r\n{"stream":"BENCH","seq":1}\r\n'),
-    text('MSG inbox.1 1 16\r\n{"error":"oops"}\r\n'),
-  ],
   ["Kafka", new KafkaProtocol("t"), kafkaResponse(0, null), kafkaResponse(3, "oops")],
 ];
 
@@ -59,7 +52,7 @@ async function loadServer(
   const serve = async (connection: Deno.TcpConn, number: number) => {
     connection.setNoDelay();
     const requestBytes = protocol.request(new Uint8Array(SIZE_BYTES), number).length;
-    let unanswered = -(protocol.greeting?.(number).length ?? 0);
+    let unanswered = 0;
     const into = new Uint8Array(65536);
     for (let count; (count = await connection.read(into)) !== null;) {
       unanswered += count;

@@ -8,9 +8,9 @@
  * | position of the success pattern in a response               | 4           |
  * | the success pattern                                         | any         |
  * | first characters of lines to ignore                         | any         |
- * | per connection: a greeting, a request count, the requests   | any, 4, any |
+ * | per connection: a request count, the requests               | 4, any      |
  *
- * Each field has a 4-byte length prefix. All numbers are little-endian. If there are more connections than greetings,
+ * Each field has a 4-byte length prefix. All numbers are little-endian. If there are more connections than entries,
  * the list wraps around.
  *
  * @module
@@ -37,16 +37,11 @@ export interface WireProtocol {
   /** Number of messages that one request appends. */
   readonly messagesPerRequest: number;
   readonly responses: ResponseRule;
-  /** Number of distinct requests that the connections share, such as one per partition. Default: one per connection. */
+  /** Number of distinct requests that the connections share, such as one per partition. Default: 1. */
   readonly variants?: number;
   /** Creates the topic or stream, after deleting any existing one. */
   prepare(port: number): Promise<void>;
-  /** Returns the bytes that a connection sends before its first request. Default: none. */
-  greeting?(connection: number): Uint8Array;
-  /**
-   * Encodes an append of `payload`. `number` is the variant number if there are variants, or else the connection
-   * number.
-   */
+  /** Encodes an append of `payload`. `number` selects the variant. */
   request(payload: Uint8Array, number: number): Uint8Array;
 }
 
@@ -63,10 +58,10 @@ export function encodeProtocol(
   const payload = Uint8Array.from({ length: sizeBytes }, (_, i) => LETTER + i % LETTERS);
   const fields = [number(FRAMINGS.indexOf(framing)), number(successAt), success];
   fields.push(text(ignoredLines));
-  const variants = protocol.variants ?? (protocol.greeting ? connections : 1);
+  const variants = protocol.variants ?? 1;
   for (let i = 0; i < Math.min(connections, variants); i++) {
     const count = Math.ceil((variants - i) / connections);
-    fields.push(protocol.greeting?.(i) ?? new Uint8Array(0), number(count));
+    fields.push(number(count));
     for (let n = i; n < variants; n += connections) fields.push(protocol.request(payload, n));
   }
   return concatBytes(fields.flatMap((field) => [number(field.length), field]));

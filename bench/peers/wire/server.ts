@@ -16,6 +16,10 @@ export interface Server {
   ports: number[];
   /** The ids of its processes. */
   pids: number[];
+  /** Path of the CA certificate, if the server requires TLS. */
+  authority?: string | undefined;
+  /** Returns the number of whole-heap garbage collections in all its processes so far. */
+  fullCollections?(): number;
   stop(): Promise<void>;
 }
 

@@ -5,7 +5,8 @@
  */
 
 import { findFreePorts, LocalCluster } from "../../../tools/local/mod.ts";
-import { requestHttp } from "../../../tests/cluster/reports.ts";
+import { WalrusClient } from "../../../client/mod.ts";
+import { type Certificates, makeCertificates } from "../../../tests/cluster/certificates.ts";
 import { type Server, startProcess } from "./server.ts";
 
 /** The paths of the executables. */
@@ -15,7 +16,6 @@ export interface Tools {
   /** The echo server. */
   echo: string;
   redis: string;
-  nats: string;
   /** The directory of Kafka's jars. */
   kafka: string;
 }
@@ -24,17 +24,31 @@ export interface Tools {
 export interface ServerKind {
   /** The required tool, or `null` for Walrus. */
   needs: keyof Tools | null;
-  /** Whether the server is JIT-compiled, and so needs a longer warm-up. */
-  isCompiledLate: boolean;
+  /** The server's warm-up time, as a multiple of `--warm-up`. With 0, it warms up for one turn. */
+  warmUpFactor: number;
   start(options: { folder: string; tools: Tools }): Promise<Server>;
 }
 
+/** The options that Walrus and Kafka share. */
+export interface Deployment {
+  nodes?: number;
+  hasTls?: boolean;
+}
+
 const READY_TIMEOUT_MS = 30_000;
+/** The JVM options of Kafka's start script. */
+const KAFKA_JVM = [
+  "-Xmx1g",
+  "-Xms1g",
+  "-XX:+UseG1GC",
+  "-XX:MaxGCPauseMillis=20",
+  "-XX:InitiatingHeapOccupancyPercent=35",
+];
 
 /** A server that responds to every request without doing any work. */
 export const ECHO: ServerKind = {
   needs: "echo",
-  isCompiledLate: false,
+  warmUpFactor: 0,
   start: ({ folder, tools }) => {
     const [port] = findFreePorts(1);
     const args = [`${port}`];
@@ -44,12 +58,20 @@ export const ECHO: ServerKind = {
 
 /** Local Walrus nodes. @param source The source directory of another version. */
 export function walrus(
-  { nodes = 1, source }: { nodes?: number; source?: string } = {},
+  { nodes = 1, hasTls, source, environment }: Deployment & {
+    source?: string;
+    environment?: Record<string, string>;
+  } = {},
 ): ServerKind {
   return {
     needs: null,
-    isCompiledLate: true,
+    warmUpFactor: nodes === 1 ? 1 : 2,
     start: async ({ folder }) => {
+      const tls = hasTls ? await makeCertificates(folder) : undefined;
+      const access = tls ? { tls: { authority: await Deno.readTextFile(tls.authority) } } : {};
+      const gcLog = `${folder}/gc.log`;
+      // V8 traces to stdout, and does not flush it.
+      const prefix = ["sh", "-c", 'exec stdbuf -oL "$@" >> "$0"', gcLog];
       const ports = findFreePorts(2 * nodes);
       const [raftPorts, clientPorts] = [ports.slice(0, nodes), ports.slice(nodes)];
       const cluster = new LocalCluster({
@@ -57,7 +79,19 @@ export function walrus(
         raftPorts,
         clientPorts,
         ...source !== undefined && { script: `${source}/main.ts` },
-        environment: { WALRUS_GROUP_INITIAL_REBALANCE_DELAY_MS: "0" },
+        access,
+        namespaceOf: () => ({ host: "127.0.0.1", joinHost: "127.0.0.1", prefix }),
+        environment: {
+          WALRUS_GROUP_INITIAL_REBALANCE_DELAY_MS: "0",
+          DENO_V8_FLAGS: [Deno.env.get("DENO_V8_FLAGS"), "--trace-gc"].filter(Boolean).join(),
+          ...tls &&
+            {
+              WALRUS_TLS_CA: tls.authority,
+              WALRUS_TLS_CERT: tls.certificate,
+              WALRUS_TLS_KEY: tls.key,
+            },
+          ...environment,
+        },
       });
       const stop = async () => {
         await Promise.all(cluster.nodes.map((node) => node.kill()));
@@ -66,9 +100,17 @@ export function walrus(
       try {
         await cluster.start();
         await cluster.nodes[0]!.ready({ timeoutMs: READY_TIMEOUT_MS });
-        const { backend } = await requestHttp<{ backend: string }>(clientPorts[0]!, "GET /v1/node");
+        await using client = await WalrusClient.connect(cluster.addresses, access);
+        const { backend } = await client.http<{ backend: string }>("GET /v1/node");
         const pids = cluster.nodes.map((node) => node.pid!);
-        return { version: backend, ports: clientPorts, pids, stop };
+        return {
+          version: backend,
+          ports: clientPorts,
+          pids,
+          authority: tls?.authority,
+          fullCollections: () => countMatches([gcLog], /: Mark-Compact/g),
+          stop,
+        };
       } catch (error) {
         await stop();
         throw error;
@@ -81,7 +123,7 @@ export function walrus(
 export function redis(appendfsync: "always" | "everysec"): ServerKind {
   return {
     needs: "redis",
-    isCompiledLate: false,
+    warmUpFactor: 0,
     start: async ({ folder, tools }) => {
       const [port] = findFreePorts(1);
       const args = ["--port", `${port}`, "--bind", "127.0.0.1", "--dir", folder, "--save", ""];
@@ -93,57 +135,97 @@ export function redis(appendfsync: "always" | "everysec"): ServerKind {
   };
 }
 
-/** NATS JetStream with file storage. */
-export function nats(sync: "default" | "always"): ServerKind {
+/** Kafka brokers in combined KRaft mode. @param settings Additional lines for `server.properties`. */
+export function kafka(
+  { nodes = 1, hasTls, settings = [] }: Deployment & { settings?: readonly string[] } = {},
+): ServerKind {
   return {
-    needs: "nats",
-    isCompiledLate: false,
+    needs: "kafka",
+    warmUpFactor: nodes === 1 ? 3 : 6,
     start: async ({ folder, tools }) => {
-      const [port] = findFreePorts(1);
-      const interval = sync === "always" ? ", sync_interval: always" : "";
-      const config =
-        `host: 127.0.0.1\nport: ${port}\njetstream { store_dir: "${folder}"${interval} }`;
-      await Deno.writeTextFile(`${folder}/nats.conf`, config);
-      const version = await firstMatch(tools.nats, ["--version"], /v([\d.]+)/);
-      const args = ["-c", `${folder}/nats.conf`];
-      return startProcess({ command: tools.nats, args, version, port: port!, folder });
+      await using stack = new AsyncDisposableStack();
+      stack.defer(() => Deno.remove(folder, { recursive: true }));
+      const tls = hasTls ? await makeCertificates(folder) : undefined;
+      const ports = findFreePorts(2 * nodes), controllerPorts = ports.splice(nodes);
+      const version = kafkaVersion(tools.kafka), classes = ["-cp", `${tools.kafka}/*`];
+      const clusterId = btoa(folder.slice(-16)).replaceAll("=", "").slice(0, 22);
+      // A broker listens only when a majority of the controllers is running.
+      const starts = ports.map(async (port, id) => {
+        const own = `${folder}/${id}`, file = `${own}/server.properties`;
+        const properties = kafkaProperties({ id, port, controllerPorts, tls });
+        await Deno.mkdir(own);
+        await Deno.writeTextFile(
+          file,
+          [...properties, `log.dirs=${own}/data`, ...settings].join("\n"),
+        );
+        const format = [
+          ...classes,
+          "kafka.tools.StorageTool",
+          "format",
+          "-t",
+          clusterId,
+          "-c",
+          file,
+        ];
+        await firstMatch("java", ["-XX:TieredStopAtLevel=1", ...format], /Formatting/);
+        const args = [...KAFKA_JVM, `-Xlog:gc:${own}/gc.log`, ...classes, "kafka.Kafka", file];
+        const broker = await startProcess({ command: "java", args, version, port, folder: own });
+        stack.defer(broker.stop);
+        return broker.pids;
+      });
+      // If one broker fails, the stack must contain the others.
+      await Promise.allSettled(starts);
+      const pids = (await Promise.all(starts)).flat(), running = stack.move();
+      const gcLogs = ports.map((_, id) => `${folder}/${id}/gc.log`);
+      return {
+        version,
+        ports,
+        pids,
+        authority: tls?.authority,
+        // Each concurrent marking of the whole heap has one remark pause.
+        fullCollections: () => countMatches(gcLogs, /Pause (Full|Remark)/g),
+        stop: () => running.disposeAsync(),
+      };
     },
   };
 }
 
-/** One Kafka broker in combined KRaft mode. @param settings Additional lines for `server.properties`. */
-export function kafka(...settings: string[]): ServerKind {
-  return {
-    needs: "kafka",
-    isCompiledLate: true,
-    start: async ({ folder, tools }) => {
-      const [port, controllerPort] = findFreePorts(2);
-      const properties = [
-        "process.roles=broker,controller",
-        "node.id=1",
-        `controller.quorum.voters=1@127.0.0.1:${controllerPort}`,
-        `listeners=PLAINTEXT://127.0.0.1:${port},CONTROLLER://127.0.0.1:${controllerPort}`,
-        "controller.listener.names=CONTROLLER",
-        "offsets.topic.replication.factor=1",
-        "transaction.state.log.replication.factor=1",
-        "transaction.state.log.min.isr=1",
-        "share.coordinator.state.topic.replication.factor=1",
-        "share.coordinator.state.topic.min.isr=1",
-        "group.initial.rebalance.delay.ms=0",
-        `log.dirs=${folder}/data`,
-        ...settings,
-      ];
-      const file = `${folder}/server.properties`;
-      await Deno.writeTextFile(file, properties.join("\n"));
-      const classes = ["-cp", `${tools.kafka}/*`];
-      const clusterId = btoa(folder.slice(-16)).replaceAll("=", "").slice(0, 22);
-      const format = [...classes, "kafka.tools.StorageTool", "format", "-t", clusterId, "-c", file];
-      await firstMatch("java", format, /Formatting/);
-      const args = ["-Xmx1g", "-Xms1g", ...classes, "kafka.Kafka", file];
-      const version = kafkaVersion(tools.kafka);
-      return startProcess({ command: "java", args, version, port: port!, folder });
-    },
-  };
+function kafkaProperties({ id, port, controllerPorts, tls }: {
+  id: number;
+  port: number;
+  controllerPorts: readonly number[];
+  tls: Certificates | undefined;
+}): string[] {
+  const nodes = controllerPorts.length, majority = Math.floor(nodes / 2) + 1;
+  const pem = (path: string) => Deno.readTextFileSync(path).replaceAll("\n", "\\n");
+  return [
+    "process.roles=broker,controller",
+    `node.id=${id}`,
+    `controller.quorum.voters=${controllerPorts.map((port, id) => `${id}@127.0.0.1:${port}`)}`,
+    `listeners=BROKER://127.0.0.1:${port},CONTROLLER://127.0.0.1:${controllerPorts[id]}`,
+    `listener.security.protocol.map=BROKER:${tls ? "SSL" : "PLAINTEXT"},CONTROLLER:PLAINTEXT`,
+    "inter.broker.listener.name=BROKER",
+    "controller.listener.names=CONTROLLER",
+    `default.replication.factor=${nodes}`,
+    `min.insync.replicas=${majority}`,
+    `offsets.topic.replication.factor=${nodes}`,
+    `transaction.state.log.replication.factor=${nodes}`,
+    `transaction.state.log.min.isr=${majority}`,
+    `share.coordinator.state.topic.replication.factor=${nodes}`,
+    `share.coordinator.state.topic.min.isr=${majority}`,
+    "group.initial.rebalance.delay.ms=0",
+    ...tls === undefined ? [] : [
+      "ssl.keystore.type=PEM",
+      `ssl.keystore.key=${pem(tls.key)}`,
+      `ssl.keystore.certificate.chain=${pem(tls.certificate)}`,
+      "ssl.truststore.type=PEM",
+      `ssl.truststore.location=${tls.authority}`,
+    ],
+  ];
+}
+
+function countMatches(files: readonly string[], pattern: RegExp): number {
+  return files.flatMap((file) => Deno.readTextFileSync(file).match(pattern) ?? []).length;
 }
 
 function kafkaVersion(jars: string): string {

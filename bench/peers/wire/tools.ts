@@ -13,7 +13,6 @@ const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
 const CACHE = `${ROOT}.cache/peers`;
 const ECHO_SOURCE = fileURLToPath(new URL("./echo_server.c", import.meta.url));
 const LOAD_SOURCE = fileURLToPath(new URL("./load.c", import.meta.url));
-const NATS_VERSION = "v2.15.2";
 const KAFKA_VERSION = "4.4.0";
 const SLF4J_VERSION = "1.7.36";
 
@@ -22,7 +21,6 @@ const FINDERS: Readonly<Record<keyof Tools, () => Promise<string>>> = {
   load: () => compile("load", LOAD_SOURCE),
   echo: () => compile("echo_server", ECHO_SOURCE),
   redis: () => findOnPath("redis-server"),
-  nats: findNats,
   kafka: findKafka,
 };
 
@@ -32,11 +30,11 @@ export interface FoundTools {
   missing: Map<keyof Tools, string>;
 }
 
-/** Finds the tools, or builds them with the host's C compiler, Go or Maven. */
+/** Finds the tools, or builds them with the host's C compiler or Maven. */
 export async function findTools(names: ReadonlySet<keyof Tools>): Promise<FoundTools> {
   await Deno.mkdir(CACHE, { recursive: true });
   const missing = new Map<keyof Tools, string>();
-  const tools: Tools = { load: "", echo: "", redis: "", nats: "", kafka: "" };
+  const tools: Tools = { load: "", echo: "", redis: "", kafka: "" };
   for (const name of names) {
     try {
       tools[name] = await FINDERS[name]();
@@ -59,14 +57,6 @@ async function compile(name: string, source: string): Promise<string> {
 async function findOnPath(program: string): Promise<string> {
   await runProgram(program, ["--version"]);
   return program;
-}
-
-async function findNats(): Promise<string> {
-  const path = `${CACHE}/nats-server`;
-  if (existsSync(path)) return path;
-  const module = `github.com/nats-io/nats-server/v2@${NATS_VERSION}`;
-  await runProgram("go", ["install", module], { GOBIN: CACHE });
-  return path;
 }
 
 /**
