@@ -31,8 +31,8 @@ const { values } = parseArgs({
     nodes: { type: "string" },
     partitions: { type: "string", default: "10000" },
     rounds: { type: "string", default: "5" },
-    seconds: { type: "string", default: "2" },
-    "warm-up": { type: "string", default: "10" },
+    seconds: { type: "string", default: "1.5" },
+    "warm-up": { type: "string", default: "9" },
     dir: { type: "string", default: ".cache/bench" },
     record: { type: "boolean", default: false },
     help: { type: "boolean", default: false },
@@ -132,8 +132,8 @@ function printHelp(): void {
   --nodes N         override the row's number of nodes
   --partitions N    partition count for the many-partition rows (default: 10000)
   --rounds N        number of rounds (default: 5)
-  --seconds S       duration of each load (default: 2)
-  --warm-up S       warm-up time of a node (default: 10); tripled for Kafka, doubled for clusters
+  --seconds S       duration of each load (default: 1.5)
+  --warm-up S       warm-up time of a node (default: 9); tripled for Kafka, doubled for clusters
   --dir D           directory for the servers' data (default: .cache/bench)`);
   for (const [group, rows] of Object.entries(GROUPS)) {
     print(`\n${group}:`);

@@ -108,7 +108,7 @@ export function walrus(
           ports: clientPorts,
           pids,
           authority: tls?.authority,
-          fullCollections: () => countMatches([gcLog], /: Mark-Compact/g),
+          fullCollections: () => countMatches([gcLog], /Mark-Compact/g),
           stop,
         };
       } catch (error) {
