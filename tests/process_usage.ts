@@ -71,20 +71,17 @@ export function peakBytesOf(pid: number): number {
   return Number(/^VmHWM:\s+(\d+) kB$/m.exec(status)![1]) * BYTES_PER_KB;
 }
 
-/** Returns the CPU time of a JVM's JIT compiler threads, in microseconds. It is 0 for other processes. */
-export function jvmCompilerUsOf(pid: number): number {
-  let us = 0;
-  for (const { name } of Deno.readDirSync(`/proc/${pid}/task`)) {
+/** Returns the JIT compiler threads of a JVM, with their CPU time in microseconds. Other processes have none. */
+export function jvmCompilersOf(pid: number): { id: number; us: number }[] {
+  return [...Deno.readDirSync(`/proc/${pid}/task`)].flatMap(({ name }) => {
     try {
       const thread = `${pid}/task/${name}`;
-      if (/^C\d Compiler/.test(Deno.readTextFileSync(`/proc/${thread}/comm`))) {
-        us += usedUsOf(statOf(thread));
-      }
+      if (!/^C\d Compiler/.test(Deno.readTextFileSync(`/proc/${thread}/comm`))) return [];
+      return { id: Number(name), us: usedUsOf(statOf(thread)) };
     } catch {
-      // The thread has just exited.
+      return []; // The thread has just exited.
     }
-  }
-  return us;
+  });
 }
 
 /** Returns the bytes that all processes have written to the block device of `path`, or `null` if it has none. */

@@ -5,7 +5,7 @@
  */
 
 import { findFreePorts, LocalNode } from "../../tools/local/mod.ts";
-import { cpuTimeUsOf, residentBytesOf } from "../../tests/process_usage.ts";
+import { cpuTimeUsOf } from "../../tests/process_usage.ts";
 
 const READY_TIMEOUT_MS = 60_000;
 const STOP_TIMEOUT_MS = 20_000;
@@ -58,11 +58,6 @@ export class MeasuredCluster {
   /** `HOST:PORT` of each node, separated by commas. */
   get addresses(): string {
     return this.nodes.map((node) => node.clientAddress).join(",");
-  }
-
-  /** Total resident memory of all nodes, in bytes. */
-  residentBytes(): number {
-    return this.nodes.reduce((sum, { pid }) => sum + residentBytesOf(pid!), 0);
   }
 
   /** Resolves when the nodes have used less than half a core in total for one second. */

@@ -5,8 +5,9 @@
  * @module
  */
 
+import { getPriority, setPriority } from "node:os";
 import { pause } from "../../../tests/cluster/mod.ts";
-import { deviceBytesWritten, jvmCompilerUsOf } from "../../../tests/process_usage.ts";
+import { deviceBytesWritten, jvmCompilersOf } from "../../../tests/process_usage.ts";
 import { MEMORY, metered, type Row, type Turn } from "../row.ts";
 
 /** The names of the values that these rows record. */
@@ -24,6 +25,7 @@ export const VALUES = {
 export const SHAPE = /^([1-9]\d*):(full|[1-9]\d*):([1-9]\d*):([1-9]\d*)$/;
 
 const VALUE_BYTES = 1000;
+const WARM_UP_NICE = -15;
 /** The producers of the OpenMessaging Benchmark. */
 const TUNED = ["no-keys", "linger.ms=1", "batch.size=131072"];
 
@@ -65,11 +67,13 @@ async function load(turn: Turn, rate: number): Promise<void> {
   const messagesMax = Math.floor(turn.diskBytesMax / nodes / VALUE_BYTES);
   const run = () => java.ask(server, "run", rate, seconds, messagesMax);
   if (turn.round === 0) {
+    prioritizeCompilers(turn, WARM_UP_NICE);
     // The disk budget assumes that no warm-up turn ends early.
     await Promise.all([run(), pause(1000 * seconds)]);
+    prioritizeCompilers(turn, getPriority());
     return;
   }
-  const compilerUs = () => server.pids.reduce((sum, pid) => sum + jvmCompilerUsOf(pid), 0);
+  const compilerUs = () => server.pids.flatMap(jvmCompilersOf).reduce((sum, { us }) => sum + us, 0);
   const before = {
     bytes: deviceBytesWritten(dir),
     collections: server.fullCollections!(),
@@ -79,13 +83,24 @@ async function load(turn: Turn, rate: number): Promise<void> {
   keep(VALUES.rate, count! / elapsed!);
   keep("end-to-end p50 ms", p50Ms!);
   keep(VALUES.p99, p99Ms!);
-  keep(VALUES.cpu, us / count!);
+  // A long-running broker compiles almost nothing, so this time does not count against Kafka.
+  const compiledUs = Math.max(0, compilerUs() - before.compilerUs);
+  keep(VALUES.cpu, (us - compiledUs) / count!);
   keep(VALUES.memory, mib);
   keep(VALUES.collections, (server.fullCollections!() - before.collections) / nodes / elapsed!);
-  if (before.compilerUs > 0) {
-    keep(VALUES.compiler, 100 * Math.max(0, compilerUs() - before.compilerUs) / us);
-  }
+  if (before.compilerUs > 0) keep(VALUES.compiler, 100 * compiledUs / us);
   if (before.bytes === null) return;
   await turn.untilQuiet();
   keep(VALUES.written, (deviceBytesWritten(dir)! - before.bytes) / (count! * VALUE_BYTES * nodes));
+}
+
+/** Sets the nice value of the JVMs' compiler threads. On a saturated host, they otherwise get little CPU time. */
+function prioritizeCompilers({ java, server }: Turn, nice: number): void {
+  for (const { id } of [java.pid, ...server.pids].flatMap(jvmCompilersOf)) {
+    try {
+      setPriority(id, nice);
+    } catch {
+      // Only root may raise a priority. The compiler's reported share shows if the warm-up was too short.
+    }
+  }
 }
