@@ -23,10 +23,10 @@ const PANELS = [
 const SERVERS = ["walrus", "kafka"] as const;
 const COLORS = { walrus: "#0b6780", kafka: "#d9984f", text: "#1f2328", note: "#59636e" };
 const NOTE = `font-size="12" fill="${COLORS.note}"`;
-const LABELS_PX = 190;
-const PANEL_PX = 160;
+const LABELS_PX = 206;
+const PANEL_PX = 172;
 const BAR_PX_MAX = 96;
-const WIDTH_PX = LABELS_PX + PANELS.length * PANEL_PX;
+const WIDTH_PX = LABELS_PX + PANELS.length * PANEL_PX + 8;
 const ROW_PX = 42;
 const TOP_PX = 88;
 
@@ -34,14 +34,15 @@ function text(content: string, attributes: string): string {
   return `<text ${attributes}>${content}</text>`;
 }
 
-/** All bars of a panel have one linear scale, which starts at 0. */
+/** Each pair of bars has its own scale from 0. A common scale would hide the differences between small values. */
 function panel(workloads: readonly Workload[], index: number): string[] {
   const [name, title, better] = PANELS[index]!, x = LABELS_PX + index * PANEL_PX;
-  const max = Math.max(...workloads.flatMap((all) => SERVERS.map((server) => all[server][name]!)));
   const bars = workloads.flatMap((workload, row) =>
     SERVERS.map((server, i) => {
       const value = workload[server][name]!, y = TOP_PX + row * ROW_PX + 15 * i;
-      const width = Math.ceil(BAR_PX_MAX * value / max);
+      const width = Math.ceil(
+        BAR_PX_MAX * value / Math.max(workload.walrus[name]!, workload.kafka[name]!),
+      );
       return `<rect x="${x}" y="${y}" width="${width}" height="13" fill="${COLORS[server]}"/>` +
         text(rounded(value), `x="${x + width + 4}" y="${y + 11}" font-size="12"`);
     })

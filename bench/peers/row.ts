@@ -46,8 +46,6 @@ export interface Row {
   readonly nodes?: number;
   /** Whether Walrus and Kafka require TLS. */
   readonly hasTls?: boolean;
-  /** A metric name. A version without this metric is too old for the row, and is skipped. */
-  readonly feature?: string;
   /** Source file of the program in {@link Turn.java}. */
   readonly java?: URL;
   /** Whether CPU 0 is reserved for the load generator. */

@@ -116,10 +116,6 @@ async function startAll(
     }
     const folder = await Deno.realPath(await Deno.makeTempDir({ dir }));
     const server = stack.adopt(await kind.start({ folder, tools }), (server) => server.stop());
-    if (row.feature && kind.needs === null && !await hasFeature(server, row.feature)) {
-      results.skipped.set(name, `it does not have the metric ${row.feature}`);
-      continue;
-    }
     results.servers.set(name, { version: server.version, samples: new Map() });
     started.push({ name, server, protocol, counts: new Counts(seconds) });
   }
@@ -140,10 +136,6 @@ async function startAll(
     java: java!,
     keep() {},
   }));
-}
-
-async function hasFeature({ ports }: Server, metric: string): Promise<boolean> {
-  return (await (await fetch(`http://127.0.0.1:${ports[0]}/metrics`)).text()).includes(metric);
 }
 
 /** Reserves CPU 0. Servers inherit the CPU affinity of this process. */

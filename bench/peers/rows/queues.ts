@@ -10,7 +10,6 @@ import { metered, type Row } from "../row.ts";
 import { createTopic } from "../topics.ts";
 import { runProgram } from "../wire/tools.ts";
 
-const FEATURE = "walrus_queue_lost_messages_total";
 const TOPIC = "jobs";
 const PARTITIONS = 4;
 
@@ -19,7 +18,6 @@ export function sharesBy(each: number): Row {
   return {
     title: `Java share consumers, ${each} messages per poll`,
     peers: ["kafka"],
-    feature: FEATURE,
     java: new URL("./Shares.java", import.meta.url),
     compared: ["messages/s"],
     goals: { "messages/s ÷ kafka": ["≥", 2] },

@@ -11,7 +11,6 @@ import { metered, named, type Row } from "../row.ts";
 import { leaderPort, withTopic } from "../topics.ts";
 import { coordinatorPort, runSmallLoad } from "./small_transactions.ts";
 
-const FEATURE = "walrus_transaction_limit_rejections_total";
 const PRODUCERS = 100;
 const RATES_PARTITIONS = 4;
 const COORDINATOR_CORES = "coordinator CPU cores per 10,000 transactions/s";
@@ -23,7 +22,6 @@ export const transactions: Row = {
   title:
     "Java producer with and without a commit every 100 ms, and consumer at each isolation level",
   peers: ["kafka"],
-  feature: FEATURE,
   java: new URL("./Rates.java", import.meta.url),
   compared: [rateOf("idempotent")],
   ratios: {
@@ -56,7 +54,6 @@ export const transactions: Row = {
 export const smallTransactions: Row = {
   title: "100 producers with one message per transaction",
   peers: ["walrus-3", "kafka"],
-  feature: FEATURE,
   compared: ["transactions/s"],
   goals: { [COORDINATOR_CORES]: ["≤", 1] },
   load: ({ keep, seconds, server }) =>
