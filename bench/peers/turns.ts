@@ -64,12 +64,14 @@ export async function measureRow(
   if (turns.length === 0) return results;
   const servers = turns.map(({ server }) => server);
   for (const turn of turns) await row.prepare?.(turn);
-  // Kafka is the last server. It warms up first, so that the others warm up with compiled clients.
-  for (const turn of turns.toReversed()) {
-    const seconds = peers.get(turn.name)!.kind.warmUpFactor * plan.warmUpSeconds;
-    const endMs = performance.now() + 1000 * seconds;
-    do await row.load(turn); while (performance.now() < endMs);
-  }
+  await warmUp(
+    row,
+    new Map(
+      turns.map((
+        turn,
+      ) => [turn, 1000 * peers.get(turn.name)!.kind.warmUpFactor * plan.warmUpSeconds]),
+    ),
+  );
   await untilQuiet(servers, plan.dir);
   for (let round = 1; round <= plan.rounds; round++) {
     const [machine, others] = [machineTicks(), otherProcessesTicks()];
@@ -91,6 +93,20 @@ export async function measureRow(
     add(results.noise, "write and fsync, ms", probeDiskMs(plan.dir));
   }
   return results;
+}
+
+/** The servers alternate. Otherwise the first one would get less load, because its clients are still cold. */
+async function warmUp(row: Row, remainingMs: Map<Turn, number>): Promise<void> {
+  // The clients' start does not count as the warm-up of any server.
+  if (row.java) await row.load([...remainingMs.keys()].at(-1)!);
+  while (remainingMs.size > 0) {
+    for (const [turn, ms] of remainingMs) {
+      const endMs = performance.now() + ms;
+      await row.load(turn);
+      if (performance.now() >= endMs) remainingMs.delete(turn);
+      else remainingMs.set(turn, endMs - performance.now());
+    }
+  }
 }
 
 /** Returns a warm-up turn for each available server. */
@@ -122,7 +138,7 @@ async function startAll(
   const java = row.java && started.length > 0 ? stack.use(startJava(row.java, tools)) : null;
   const turnsMax = peers.values().reduce(
     (sum, { kind }) => sum + rounds + (Math.ceil(kind.warmUpFactor * warmUpSeconds / seconds) || 1),
-    0,
+    1,
   );
   const servers = started.map(({ server }) => server);
   return started.map((own) => ({
