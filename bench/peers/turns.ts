@@ -19,6 +19,8 @@ import { findTools, runProgram } from "./wire/tools.ts";
 const QUIET_CORES = 0.25;
 const QUIET_POLL_MS = 100;
 const QUIET_MS_MAX = 3000;
+/** Maximum payload that the servers of a row store in total. */
+const DISK_BYTES_MAX = 20e9;
 const PROBE_SYNCS = 25;
 const PROBE_BYTES = 4096;
 
@@ -35,7 +37,7 @@ export interface Plan {
   readonly rounds: number;
   /** Approximate duration of each load. */
   readonly seconds: number;
-  /** Warm-up time for each JIT-compiled server. Other servers warm up for one turn. */
+  /** See {@link ServerKind.warmUpFactor}. */
   readonly warmUpSeconds: number;
 }
 
@@ -61,12 +63,15 @@ export async function measureRow(
   const turns = await startAll(row, peers, { plan, results, stack });
   if (turns.length === 0) return results;
   const servers = turns.map(({ server }) => server);
-  for (const turn of turns) {
-    await row.prepare?.(turn);
-    const seconds = peers.get(turn.name)!.kind.isCompiledLate ? plan.warmUpSeconds : 0;
-    const endMs = performance.now() + 1000 * seconds;
-    do await row.load(turn); while (performance.now() < endMs);
-  }
+  for (const turn of turns) await row.prepare?.(turn);
+  await warmUp(
+    row,
+    new Map(
+      turns.map((
+        turn,
+      ) => [turn, 1000 * peers.get(turn.name)!.kind.warmUpFactor * plan.warmUpSeconds]),
+    ),
+  );
   await untilQuiet(servers, plan.dir);
   for (let round = 1; round <= plan.rounds; round++) {
     const [machine, others] = [machineTicks(), otherProcessesTicks()];
@@ -90,11 +95,25 @@ export async function measureRow(
   return results;
 }
 
+/** The servers alternate. Otherwise the first one would get less load, because its clients are still cold. */
+async function warmUp(row: Row, remainingMs: Map<Turn, number>): Promise<void> {
+  // The clients' start does not count as the warm-up of any server.
+  if (row.java) await row.load([...remainingMs.keys()].at(-1)!);
+  while (remainingMs.size > 0) {
+    for (const [turn, ms] of remainingMs) {
+      const endMs = performance.now() + ms;
+      await row.load(turn);
+      if (performance.now() >= endMs) remainingMs.delete(turn);
+      else remainingMs.set(turn, endMs - performance.now());
+    }
+  }
+}
+
 /** Returns a warm-up turn for each available server. */
 async function startAll(
   row: Row,
   peers: ReadonlyMap<string, Peer>,
-  { plan: { dir, seconds }, results, stack }: {
+  { plan: { dir, rounds, seconds, warmUpSeconds }, results, stack }: {
     plan: Plan;
     results: Results;
     stack: AsyncDisposableStack;
@@ -113,19 +132,26 @@ async function startAll(
     }
     const folder = await Deno.realPath(await Deno.makeTempDir({ dir }));
     const server = stack.adopt(await kind.start({ folder, tools }), (server) => server.stop());
-    if (row.feature && kind.needs === null && !await hasFeature(server, row.feature)) {
-      results.skipped.set(name, `it does not have the metric ${row.feature}`);
-      continue;
-    }
     results.servers.set(name, { version: server.version, samples: new Map() });
     started.push({ name, server, protocol, counts: new Counts(seconds) });
   }
   const java = row.java && started.length > 0 ? stack.use(startJava(row.java, tools)) : null;
-  return started.map((own) => ({ ...own, round: 0, seconds, tools, java: java!, keep() {} }));
-}
-
-async function hasFeature({ ports }: Server, metric: string): Promise<boolean> {
-  return (await (await fetch(`http://127.0.0.1:${ports[0]}/metrics`)).text()).includes(metric);
+  const turnsMax = peers.values().reduce(
+    (sum, { kind }) => sum + rounds + (Math.ceil(kind.warmUpFactor * warmUpSeconds / seconds) || 1),
+    1,
+  );
+  const servers = started.map(({ server }) => server);
+  return started.map((own) => ({
+    ...own,
+    round: 0,
+    seconds,
+    dir,
+    diskBytesMax: DISK_BYTES_MAX / turnsMax,
+    untilQuiet: () => untilQuiet(servers, dir),
+    tools,
+    java: java!,
+    keep() {},
+  }));
 }
 
 /** Reserves CPU 0. Servers inherit the CPU affinity of this process. */
