@@ -35,6 +35,7 @@ function memoryLimitsOf({ memoryBytes }: NodeConfig): Partial<StorageLimits> {
   const chunksPooled = Math.floor(shareBytes("diskBuffers", memoryBytes) / chunkBytes);
   return {
     chunksPooled,
+    tailCacheBytes: shareBytes("tailCache", memoryBytes),
     pendingBytesMax: Math.max(2, chunksPooled - 2) * chunkBytes,
     checkpointEveryJournalBytes: Math.min(
       checkpointEveryJournalBytes,

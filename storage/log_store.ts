@@ -29,6 +29,7 @@ import {
   type ReserveOptions,
   resolveLater,
   type StoreDeps,
+  TailCache,
   toCorruptRange,
 } from "./writing/mod.ts";
 import {
@@ -75,7 +76,7 @@ import type { FoundCheckpoint, Recovered } from "./recovery/mod.ts";
 
 /** Dependencies and recovered state of a store. */
 interface WalStoreOptions
-  extends Omit<StoreDeps, "epoch" | "indexes" | "journaled" | "key" | "mark" | "pool"> {
+  extends Omit<StoreDeps, "epoch" | "indexes" | "journaled" | "key" | "mark" | "pool" | "tails"> {
   crc: Crc32c;
   durability: Durability;
   bootId: string;
@@ -134,6 +135,7 @@ export class WalStore implements LogStore {
       key: { crc, salt },
       indexes: new FrameIndexes(limits),
       journaled: new JournaledRecords({ limits, pool }),
+      tails: new TailCache({ clock, disk, limits }),
       mark: new CheckpointMark(epoch),
     };
     this.#deps = deps;
@@ -335,6 +337,8 @@ export class WalStore implements LogStore {
   async syncToExtents(log: LogState): Promise<void> {
     const { changes, endPosition: position } = log;
     await this.sync(log);
+    // ⛔ W4: the caller reads the log back to verify what is on disk.
+    this.#deps.tails.drop(log);
     if (log.extentsSyncedPosition >= position) return;
     this.#assertWritable(log);
     await this.#commit.moveToExtents(log);
@@ -344,6 +348,7 @@ export class WalStore implements LogStore {
 
   seal(log: LogState): void {
     this.#cold.seal(log);
+    this.#deps.tails.drop(log); // a scrub must read the disk
   }
 
   truncateTail(log: LogState, position: number): Promise<void> {
@@ -513,6 +518,7 @@ export class WalStore implements LogStore {
       if (length > 0) filling.releases.push({ file: tail.file, start, length });
     }
     log.truncateAt(point);
+    this.#deps.tails.drop(log);
     log.damaged = log.damaged.filter(({ first }) => first.position < point.position);
     filling.records.push({
       kind: "tailTruncated",

@@ -19,7 +19,7 @@ export const MEMORY_BYTES_DEFAULT: number = 4096 * MIB;
 /** Memory for the runtime, the code and the worker threads, in bytes. The shares divide the remainder. */
 export const RUNTIME_BYTES: number = 128 * MIB;
 /** Percentage that is not assigned to a share. It covers metadata, partitions, replication, copies and garbage. */
-const UNASSIGNED_PERCENT = 14;
+const UNASSIGNED_PERCENT = 12;
 
 /** Each component's share: a percentage of the budget above {@link RUNTIME_BYTES}, capped at `mibMax`. */
 export const MEMORY_SHARES = {
@@ -39,6 +39,8 @@ export const MEMORY_SHARES = {
   appendBuffers: { percent: 1, mibMax: 32 },
   /** Idle buffers for writes to the disk. */
   diskBuffers: { percent: 4, mibMax: 72 },
+  /** The newest records of busy partitions, which bypass the page cache. */
+  tailCache: { percent: 2, mibMax: 48 },
   /** RPC responses that wait to be sent. The limit applies per connection. */
   peerResponses: { percent: 4, mibMax: 128 },
   /** Chunks of sealed segments that are being copied to this node. */

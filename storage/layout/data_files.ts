@@ -428,12 +428,20 @@ export class DataFiles {
    *
    * @param options.lengthMin Minimum file size if the disk is nearly full. Default: `length`.
    * @param options.mayFillDisk Whether a minimum-size file may use the space left for checkpoints. Default: false.
+   * @param options.wantedBytes A larger file size than usual. It adds at most half to the size of the store.
    * @throws {DiskError} For example `NoSpace`.
    */
-  async grow(length: number, { lengthMin = length, mayFillDisk = false } = {}): Promise<void> {
+  async grow(
+    length: number,
+    { lengthMin = length, mayFillDisk = false, wantedBytes = 0 } = {},
+  ): Promise<void> {
     if (this.holeBytes > 0 && await this.#fillHolesWithSpare(length)) return;
     const { fileBytesMin, fileBytesMax, fileSizeDivisor } = this.#limits;
-    const scaledBytes = 2 ** Math.floor(Math.log2(Math.max(1, this.#totalBytes / fileSizeDivisor)));
+    const bytes = Math.max(
+      this.#totalBytes / fileSizeDivisor,
+      Math.min(wantedBytes, this.#totalBytes / 2),
+    );
+    const scaledBytes = 2 ** Math.floor(Math.log2(Math.max(1, bytes)));
     const preferredBytes = Math.min(fileBytesMax, Math.max(fileBytesMin, scaledBytes));
     const { number, disk } = await this.#create();
     try {

@@ -30,6 +30,15 @@ export interface StorageLimits {
   frameBytesTarget: number;
   /** A log with at least this much data in a cycle writes to its extents instead of the journal. 0: always. */
   extentWriteBytesMin: number;
+  /** A log with at least this much data in a synced cycle may bypass the journal (`writing/journal_bypass.ts`). */
+  bypassLogBytesMin: number;
+  /** It does so only if such logs have at least this much data in total. */
+  bypassCycleBytesMin: number;
+  /** Number of commits whose mean duration decides whether the bypass is faster. */
+  bypassSampleCommits: number;
+  /** Size of the cache for the frames that bypass the journal, and of each of its buffers. */
+  tailCacheBytes: number;
+  tailBufferBytes: number;
   /** A log also writes to its extents after this much data in single-log cycles (`writing/single_log_writes.ts`). */
   singleLogBytesMin: number;
   /**
@@ -106,6 +115,11 @@ export const DEFAULT_LIMITS: StorageLimits = {
   journalExtentBytesMin: 64 * KIB,
   frameBytesTarget: 256 * KIB,
   extentWriteBytesMin: 512 * KIB,
+  bypassLogBytesMin: 12 * KIB,
+  bypassCycleBytesMin: 128 * KIB,
+  bypassSampleCommits: 32,
+  tailCacheBytes: 48 * MIB,
+  tailBufferBytes: 2 * MIB,
   singleLogBytesMin: 64 * KIB,
   cachedWritesAfterRead: 256,
   busyLogBytesMin: 128 * KIB,
@@ -158,6 +172,7 @@ export function resolveLimits(overrides: Partial<StorageLimits> = {}): StorageLi
   assert(limits.chunkBytes >= 4 * FRAME_HEADER_BYTES, "a staging buffer must hold a frame");
   assert(limits.frameBytesTarget <= limits.chunkBytes, "a frame must fit in a staging buffer");
   assert(limits.recoveryProbeBytes >= FRAME_HEADER_BYTES, "a probe must cover a frame header");
+  assert(limits.tailBufferBytes % EXTENT_ALIGN_BYTES === 0, "the tail buffer size must be aligned");
   return limits;
 }
 

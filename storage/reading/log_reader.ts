@@ -27,6 +27,7 @@ import {
   RecordReader,
 } from "../common/mod.ts";
 import type { LogState, StoreDeps } from "../writing/mod.ts";
+import { readCached } from "./cached_reads.ts";
 import { lastJournaledControl, positionInBody, readJournaled } from "./journaled_reads.ts";
 import { ReadBuilder } from "./read_builder.ts";
 import { SalvageReader } from "./salvage_reader.ts";
@@ -35,7 +36,7 @@ import { SalvageReader } from "./salvage_reader.ts";
 class StaleRead {}
 
 /** Dependencies of a {@link LogReader}. */
-type ReaderDeps = Pick<StoreDeps, "indexes" | "journaled" | "key" | "limits"> & {
+type ReaderDeps = Pick<StoreDeps, "indexes" | "journaled" | "key" | "limits" | "tails"> & {
   disk: Pick<Disk, "read">;
   /** Loads a cold log's extents. Returns a promise only if that needs I/O. */
   loadExtents: (log: LogState) => Promise<void> | undefined;
@@ -233,6 +234,9 @@ export class LogReader {
 
   /** Reads from the log's extents. */
   async #readFrom(log: LogState, target: LogTarget, limits: ReadLimits): Promise<ReadResult> {
+    const runs = this.#store.tails.runsFrom(log, target);
+    const cached = runs && readCached(runs, { limits, log, target });
+    if (cached !== null) return cached;
     const position = target.measure === "position" ? target.at : null;
     const cursor = await this.#cursorAt(log, target, limits);
     const validEnd = Math.min(cursor.validEnd.position, log.extentsWritten.position);

@@ -72,7 +72,7 @@ export class ReadBuilder {
   }
 
   /** Returns the result as a copy: in `window` if it fits. As with a disk read, a header fits in front of it. */
-  copyTo(window: Uint8Array | undefined): ReadResult {
+  copyTo(window: Uint8Array | undefined, { isCutShort = false } = {}): ReadResult {
     const end = FRAME_HEADER_BYTES + this.#bytes,
       fits = window !== undefined && end <= window.length;
     const bytes = fits ? window.subarray(FRAME_HEADER_BYTES, end) : new Uint8Array(this.#bytes);
@@ -81,7 +81,7 @@ export class ReadBuilder {
       bytes.set(slice, at);
       at += slice.length;
     }
-    return this.#resultOf(bytes, false);
+    return this.#resultOf(bytes, isCutShort);
   }
 
   #resultOf(bytes: Uint8Array, isCutShort: boolean): ReadResult {

@@ -286,7 +286,9 @@ export class CheckpointManager {
       return;
     }
     this.#growAheadAtMs = Infinity;
-    const growing = files.grow(limits.extentBytesMax).then(
+    // A commit syncs each file that it writes, so the next extents of all busy logs should share one.
+    const wantedBytes = this.#options.layout.bypassingCount * 2 * limits.extentBytesMax;
+    const growing = files.grow(limits.extentBytesMax, { wantedBytes }).then(
       () => void (this.#growAheadAtMs = -Infinity),
       // If the disk is full, the append that needs the space reports it.
       () => void (this.#growAheadAtMs = clock.nowMs() + GROW_AHEAD_RETRY_MS),

@@ -16,6 +16,7 @@ import {
 } from "../common/mod.ts";
 import type { ExtentPlacement, ExtentPlacer } from "./extent_placer.ts";
 import type { Journal, JournalData } from "./journal.ts";
+import { JournalBypass } from "./journal_bypass.ts";
 import type { LogState } from "./log_state.ts";
 import { SingleLogWrites } from "./single_log_writes.ts";
 import {
@@ -233,6 +234,9 @@ export class CycleLayout {
   readonly #singleLog: SingleLogWrites;
   /** Whether this cycle is a single-log write, which goes directly to the log's extents. */
   #isSingleLog = false;
+  readonly #bypass: JournalBypass;
+  /** Number of logs in this cycle that have enough data to bypass the journal. */
+  #busyCount = 0;
   /** Number of catalog records in the cycle before the layout added its own. */
   #originalRecordCount = 0;
 
@@ -241,8 +245,13 @@ export class CycleLayout {
     this.#journal = journal;
     this.#placer = placer;
     this.#singleLog = new SingleLogWrites(store.limits);
+    this.#bypass = new JournalBypass(store.limits.bypassSampleCommits);
   }
 
+  /** Number of logs in this cycle that may bypass the journal. */
+  get bypassingCount(): number {
+    return this.#bypass.isActive ? this.#busyCount : 0;
+  }
   /** The writes of this cycle. */
   get list(): WriteList {
     return this.#placer.list;
@@ -263,20 +272,51 @@ export class CycleLayout {
     const { dirty, pendingBytes } = cycle;
     this.#isSingleLog = dirty.length > 0 &&
       this.#singleLog.accepts(dirty.length === 1 ? dirty[0]! : null, pendingBytes);
+    this.#busyCount = this.#countBusyLogs(cycle);
+    this.#store.tails.begin();
     return this.#layOutFrom(cycle, 0);
+  }
+
+  /** Called when a cycle and its concurrent move have completed. */
+  recordDuration(durationMs: number): void {
+    if (this.#busyCount > 0) this.#bypass.record(durationMs);
+  }
+
+  #countBusyLogs(cycle: Cycle): number {
+    const { bypassCycleBytesMin, bypassLogBytesMin } = this.#store.limits;
+    const { dirty, isAnySynced, pendingBytes } = cycle;
+    if (this.#isSingleLog || !isAnySynced || pendingBytes < bypassCycleBytesMin) return 0;
+    let count = 0, busyBytes = 0;
+    for (let index = 0; index < dirty.length; index++) {
+      const bytes = bodyBytesOf(cycle.stagedFramesAt(index));
+      if (bytes < bypassLogBytesMin) continue;
+      count++;
+      busyBytes += bytes;
+    }
+    return busyBytes >= bypassCycleBytesMin ? count : 0;
+  }
+
+  /** Whether a log writes to its extents through the tail cache. */
+  #bypassesJournal(cycle: Cycle, index: number): boolean {
+    if (this.bypassingCount === 0) return false;
+    const { limits, tails } = this.#store, bytes = bodyBytesOf(cycle.stagedFramesAt(index));
+    return bytes >= limits.bypassLogBytesMin &&
+      tails.hasCapacityFor(cycle.dirty[index]!.journaledOnlyBytes + bytes);
   }
 
   /** Lays out the dirty logs, starting at index `first`. */
   #layOutFrom(cycle: Cycle, first: number): Promise<void> | undefined {
     for (let index = first; index < cycle.dirty.length; index++) {
       const log = cycle.dirty[index]!;
-      const placed = this.#writesToExtents(cycle, index) &&
-        this.#placer.tryPlace(log, cycle.stagedFramesAt(index), cycle);
+      const isCached = this.#bypassesJournal(cycle, index), { records, staging } = cycle;
+      const placed = (isCached || this.#writesToExtents(cycle, index)) &&
+        this.#placer.tryPlace(log, cycle.stagedFramesAt(index), { isCached, records, staging });
       if (typeof placed !== "boolean") return this.#layOutAfter(placed, { cycle, index });
       this.#recordPlacement(cycle, { index, isPlaced: placed });
     }
     if (cycle.movingToExtents.size > 0) return this.#layOutMoving(cycle);
-    const isOnlyWrite = cycle.dirty.length === 1 && this.data.length === 0;
+    const isOnlyWrite = cycle.dirty.length === 1 && this.data.length === 0 &&
+      this.bypassingCount === 0;
     if (isOnlyWrite) this.#singleLog.widen(cycle.dirty[0]!, this.list.writes);
     return this.layOutJournal(cycle);
   }
@@ -318,6 +358,7 @@ export class CycleLayout {
     this.data = [];
     this.journaled = [];
     this.journalMoved = false;
+    this.#busyCount = 0;
   }
 
   /** Lays out the journal's frames for the catalog records and for `data`. */

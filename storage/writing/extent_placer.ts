@@ -15,9 +15,27 @@ import {
 import { emptyList } from "../common/mod.ts";
 import { ExtentSpaceNeeded, type FrameAllocator } from "./frame_allocator.ts";
 import type { LogState } from "./log_state.ts";
-import { type FrameOwner, NO_STAGED_FRAMES, type StagedFrame, type Staging } from "./staging.ts";
+import {
+  bodyBytesOf,
+  type FrameOwner,
+  NO_STAGED_FRAMES,
+  type StagedFrame,
+  type Staging,
+} from "./staging.ts";
 import type { StoreDeps } from "./store_parts.ts";
+import type { PlacedFrame } from "./tail_cache.ts";
 import { WriteList } from "./write_list.ts";
+
+/** Frames for the tail cache are merged only below this mean size, in bytes. Larger ones don't justify the copy. */
+const UNMERGED_BYTES_MIN = 8 * 1024;
+
+/** The destination of a placement's buffers and catalog records. */
+interface PlacementOptions {
+  staging: Staging;
+  records: CatalogRecord[];
+  /** Whether to write through the tail cache. */
+  isCached?: boolean;
+}
 
 /** A log whose frames were allocated in its own extents, and the state needed to undo the allocation. */
 export interface ExtentPlacement {
@@ -59,12 +77,12 @@ export class ExtentPlacer {
   tryPlace(
     log: LogState,
     stagedFrames: readonly StagedFrame[],
-    { staging, records }: { staging: Staging; records: CatalogRecord[] },
+    options: PlacementOptions,
   ): boolean | Promise<boolean> {
-    const allFrames = this.#stagedFramesFor(log, stagedFrames, staging);
-    const layOut = () => this.#layOut(log, allFrames, records);
+    const allFrames = this.#stagedFramesFor(log, stagedFrames, options);
+    const layOut = () => this.#layOut(log, allFrames, options);
     const end = (isPlaced: boolean) => {
-      if (log.hasJournaled) staging.recycle(allFrames);
+      if (log.hasJournaled) options.staging.recycle(allFrames);
       return isPlaced;
     };
     if (this.tryLayOut(layOut)) return end(true);
@@ -78,6 +96,7 @@ export class ExtentPlacer {
   undo({ isUntouched }: { isUntouched: boolean }): void {
     // Undo in reverse order, because a placement may use space that the previous one freed.
     for (const { log, tail, sizeBytes } of this.placements.splice(0).reverse()) {
+      this.#store.tails.drop(log);
       if (isUntouched) this.#allocator.undo(log, { tail, sizeBytes });
       else for (const extent of log.rollBack()) this.#store.files.release(extent.range);
     }
@@ -134,11 +153,15 @@ export class ExtentPlacer {
    *
    * @throws {ExtentSpaceNeeded} if the files have no space. The log is then unchanged.
    */
-  #layOut(log: LogState, stagedFrames: readonly StagedFrame[], records: CatalogRecord[]): void {
+  #layOut(
+    log: LogState,
+    stagedFrames: readonly StagedFrame[],
+    { isCached, records }: PlacementOptions,
+  ): void {
     const { tail } = log;
     const sizeBytes = tail?.sizeBytes ?? 0;
     const extentRecords: CatalogRecord[] = [];
-    const placed: { extent: Extent; staged: StagedFrame; location: number }[] = [];
+    const placed: PlacedFrame[] = [];
     let rest = 0;
     for (const staged of stagedFrames) rest += frameBytes(staged.bodyBytes);
     try {
@@ -153,6 +176,8 @@ export class ExtentPlacer {
       throw error;
     }
     for (const record of extentRecords) records.push(record);
+    this.placements.push({ log, tail, sizeBytes, wasPopped: tail?.isFreed ?? false });
+    if (isCached && this.#store.tails.maybeAdd(log, { frames: placed, list: this.list })) return;
     for (const { extent, staged, location } of placed) {
       this.list.add(extent.file, {
         fileOffset: extent.start + location,
@@ -164,7 +189,6 @@ export class ExtentPlacer {
       });
     }
     this.#terminate(log.tail!, stagedFrames.at(-1)!);
-    this.placements.push({ log, tail, sizeBytes, wasPopped: tail?.isFreed ?? false });
   }
 
   #extentFor(
@@ -207,10 +231,13 @@ export class ExtentPlacer {
   #stagedFramesFor(
     log: LogState,
     stagedFrames: readonly StagedFrame[],
-    staging: Staging,
+    { isCached, staging }: PlacementOptions,
   ): readonly StagedFrame[] {
     if (!log.hasJournaled) {
       if (stagedFrames.length === 1) return stagedFrames;
+      if (isCached && bodyBytesOf(stagedFrames) >= UNMERGED_BYTES_MIN * stagedFrames.length) {
+        return stagedFrames;
+      }
       const owner: FrameOwner = { stagedFrames: [...stagedFrames], blockOffset: -1 };
       staging.gather(owner);
       return owner.stagedFrames;

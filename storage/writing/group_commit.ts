@@ -351,6 +351,7 @@ export class GroupCommit {
     }
     await this.#acknowledge(cycle);
     if (this.#mover.isMoving) await this.#finishMoving();
+    if (cycle.isDurable) this.#layout.recordDuration(this.#store.clock.nowMs() - this.#startMs);
     if (this.#betweenCyclesTask !== null) await this.#runBetween(cycle);
     if (this.failure === null) this.#checkpoints.afterCycle(cycle);
     this.#inFlight = null;

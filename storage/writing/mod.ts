@@ -24,3 +24,4 @@ export * from "./record_mover.ts";
 export * from "./reserve.ts";
 export * from "./staging.ts";
 export * from "./store_parts.ts";
+export * from "./tail_cache.ts";

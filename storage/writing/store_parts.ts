@@ -9,6 +9,7 @@ import type { DataFiles, FrameIndexes, FrameKey, StorageLimits } from "../layout
 import type { CheckpointMark, JournalEpoch } from "./checkpoint_mark.ts";
 import type { JournaledRecords } from "./journaled_records.ts";
 import type { ChunkPool } from "./staging.ts";
+import type { TailCache } from "./tail_cache.ts";
 
 /** A store's injected environment and shared state. */
 export interface StoreDeps {
@@ -22,6 +23,7 @@ export interface StoreDeps {
   readonly indexes: FrameIndexes;
   readonly pool: ChunkPool;
   readonly journaled: JournaledRecords;
+  readonly tails: TailCache;
   readonly epoch: JournalEpoch;
   readonly mark: CheckpointMark;
 }

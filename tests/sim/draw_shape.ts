@@ -5,7 +5,7 @@
  */
 
 import type { Durability } from "../../storage/mod.ts";
-import { TINY_LIMITS } from "../helpers/storage/tiny_limits.ts";
+import { bypassLimits, TINY_LIMITS } from "../helpers/storage/tiny_limits.ts";
 import { type FaultScenarioName, ON_DEMAND, SCENARIOS } from "./scenarios.ts";
 import type { FaultName, Shape } from "./shape.ts";
 import type { SeededRandom } from "./world/mod.ts";
@@ -73,7 +73,12 @@ export function drawShape(
     moveBytesPerSecond: random.fork("moves").pick([undefined, undefined, 5000, 5000, 1e6]),
     raftSnapshotEntries: random.pick([15, 40, 200, 10_000]),
     // Larger probes than in TINY_LIMITS. Otherwise a recovery takes seconds of simulated time.
-    storage: { ...TINY_LIMITS, batchBytesMax: MIB, recoveryProbeBytes: 4096 },
+    storage: {
+      ...TINY_LIMITS,
+      ...(options.scenario === null && bypassLimits(random.fork("bypass"))),
+      batchBytesMax: MIB,
+      recoveryProbeBytes: 4096,
+    },
     reserve: null,
     messageBytes: random.pick([300, 2000, MIB]),
     topics,

@@ -25,6 +25,7 @@ import { PLANTED_WORKER_BUGS } from "./planted_worker_bugs.ts";
 import { PLANTED_TRANSACTION_BUGS } from "./planted_transaction_bugs.ts";
 import { PLANTED_QUEUE_BUGS } from "./planted_queue_bugs.ts";
 import { PLANTED_SECRET_BUGS } from "./planted_secret_bugs.ts";
+import { PLANTED_TAIL_CACHE_BUGS } from "./planted_tail_cache_bugs.ts";
 import { PLANTED_MEMORY_BUGS } from "./planted_memory_bugs.ts";
 import { PLANTED_REQUEST_BUGS } from "./planted_request_bugs.ts";
 import type { ScenarioName } from "./simulation.ts";
@@ -104,6 +105,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   ...PLANTED_TRANSACTION_BUGS,
   ...PLANTED_QUEUE_BUGS,
   ...PLANTED_REQUEST_BUGS,
+  ...PLANTED_TAIL_CACHE_BUGS,
   ...PLANTED_MEMORY_BUGS,
   ...PLANTED_BUCKET_BUGS,
   ...PLANTED_FOLD_BUGS,

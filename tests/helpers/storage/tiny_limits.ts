@@ -5,6 +5,7 @@
  */
 
 import type { StorageLimits } from "../../../storage/mod.ts";
+import type { Random } from "../../../world/mod.ts";
 
 const KIB = 1024;
 
@@ -20,6 +21,11 @@ export const TINY_LIMITS: StorageLimits = {
   journalExtentBytesMin: 4 * KIB,
   frameBytesTarget: 1 * KIB,
   extentWriteBytesMin: 2 * KIB,
+  bypassLogBytesMin: Infinity,
+  bypassCycleBytesMin: 1,
+  bypassSampleCommits: 1,
+  tailCacheBytes: 48 * KIB,
+  tailBufferBytes: 12 * KIB,
   singleLogBytesMin: Infinity,
   cachedWritesAfterRead: 1,
   busyLogBytesMin: 1 * KIB,
@@ -46,3 +52,12 @@ export const TINY_LIMITS: StorageLimits = {
   zeroAheadBytes: 8 * KIB,
   stallMs: 1000,
 };
+
+/** Returns limits with which, for half of the seeds, most logs bypass the journal. */
+export function bypassLimits(random: Random): Partial<StorageLimits> {
+  if (random.below(2) === 0) return {};
+  return {
+    bypassLogBytesMin: 1 + random.below(200),
+    tailCacheBytes: (1 + random.below(8)) * 12 * KIB,
+  };
+}

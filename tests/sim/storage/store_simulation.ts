@@ -31,7 +31,7 @@ import { compareRecords, LogModel, type OpenChange, recordsOf } from "./log_mode
 import { addRecord, startOf } from "./model_record.ts";
 import { RandomBatches } from "./random_batches.ts";
 import { withSlowMoves } from "./slow_moves.ts";
-import { TINY_LIMITS } from "../../helpers/storage/tiny_limits.ts";
+import { bypassLimits, TINY_LIMITS } from "../../helpers/storage/tiny_limits.ts";
 
 /** Simulation options that don't depend on the seed. */
 export interface SimulationOptions {
@@ -109,7 +109,8 @@ export class StoreSimulation {
     const lone = this.random.fork("lone").below(2) === 0
       ? { singleLogBytesMin: 320, zeroAheadBytes: 2 ** 18, delayedCycleBytesMin: 1000 }
       : {};
-    this.#limits = { ...TINY_LIMITS, ...drawn, ...lone, ...options.limits };
+    const bypass = options.isPlain ? {} : bypassLimits(this.random.fork("bypass"));
+    this.#limits = { ...TINY_LIMITS, ...drawn, ...lone, ...bypass, ...options.limits };
     this.#moves = this.random.fork("moves");
     this.#absences = this.random.fork("absences");
     this.#coldCorruption = options.withSeals

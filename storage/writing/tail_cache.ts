@@ -1,0 +1,222 @@
+/**
+ * Holds the newest frames of busy logs in their on-disk form. Commits write whole blocks from here with direct I/O, and
+ * readers that keep up copy from here. docs/internals/storage.md defines rules W1 to W4.
+ *
+ * All logs share a ring of buffers. Each commit adds one *run* of frames per log:
+ *
+ * | bytes | content |
+ * | ----- | ------- |
+ * | from a block boundary | the earlier bytes of this block, copied from the log's previous run |
+ * | `[start, end)` | the new frames |
+ * | to a block boundary | zeroes, which mark the end of the log |
+ *
+ * @module
+ */
+
+import { bisect, type Clock, DIRECT_BLOCK_BYTES, type Disk } from "../../world/mod.ts";
+import {
+  decodeFrameHeader,
+  type Extent,
+  frameBytes,
+  FrameHeader,
+  type LogTarget,
+  type StorageLimits,
+  TERMINATOR_BYTES,
+} from "../layout/mod.ts";
+import type { LogState } from "./log_state.ts";
+import { alignBlock, Chunk, type StagedFrame } from "./staging.ts";
+import type { WriteList } from "./write_list.ts";
+
+/** Upper bound of the padding around a run, in bytes. */
+const PADDING_BYTES_MAX = 2 * DIRECT_BLOCK_BYTES;
+/** Time without additions after which the next cycle frees the buffers, in milliseconds. */
+const IDLE_MS_MAX = 10_000;
+
+/** A sealed frame, and its location in an extent. */
+export interface PlacedFrame {
+  readonly extent: Extent;
+  readonly location: number;
+  readonly staged: StagedFrame;
+}
+
+/** Consecutive frames of one extent, in `chunk.bytes[start, end)`. */
+export interface CachedRun {
+  readonly chunk: Chunk;
+  /** Start of the bytes that equal those on disk. It precedes `start` if the previous run was still cached. */
+  readonly knownStart: number;
+  readonly start: number;
+  end: number;
+  readonly extent: Extent;
+  /** The location in the extent that corresponds to the start of the buffer. It may be negative. */
+  readonly origin: number;
+  /** The position and offset of the first frame. */
+  readonly position: number;
+  readonly offset: number;
+}
+
+/** A buffer of the ring. */
+interface RingBuffer {
+  readonly chunk: Chunk;
+  /** The logs with runs in this buffer. */
+  readonly logs: LogState[];
+  /** Number of the last cycle that added to it. */
+  cycle: number;
+}
+
+/** Dependencies of a {@link TailCache}. */
+interface TailCacheDeps {
+  readonly clock: Pick<Clock, "nowMs">;
+  readonly disk: Pick<Disk, "copyToBuffer" | "newBuffer">;
+  readonly limits: Pick<StorageLimits, "tailBufferBytes" | "tailCacheBytes">;
+}
+
+/** Owns the cached tails of one store. The cycle layout adds frames, and the reader finds them. */
+export class TailCache {
+  readonly #deps: TailCacheDeps;
+  /** The buffers, oldest first. */
+  readonly #ring: RingBuffer[] = [];
+  /** The runs of each log, oldest first. The log may have other frames between two of them. */
+  readonly #runs = new Map<LogState, CachedRun[]>();
+  readonly #header = new FrameHeader();
+  #cycle = 0;
+  #usedMs = 0;
+  /** Upper bound of the bytes that the current cycle has added. */
+  #cycleBytes = 0;
+
+  constructor(deps: TailCacheDeps) {
+    this.#deps = deps;
+  }
+
+  get sizeBytes(): number {
+    return this.#ring.length * this.#deps.limits.tailBufferBytes;
+  }
+
+  /** Must be called at the start of a cycle, when no write is in flight. */
+  begin(): void {
+    if (this.#ring.length === 0) return;
+    const { clock, limits } = this.#deps;
+    if (this.#cycleBytes > 0) this.#usedMs = clock.nowMs();
+    this.#cycle++;
+    this.#cycleBytes = 0;
+    const bytesMax = clock.nowMs() - this.#usedMs < IDLE_MS_MAX ? limits.tailCacheBytes : 0;
+    while (this.sizeBytes > bytesMax) this.#evictOldest();
+  }
+
+  /** Whether this cycle can add `bytes` more. It may fill half of the cache, so that readers find the previous cycle. */
+  hasCapacityFor(bytes: number): boolean {
+    return this.#cycleBytes + bytes <= this.#deps.limits.tailCacheBytes / 2;
+  }
+
+  /** Copies a log's new frames, and adds their writes to the list. Returns false if a frame exceeds a buffer. */
+  maybeAdd(
+    log: LogState,
+    { frames, list }: { frames: readonly PlacedFrame[]; list: WriteList },
+  ): boolean {
+    const { disk, limits: { tailBufferBytes } } = this.#deps;
+    const bytesMax = tailBufferBytes - PADDING_BYTES_MAX;
+    if (frames.some(({ staged }) => frameBytes(staged.bodyBytes) > bytesMax)) return false;
+    let run: CachedRun | null = null;
+    for (const frame of frames) {
+      const { bodyBytes, chunk, start } = frame.staged, length = frameBytes(bodyBytes);
+      const isSameExtent = run?.extent === frame.extent;
+      if (run === null || !isSameExtent || run.end + length + TERMINATOR_BYTES > tailBufferBytes) {
+        if (run !== null) this.#write(run, { list, isContinued: isSameExtent });
+        run = this.#startRun(log, frame);
+      }
+      const bytes = chunk.bytes.subarray(start, start + length);
+      if (disk.copyToBuffer === undefined) run.chunk.bytes.set(bytes, run.end);
+      else disk.copyToBuffer(run.chunk.bytes, run.end, bytes);
+      run.end += length;
+    }
+    this.#write(run!, { list, isContinued: false });
+    return true;
+  }
+
+  /** Returns a log's runs, from the last one that starts at or before the target. They may end with unwritten frames. */
+  runsFrom(log: LogState, { at, measure }: LogTarget): readonly CachedRun[] | null {
+    const runs = this.#runs.get(log);
+    if (runs === undefined) return null;
+    const index = bisect(runs.length, (index) => runs[index]![measure] <= at) - 1;
+    return index < 0 ? null : runs.slice(index);
+  }
+
+  /** Forgets a log's frames. ⛔ W3: call it whenever frames are removed from the end of the log. */
+  drop(log: LogState): void {
+    this.#runs.delete(log);
+  }
+
+  #startRun(log: LogState, { extent, location, staged }: PlacedFrame): CachedRun {
+    const lead = location % DIRECT_BLOCK_BYTES;
+    const { chunk, logs } = this.#bufferFor(lead + frameBytes(staged.bodyBytes) + TERMINATOR_BYTES);
+    const runs = this.#runs.get(log) ?? [], previous = runs.at(-1), start = chunk.used + lead;
+    let knownStart = start;
+    // ⛔ W1: other writes may have extended the log since its previous run.
+    if (previous?.extent === extent && previous.origin + previous.end === location) {
+      const from = Math.max(previous.knownStart, previous.end - lead);
+      knownStart -= previous.end - from;
+      chunk.copy(knownStart, previous.chunk, from, previous.end);
+    }
+    decodeFrameHeader(staged.chunk.view, staged.start, this.#header);
+    const { firstOffset: offset, firstPosition: position } = this.#header;
+    const run = {
+      chunk,
+      knownStart,
+      start,
+      end: start,
+      extent,
+      origin: location - start,
+      position,
+      offset,
+    };
+    if (runs.push(run) === 1) this.#runs.set(log, runs);
+    logs.push(log);
+    return run;
+  }
+
+  /** Lists the write of a complete run. If it `isContinued` in another buffer, the next run writes their shared block. */
+  #write(run: CachedRun, { isContinued, list }: { isContinued: boolean; list: WriteList }): void {
+    const { chunk, end, extent, knownStart, origin } = run;
+    const paddedEnd = alignBlock(end + TERMINATOR_BYTES);
+    chunk.bytes.fill(0, end, paddedEnd);
+    this.#cycleBytes += paddedEnd - chunk.used;
+    chunk.used = paddedEnd;
+    // ⛔ W1: the block after the extent belongs to another log.
+    const writeEnd = isContinued
+      ? end - end % DIRECT_BLOCK_BYTES
+      : Math.min(paddedEnd, extent.range.length - origin);
+    if (writeEnd <= knownStart) return;
+    list.add(extent.file, {
+      fileOffset: extent.start + origin + knownStart,
+      buffer: chunk.bytes,
+      bufferOffset: knownStart,
+      length: writeEnd - knownStart,
+    });
+  }
+
+  #bufferFor(bytes: number): RingBuffer {
+    const { disk, limits: { tailBufferBytes, tailCacheBytes } } = this.#deps, ring = this.#ring;
+    if (ring.length === 0 || ring.at(-1)!.chunk.used + bytes > tailBufferBytes) {
+      const isFull = ring.length > 0 && this.sizeBytes + tailBufferBytes > tailCacheBytes;
+      // ⛔ W2: this cycle's buffers are not written yet. Exceed the limit until the next cycle instead.
+      const chunk = isFull && ring[0]!.cycle !== this.#cycle
+        ? this.#evictOldest()
+        : new Chunk(disk.newBuffer(tailBufferBytes));
+      ring.push({ chunk, logs: [], cycle: this.#cycle });
+    }
+    const buffer = ring.at(-1)!;
+    buffer.cycle = this.#cycle;
+    return buffer;
+  }
+
+  /** Removes the oldest buffer and its runs, and returns its memory. */
+  #evictOldest(): Chunk {
+    const { chunk, logs } = this.#ring.shift()!;
+    for (const log of logs) {
+      const runs = this.#runs.get(log);
+      if (runs?.[0]?.chunk === chunk) runs.shift();
+      if (runs?.length === 0) this.#runs.delete(log);
+    }
+    chunk.used = 0;
+    return chunk;
+  }
+}
