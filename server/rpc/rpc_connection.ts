@@ -491,11 +491,7 @@ class CallTable {
    * indicates that it is in a buffer from {@link memoryFor}.
    */
   resolve(callId: number, body: Uint8Array, isSeparate: boolean): void {
-    const call = this.#take(callId);
-    if (call === undefined) return;
-    // A caller that supplies response memory may reuse the entire underlying buffer, so it must not get a shared one.
-    if (isSeparate) call.resolve(body);
-    else call.resolve(call.memory === undefined ? copyShort(body) : body.slice());
+    this.#take(callId)?.resolve(isSeparate ? body : copyShort(body));
   }
 
   reject(callId: number, error: () => Error): void {
