@@ -7,7 +7,9 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { partitionName } from "../../server/metadata/mod.ts";
+import { KafkaConnection } from "../../server/protocols/kafka/client/mod.ts";
 import { producedBatch } from "../helpers/records/mod.ts";
+import { connectTo } from "./http_client.ts";
 import { MemoryLoad, times } from "./memory_load.ts";
 import { SmallNode } from "./small_node.ts";
 
@@ -52,5 +54,31 @@ Deno.test("Each client receives only its own records while others reuse the buff
       }
     }, SPEEDS[client]);
   }));
+  await small.finish();
+});
+
+Deno.test("An unread response holds no lease for records that the encoder has copied", async () => {
+  const small = await SmallNode.start(1), { clock, node } = small;
+  const topic = "small", batch = producedBatch({ values: ["x".repeat(3000)] });
+  await clock.settle(node.broker.createTopic(topic, { partitions: 150, settings: {} }));
+  const partitions = await clock.settle(times(150, async (partition) => {
+    await node.broker.openAppends().append(partitionName(topic, partition), batch.slice());
+    return { partition, fetchOffset: 0, partitionMaxBytes: 1e6 };
+  }));
+  const { memory } = node.inspect(), lease = memory.buffers.lease.bind(memory.buffers);
+  const leased = new Set<Uint8Array>();
+  memory.buffers.lease = (lengthBytes) => {
+    const { bytes } = lease(lengthBytes);
+    leased.add(bytes);
+    return { bytes, release: () => leased.delete(bytes) };
+  };
+  const connection = await clock.settle(connectTo(small, "n1"));
+  connection.read = () => new Promise(() => {});
+  const request = { maxWaitMs: 0, minBytes: 1, topics: [{ topic, partitions }] };
+  void new KafkaConnection(connection).ask("Fetch", 11, request);
+  await clock.runFor(500);
+  assert.ok(memory.pool("responses").usedBytes >= partitions.length * batch.length);
+  assert.equal(leased.size, 0);
+  connection.close();
   await small.finish();
 });

@@ -547,6 +547,8 @@ export class KafkaSession implements Session {
       if (!isProduce) {
         const isFetch = api === "Fetch";
         buffers.reservation = this.#admission.respond(lengthOf(slices), { isFetch });
+        // The encoder has copied small records. Without this, a stalled client would hold them twice.
+        if (isFetch) buffers.keepOnly(new Set(slices.map(({ buffer }) => buffer)));
       }
       if (isLookup) this.#client.connection.countLookup(lengthOf(slices));
       respond(slices, buffers);
