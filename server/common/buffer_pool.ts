@@ -15,7 +15,7 @@ export const POOLED_BYTES_MAX: number = SIZE_CLASSES.at(-1)!;
 /** Bounds of the limit on idle buffers, in bytes. The lower one serves the reads whose results are copied at once. */
 const IDLE_BYTES = { min: 8 * POOLED_BYTES_MAX, max: 32 * POOLED_BYTES_MAX } as const;
 /** Idle time after which a buffer is dropped at the next release, in milliseconds. */
-const IDLE_MS_MAX = 10_000;
+const IDLE_MS_MAX = 60_000;
 
 /** Exclusive use of a buffer. */
 export interface BufferLease {

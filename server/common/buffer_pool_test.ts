@@ -39,7 +39,7 @@ Deno.test("BufferPool drops the buffers of all sizes that recent reads didn't ne
   const clock = new SimClock(), pool = new BufferPool(clock, () => Infinity);
   const burst = use(pool, { count: 10 }).union(use(pool, { bytes: 5000 }));
   for (let i = 0; i < 3; i++) {
-    await clock.runFor(5000);
+    await clock.runFor(30_000);
     use(pool, { count: 2 });
   }
   const later = use(pool, { count: 10 }).union(use(pool, { bytes: 5000 }));
