@@ -23,7 +23,7 @@ export type DurableResult =
   | "done"
   | { op: "write" | "sync"; errno: number };
 
-/** Owns a dedicated io_uring for the inline commits of `UringDisk`. Runs one write at a time. */
+/** Owns a dedicated io_uring for the inline commits of `NativeDisk`. Runs one write at a time. */
 export class DurableWriter {
   /** Descriptor that becomes readable when a write completes. */
   readonly fd: number;

@@ -1,5 +1,6 @@
 /*
  * Commits and reads through io_uring. One call performs an entire commit or an entire batch of reads.
+ * Where io_uring is forbidden, a *plain* ring does the same with ordinary system calls and Linux AIO (io_submit(2)).
  *
  * A commit is one nonblocking FFI call from Deno: it writes, waits, syncs, waits, and returns one result. No other
  * nonblocking design that we measured was faster for many writes. Inline commits use durable_writer.c instead.
@@ -31,11 +32,14 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <liburing.h>
+#include <linux/aio_abi.h>
 #include <signal.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
+#include <sys/syscall.h>
 #include <sys/uio.h>
 #include <unistd.h>
 #ifdef __SSE2__
@@ -46,7 +50,7 @@
 
 /* Increment this for every change that ffi/shim.ts depends on. */
 #ifndef WALRUS_SHIM_ABI
-#define WALRUS_SHIM_ABI 10
+#define WALRUS_SHIM_ABI 11
 #endif
 /*
  * The kernel transfers slightly less than 2 GiB per call (MAX_RW_COUNT), so we stay below that. Tests build with a tiny
@@ -77,6 +81,12 @@
 #ifndef RESERVE_BLOCKS
 #define RESERVE_BLOCKS fallocate
 #endif
+/* Maximum number of AIO requests in flight. */
+#define AIO_ENTRIES 128u
+/* Tests replace this to record the requests. */
+#ifndef AIO_CALL
+#define AIO_CALL syscall
+#endif
 /* Backoff before a retry when the kernel has no memory for a request. */
 #define AGAIN_PAUSE_US 200
 /* Maximum number of consecutive EAGAINs before a request fails. */
@@ -99,7 +109,9 @@ struct chunk {
 enum { NO_SLOT = -1, NEEDS_SLOT = -2 };
 
 struct ring {
-  struct io_uring uring;
+  struct io_uring uring; /* unused in a plain ring */
+  int is_plain;
+  aio_context_t aio; /* set up on first use; 0 if that failed */
   unsigned entries;
   unsigned *resume; /* chunks to resubmit after a short transfer or EAGAIN; capacity is `entries` */
   struct chunk *chunks;
@@ -117,16 +129,17 @@ static void die(const char *what, int error) {
 EXPORT uint32_t walrus_abi(void) { return WALRUS_SHIM_ABI; }
 
 /* Returns a ring for `entries` requests, or NULL with the errno in *error (EPERM: forbidden, ENOSYS: missing). */
-EXPORT void *walrus_ring_open(uint32_t entries, int32_t *error) {
+EXPORT void *walrus_ring_open(uint32_t entries, uint32_t is_plain, int32_t *error) {
   struct ring *ring = calloc(1, sizeof *ring);
   unsigned *resume = calloc(entries, sizeof *resume);
-  int result = ring && resume ? io_uring_queue_init(entries, &ring->uring, 0) : -ENOMEM;
+  int result = !ring || !resume ? -ENOMEM : is_plain ? 0 : io_uring_queue_init(entries, &ring->uring, 0);
   *error = result < 0 ? -result : 0;
   if (result < 0) {
     free(resume);
     free(ring);
     return NULL;
   }
+  ring->is_plain = is_plain != 0;
   ring->resume = resume;
   ring->entries = entries; /* the kernel may round up, but `resume` has only this capacity */
   ring->free_slots = (1u << SLOTS) - 1;
@@ -134,7 +147,8 @@ EXPORT void *walrus_ring_open(uint32_t entries, int32_t *error) {
 }
 
 EXPORT void walrus_ring_close(struct ring *ring) {
-  io_uring_queue_exit(&ring->uring);
+  if (!ring->is_plain) io_uring_queue_exit(&ring->uring);
+  if (ring->aio != 0) syscall(SYS_io_destroy, ring->aio);
   free(ring->resume);
   free(ring->chunks);
   free(ring->slots);
@@ -227,6 +241,58 @@ static void run_one(struct ring *ring, double *job, struct chunk *chunk, enum ki
   release_slot(ring, chunk);
 }
 
+/*
+ * Runs some of the first `count` direct writes or syncs in parallel, and returns how many. That is 0 if AIO is
+ * unavailable, or if the first chunk needs a bounce buffer.
+ */
+static size_t run_aio(struct ring *ring, double *job, struct chunk *chunks, size_t count, enum kind kind) {
+  struct iocb requests[AIO_ENTRIES], *pointers[AIO_ENTRIES];
+  struct io_event events[AIO_ENTRIES];
+  size_t queued = 0;
+  for (; queued < count && queued < AIO_ENTRIES && chunks[queued].slot == NO_SLOT; queued++) {
+    const struct chunk *chunk = &chunks[queued];
+    requests[queued] = (struct iocb){
+      .aio_data = queued,
+      .aio_lio_opcode = kind == SYNC ? IOCB_CMD_FDSYNC : IOCB_CMD_PWRITE,
+      .aio_fildes = (uint32_t)chunk->fd,
+      .aio_buf = (uintptr_t)chunk->at,
+      .aio_nbytes = step_bytes(chunk),
+      .aio_offset = (int64_t)chunk->offset,
+    };
+    pointers[queued] = &requests[queued];
+  }
+  if (queued < 2 || (ring->aio == 0 && syscall(SYS_io_setup, AIO_ENTRIES, &ring->aio) < 0)) return 0;
+  long submitted = AIO_CALL(SYS_io_submit, ring->aio, queued, pointers);
+  if (submitted <= 0) return 0;
+  /* Wait for all requests even after a failure, because the kernel still uses their buffers. */
+  for (long done = 0; done < submitted;) {
+    long got = AIO_CALL(SYS_io_getevents, ring->aio, submitted - done, submitted - done, events + done, NULL);
+    if (got < 0 && errno != EINTR) die("io_getevents", errno);
+    if (got > 0) done += got;
+  }
+  for (long i = 0; i < submitted; i++) {
+    struct chunk *chunk = &chunks[events[i].data];
+    unsigned again = 0;
+    if (!settle(job, chunk, kind, events[i].res, &again) && !has_failed(job)) run_one(ring, job, chunk, kind);
+  }
+  return (size_t)submitted;
+}
+
+/* Runs the first `count` chunks without io_uring. */
+static void run_plain(struct ring *ring, double *job, size_t count, enum kind kind) {
+  struct chunk *chunks = ring->chunks;
+  /* AIO is synchronous for cached files. Readahead makes the device work on all reads at once. */
+  for (size_t i = 0; kind == READ && i < count; i++) {
+    if (chunks[i].left == 0) continue;
+    posix_fadvise(chunks[i].fd, (off_t)chunks[i].offset, (off_t)chunks[i].left, POSIX_FADV_WILLNEED);
+  }
+  for (size_t next = 0; next < count && !has_failed(job);) {
+    size_t done = kind == READ ? 0 : run_aio(ring, job, chunks + next, count - next, kind);
+    if (done > 0) next += done;
+    else run_one(ring, job, &chunks[next++], kind);
+  }
+}
+
 static void prepare(struct ring *ring, const struct chunk *chunk, enum kind kind) {
   struct io_uring_sqe *sqe = io_uring_get_sqe(&ring->uring);
   void *memory = memory_of(ring, chunk);
@@ -244,6 +310,10 @@ static void run(struct ring *ring, double *job, size_t count, enum kind kind) {
   struct io_uring *uring = &ring->uring;
   if (count == 1) {
     run_one(ring, job, ring->chunks, kind);
+    return;
+  }
+  if (ring->is_plain) {
+    run_plain(ring, job, count, kind);
     return;
   }
   size_t next = 0;
@@ -429,6 +499,9 @@ EXPORT void walrus_copy_uncached(uint8_t *target, uint32_t at, const uint8_t *so
 #endif
   memcpy(to + done, source + done, length - done);
 }
+
+/* Asks for transparent huge pages. A direct write then pins one page, and the device gets one segment. */
+EXPORT void walrus_advise_huge(uint8_t *bytes, uint32_t length) { madvise(bytes, length, MADV_HUGEPAGE); }
 
 /* Makes writes that exceed `ulimit -f` fail with EFBIG instead of killing the process. */
 EXPORT void walrus_survive_size_limit(void) { signal(SIGXFSZ, SIG_IGN); }

@@ -50,6 +50,9 @@ export class Ring {
   }
 }
 
+/** The largest base page size of the supported platforms. `madvise` needs an address at a page boundary. */
+const PAGE_BYTES_MAX = 64 * 1024;
+
 /** Owns the loaded library, and wraps its disk and checksum functions. */
 export class Shim {
   /** Path of the loaded shared object. */
@@ -73,10 +76,13 @@ export class Shim {
     return this.#library.symbols.walrus_crc32c(bytes as Uint8Array<ArrayBuffer>, start, end, seed);
   };
 
-  /** Opens a ring with `entries` submission slots, or returns the reason why the kernel rejected it. */
-  openRing(entries: number): { ok: true; ring: Ring } | { ok: false; reason: string } {
+  /** Opens a ring of `entries` slots, or returns why the kernel rejected it. A plain ring needs no io_uring. */
+  openRing(
+    entries: number,
+    { isPlain = false }: { isPlain?: boolean } = {},
+  ): { ok: true; ring: Ring } | { ok: false; reason: string } {
     const errno = new Int32Array(1);
-    const pointer = this.#library.symbols.walrus_ring_open(entries, errno);
+    const pointer = this.#library.symbols.walrus_ring_open(entries, Number(isPlain), errno);
     if (pointer !== null) return { ok: true, ring: new Ring(this.#library, pointer) };
     return { ok: false, reason: explainRejection(errnoName(errno[0]!)) };
   }
@@ -106,6 +112,13 @@ export class Shim {
     const backing = new ArrayBuffer(lengthBytes + alignmentBytes);
     const skip = (alignmentBytes - this.#addressOf(backing) % alignmentBytes) % alignmentBytes;
     return new Uint8Array(backing, skip, lengthBytes);
+  }
+
+  /** Allocates a zeroed, garbage-collected buffer in huge pages, if the kernel has them. */
+  newHugeBuffer(lengthBytes: number): Uint8Array<ArrayBuffer> {
+    const bytes = this.newAlignedBuffer(lengthBytes, PAGE_BYTES_MAX);
+    this.#library.symbols.walrus_advise_huge(bytes, lengthBytes);
+    return bytes;
   }
 
   /** Like `target.set(source, at)`, but bypasses the CPU caches. The ranges must not overlap. */

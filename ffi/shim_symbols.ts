@@ -4,11 +4,11 @@
  * @module
  */
 
-export const SHIM_ABI = 10;
+export const SHIM_ABI = 11;
 
 export const SYMBOLS = {
   walrus_abi: { parameters: [], result: "u32" },
-  walrus_ring_open: { parameters: ["u32", "buffer"], result: "pointer" },
+  walrus_ring_open: { parameters: ["u32", "u32", "buffer"], result: "pointer" },
   walrus_ring_close: { parameters: ["pointer"], result: "void" },
   walrus_commit: {
     parameters: ["pointer", "buffer", "u32", "u32"],
@@ -26,6 +26,7 @@ export const SYMBOLS = {
   walrus_read: { parameters: ["pointer", "buffer", "u32"], result: "void", nonblocking: true },
   walrus_read_cached: { parameters: ["buffer", "u32"], result: "u32" },
   walrus_copy_uncached: { parameters: ["buffer", "u32", "buffer", "u32"], result: "void" },
+  walrus_advise_huge: { parameters: ["buffer", "u32"], result: "void" },
   walrus_fallocate: { parameters: ["i32", "f64", "f64"], result: "i32", nonblocking: true },
   walrus_survive_size_limit: { parameters: [], result: "void" },
   walrus_crc32c: { parameters: ["buffer", "u32", "u32", "u32"], result: "u32" },

@@ -16,7 +16,7 @@ const IDLE_TURN_MS_MAX = 0.2;
 /** Number of inline commits that do not block after a busy turn or a timed-out wait. */
 const COMMITS_SKIPPED = 16;
 
-/** Tracks the recent waits of one `UringDisk`. */
+/** Tracks the recent waits of one `NativeDisk`. */
 export class AdaptiveWait {
   #commitsToSkip = 0;
   #waits = 0;

@@ -12,7 +12,7 @@ import {
 import { RealClock } from "../../world/real/mod.ts";
 import { SeededRandom, SimClock, SimDrive } from "../../tests/sim/world/mod.ts";
 import { openDisk } from "./mod.ts";
-import type { Watcher } from "./uring_disk.ts";
+import type { Watcher } from "./native_disk.ts";
 
 const encode = (text: string) => new TextEncoder().encode(text);
 

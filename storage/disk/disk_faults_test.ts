@@ -42,12 +42,15 @@ async function whyNoUring(): Promise<string | null> {
 const BACKENDS = [
   { backend: "io_uring", whyNot: await whyNoUring() },
   { backend: "file", whyNot: null },
+  { backend: "no shim", whyNot: null },
 ] as const;
+
+type Backend = (typeof BACKENDS)[number]["backend"];
 
 function testBackends(
   what: string,
   whyNotHere: string | null,
-  check: (backend: "io_uring" | "file") => Promise<void>,
+  check: (backend: Backend) => Promise<void>,
 ): void {
   for (const { backend, whyNot } of BACKENDS) {
     const skipped = whyNotHere ?? whyNot;
@@ -61,11 +64,15 @@ function testBackends(
 
 async function withDisk(
   directory: string,
-  backend: "io_uring" | "file",
+  backend: Backend,
   check: (disk: Disk) => Promise<void>,
 ): Promise<void> {
-  const disk = await openDisk({ directory, disableUring: backend === "file" });
-  assert.equal(disk.backend, backend);
+  const disk = await openDisk({
+    directory,
+    disableUring: backend === "file",
+    ...(backend === "no shim" && { shimPath: "/nowhere" }),
+  });
+  assert.equal(disk.backend, backend === "no shim" ? "file" : backend);
   try {
     await check(disk);
   } finally {
@@ -326,17 +333,25 @@ testBackends(
 );
 
 const whyNoRing = whyNoStrace ?? BACKENDS[0].whyNot;
-for (const error of ["EINTR", "EAGAIN", "EBUSY"]) {
+const REJECTED_CALLS = [
+  ["io_uring", "io_uring_enter", "EINTR"],
+  ["io_uring", "io_uring_enter", "EAGAIN"],
+  ["io_uring", "io_uring_enter", "EBUSY"],
+  ["file", "io_setup", "EPERM"],
+  ["file", "io_submit", "EAGAIN"],
+  ["file", "io_getevents", "EINTR"],
+] as const;
+for (const [backend, call, error] of REJECTED_CALLS) {
   Deno.test({
-    name: `Disk (io_uring) retries after ${error} from io_uring_enter` +
+    name: `Disk (${backend}) completes its commits after ${error} from ${call}` +
       (whyNoRing === null ? "" : ` (skipped: ${whyNoRing})`),
     ignore: whyNoRing !== null,
     fn: () =>
       inTemporaryDirectory(async (directory) => {
-        const strace = ["-e", "trace=io_uring_enter"];
-        strace.push("-e", `inject=io_uring_enter:error=${error}:when=1+2`);
-        const traced = await runTraced(directory, { backend: "io_uring", writes: 3, strace });
-        assert.deepEqual([traced.backend, ...traced.outcomes], ["io_uring", ...ALL_DONE]);
+        const strace = ["-e", `trace=${call}`], when = call === "io_setup" ? "1+" : "1+2";
+        strace.push("-e", `inject=${call}:error=${error}:when=${when}`);
+        const traced = await runTraced(directory, { backend, writes: 3, strace });
+        assert.deepEqual([traced.backend, ...traced.outcomes], [backend, ...ALL_DONE]);
         assert(traced.calls.length > 4, "some calls failed and were made again");
         for (let i = 0; i < 4; i++) {
           const bytes = await Deno.readFile(`${directory}/data/f${i}`);
@@ -600,7 +615,7 @@ const whyNoNewBlocks = whyNoVolume ?? (shim.ok ? null : shim.reason);
 
 /** Calls `check` with a new disk on a {@link FaultyVolume} that has an unwritten 8 MiB file. */
 function onVolume(
-  backend: "io_uring" | "file",
+  backend: Backend,
   check: (disk: Disk, options: { file: DiskFile; volume: FaultyVolume }) => Promise<void>,
 ): Promise<void> {
   return FaultyVolume.with(

@@ -31,6 +31,7 @@ const whyNoUring = await inFolder(async (directory) => {
 });
 
 const ALL_WAYS = ["call", "call, direct", "linked", "linked, direct", "ring, direct"];
+const PLAIN_WAYS = ["call", "call, direct", "ring, direct"];
 
 const CASES = [
   { backend: "io_uring", whyNot: whyNoUring, env: {}, ways: ALL_WAYS },
@@ -49,7 +50,22 @@ const CASES = [
     env: { WALRUS_NO_DIRECT: "1" },
     ways: ["call", "linked"],
   },
-  { backend: "file", whyNot: whyNoShim, env: {}, ways: ["call"] },
+  { backend: "file", whyNot: whyNoShim, env: {}, ways: PLAIN_WAYS },
+  {
+    backend: "file",
+    name: "file in steps",
+    built: inSteps,
+    whyNot: whyNoShim,
+    env: {},
+    ways: PLAIN_WAYS,
+  },
+  {
+    backend: "file",
+    name: "no shim",
+    whyNot: whyNoShim,
+    env: { WALRUS_SHIM: "/missing" },
+    ways: ["call"],
+  },
 ];
 
 for (const { backend, name = backend, built = shim, whyNot, env, ways } of CASES) {

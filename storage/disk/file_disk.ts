@@ -1,5 +1,5 @@
 /**
- * The fallback disk backend, based on positional reads and writes. Used if io_uring is unavailable or disabled.
+ * The fallback disk backend, based on positional reads and writes. Used if the native shim is unavailable.
  *
  * @module
  */

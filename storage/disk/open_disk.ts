@@ -14,7 +14,7 @@ import { removeLeftovers } from "./directory.ts";
 import { DirectoryLock } from "./directory_lock.ts";
 import { diskErrorFrom } from "./disk_errors.ts";
 import { FileDisk } from "./file_disk.ts";
-import { COMMIT_RING_ENTRIES, READ_RING_ENTRIES, UringDisk, type Watcher } from "./uring_disk.ts";
+import { COMMIT_RING_ENTRIES, NativeDisk, READ_RING_ENTRIES, type Watcher } from "./native_disk.ts";
 
 /** Options of {@link openDisk}. */
 export interface OpenDiskOptions {
@@ -52,24 +52,26 @@ export async function openDisk(options: OpenDiskOptions): Promise<RealDisk> {
   try {
     if (!isReadOnly) await removeLeftovers(directory);
     const opened = await openShim(shimPath === undefined ? {} : { path: shimPath });
-    const shim = opened.ok ? opened.shim : null;
+    const diskOptions = { directory, isReadOnly, lock }, disabled = "io_uring is disabled";
+    if (!opened.ok) {
+      return new FileDisk({
+        ...diskOptions,
+        shim: null,
+        reason: disableUring ? disabled : opened.reason,
+      });
+    }
+    const { shim } = opened, { prefersPageCache = false } = options;
+    const native = { ...diskOptions, prefersPageCache, shim, watcher };
     const rings = disableUring
-      ? { ok: false as const, reason: "io_uring is disabled" }
-      : opened.ok
-      ? openRings(opened.shim)
-      : opened;
-    const diskOptions = { directory, isReadOnly, lock };
-    if (!rings.ok) return new FileDisk({ ...diskOptions, shim, reason: rings.reason });
-    const reason = "the native shim is loaded, and the kernel supports io_uring";
-    const { prefersPageCache = false } = options;
-    return new UringDisk({
-      ...diskOptions,
-      prefersPageCache,
-      reason,
-      shim: shim!,
-      watcher,
-      ...rings,
-    });
+      ? { ok: false as const, reason: disabled }
+      : openRings(shim, { isPlain: false });
+    if (rings.ok) {
+      const reason = "the native shim is loaded, and the kernel supports io_uring";
+      return new NativeDisk({ ...native, ...rings, backend: "io_uring", reason });
+    }
+    const plain = openRings(shim, { isPlain: true });
+    if (!plain.ok) throw new Error(plain.reason);
+    return new NativeDisk({ ...native, ...plain, backend: "file", reason: rings.reason });
   } catch (error) {
     lock.release();
     throw diskErrorFrom(error, "open", "");
@@ -129,10 +131,11 @@ async function exists(path: string): Promise<boolean> {
 
 function openRings(
   shim: Shim,
+  options: { isPlain: boolean },
 ): { ok: true; commitRing: Ring; readRing: Ring } | { ok: false; reason: string } {
-  const commit = shim.openRing(COMMIT_RING_ENTRIES);
+  const commit = shim.openRing(COMMIT_RING_ENTRIES, options);
   if (!commit.ok) return commit;
-  const read = shim.openRing(READ_RING_ENTRIES);
+  const read = shim.openRing(READ_RING_ENTRIES, options);
   if (read.ok) return { ok: true, commitRing: commit.ring, readRing: read.ring };
   commit.ring.close();
   return read;

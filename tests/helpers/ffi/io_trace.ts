@@ -16,7 +16,7 @@ const END = 3;
 /** The ring id that denotes a plain system call. */
 const CALL = -1;
 
-/** How a request was submitted: by system call, by io_uring, or as the linked write and sync of an inline commit. */
+/** How a request was submitted: by system call, by io_uring or AIO, or as the linked pair of an inline commit. */
 export type Submission = "call" | "ring" | "linked";
 
 /** A write that was submitted to the kernel. */

@@ -8,7 +8,7 @@
  * | doubles | field                                                                                       |
  * | ------- | ------------------------------------------------------------------------------------------- |
  * | 0       | 1: a write starts, 2: a sync starts, 3: a request completes                                 |
- * | 1       | the ring's descriptor, or -1 for a system call                                              |
+ * | 1       | the ring's descriptor, -1 for a system call, or -2 for AIO                                  |
  * | 2       | the request's user data, or the thread id. Unique among a ring's requests in flight         |
  * | 3       | the file's inode, or -1 if the descriptor is invalid                                        |
  * | 4       | the file offset                                                                             |
@@ -22,6 +22,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <liburing.h>
+#include <linux/aio_abi.h>
 #include <stdarg.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -34,7 +35,7 @@
 #define SHARED __attribute__((weak, visibility("default")))
 
 enum record_event { RECORD_WRITE = 1, RECORD_SYNC, RECORD_END };
-enum { RECORD_CALL = -1 };
+enum { RECORD_CALL = -1, RECORD_AIO = -2 };
 
 SHARED void walrus_record(enum record_event what, int ring, uint64_t request, int fd, uint64_t offset, int64_t length,
                           int is_linked, const void *bytes) {
@@ -81,6 +82,28 @@ static inline void recorded_seen(struct io_uring *ring, struct io_uring_cqe *don
 #define io_uring_submit(ring) io_uring_submit(recorded(ring))
 #define io_uring_submit_and_wait(ring, count) io_uring_submit_and_wait(recorded(ring), count)
 #define io_uring_cqe_seen recorded_seen
+
+/* Records the requests that the kernel accepts, and their results. Only the commit ring uses AIO. */
+static inline long recorded_SYS_io_submit(aio_context_t context, size_t count, struct iocb **requests) {
+  long submitted = syscall(SYS_io_submit, context, count, requests);
+  for (long i = 0; i < submitted; i++) {
+    const struct iocb *request = requests[i];
+    if (request->aio_lio_opcode != IOCB_CMD_PWRITE && request->aio_lio_opcode != IOCB_CMD_FDSYNC) abort();
+    walrus_record(request->aio_lio_opcode == IOCB_CMD_PWRITE ? RECORD_WRITE : RECORD_SYNC, RECORD_AIO,
+                  request->aio_data, (int)request->aio_fildes, (uint64_t)request->aio_offset,
+                  (int64_t)request->aio_nbytes, 0, (const void *)(uintptr_t)request->aio_buf);
+  }
+  return submitted;
+}
+
+static inline long recorded_SYS_io_getevents(aio_context_t context, long min, long max, struct io_event *events,
+                                             void *timeout) {
+  long got = syscall(SYS_io_getevents, context, min, max, events, timeout);
+  for (long i = 0; i < got; i++) walrus_record(RECORD_END, RECORD_AIO, events[i].data, -1, 0, events[i].res, 0, NULL);
+  return got;
+}
+
+#define AIO_CALL(name, ...) recorded_##name(__VA_ARGS__)
 
 /* Intercepts the system calls of the shim and of the runtime. */
 

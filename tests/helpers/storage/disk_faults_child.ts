@@ -9,7 +9,11 @@ import { DIRECT_BLOCK_BYTES, DiskError } from "../../../world/mod.ts";
 import { openDisk } from "../../../storage/disk/mod.ts";
 
 const [directory, backend, writesPerCommit, start = "0"] = Deno.args;
-const disk = await openDisk({ directory: directory!, disableUring: backend === "file" });
+const disk = await openDisk({
+  directory: directory!,
+  disableUring: backend === "file",
+  ...(backend === "no shim" && { shimPath: "/nowhere" }),
+});
 async function commitAll(): Promise<string[]> {
   const outcomes: string[] = [];
   for (let i = 0; i < 4; i++) {

@@ -20,7 +20,7 @@ import {
 import { print } from "../../../world/real/mod.ts";
 import { testEffort } from "../../helpers/world/mod.ts";
 import { openDisk } from "../../../storage/disk/mod.ts";
-import { COMMIT_RING_ENTRIES } from "../../../storage/disk/uring_disk.ts";
+import { COMMIT_RING_ENTRIES } from "../../../storage/disk/native_disk.ts";
 
 const [folder, backend, recordPath] = Deno.args as [string, string, string];
 /** Number of random commits, in addition to those near the limits. */

@@ -1,8 +1,8 @@
 /**
- * The io_uring disk backend. There are two kinds of commits:
+ * The disk backend of the native shim, with or without io_uring. There are two kinds of commits:
  *
  * - **Inline**: one write to one file, and its sync. This is the common case unless many logs are busy. The main thread
- *   submits both requests itself, which takes two thirds of the CPU time of waking another thread.
+ *   submits both requests itself, which takes two thirds of the CPU time of waking another thread. It needs io_uring.
  * - **Threaded**: all other commits, and inline commits that the kernel rejects. One shim call on a runtime thread
  *   performs all writes and syncs.
  *
@@ -63,6 +63,8 @@ const CACHED_WRITE_BYTES_MAX = 256 * 1024;
 const INLINE_COMMIT_BYTES_MAX = 512 * 1024;
 /** Minimum size of an uncached copy. Smaller copies are not worth a shim call. */
 const UNCACHED_COPY_BYTES_MIN = 4 * 1024;
+/** Minimum size of a buffer in huge pages. It excludes staging buffers, of which an idle store touches little. */
+const HUGE_BUFFER_BYTES_MIN = 6 * 1024 * 1024;
 /** Maximum time that the main thread blocks on an inline commit, in microseconds. */
 const INLINE_COMMIT_WAIT_US_MAX = 200;
 
@@ -92,9 +94,9 @@ interface WaitingReads {
   needsOwnBatch: boolean;
 }
 
-/** A {@link Disk} based on io_uring. Owns the rings. Created by `openDisk`. */
-export class UringDisk extends DirectoryDisk implements Disk {
-  override readonly backend = "io_uring";
+/** A {@link Disk} based on the shim. Owns the rings. Created by `openDisk`. */
+export class NativeDisk extends DirectoryDisk implements Disk {
+  override readonly backend: "io_uring" | "file";
   readonly #shim: Shim;
   readonly #commitRing: Ring;
   readonly #commitJob: Job;
@@ -104,7 +106,7 @@ export class UringDisk extends DirectoryDisk implements Disk {
   /** The ring for writes outside commits. Opened on first use. */
   #writer: Worker | null = null;
   #readerCount = 0;
-  /** `null` if the kernel is too old. */
+  /** `null` without io_uring, or if the kernel is too old. */
   readonly #inlineCommits: InlineCommits | null;
   /** Whether direct writes are enabled. False after one was rejected, or if the file system lacks `fallocate`. */
   #useDirect = true;
@@ -117,6 +119,7 @@ export class UringDisk extends DirectoryDisk implements Disk {
   constructor(
     options: DirectoryDiskOptions & {
       shim: Shim;
+      backend: "io_uring" | "file";
       commitRing: Ring;
       readRing: Ring;
       watcher: Watcher | null;
@@ -124,6 +127,7 @@ export class UringDisk extends DirectoryDisk implements Disk {
     },
   ) {
     super(options);
+    this.backend = options.backend;
     this.#shim = options.shim;
     this.#commitRing = options.commitRing;
     this.#commitJob = options.shim.newJob(COMMIT_RING_ENTRIES);
@@ -134,11 +138,12 @@ export class UringDisk extends DirectoryDisk implements Disk {
       nowMs: () => performance.now(),
       soon: (task: () => void) => void setImmediate(task),
     };
-    const writer = options.isReadOnly ? null : options.shim.openWriter();
+    const writer = options.isReadOnly || this.backend === "file" ? null : options.shim.openWriter();
     this.#inlineCommits = writer && new InlineCommits({ writer, watcher: options.watcher, clock });
   }
 
   newBuffer(lengthBytes: number): Uint8Array {
+    if (lengthBytes >= HUGE_BUFFER_BYTES_MIN) return this.#shim.newHugeBuffer(lengthBytes);
     return this.#shim.newAlignedBuffer(lengthBytes, DIRECT_BLOCK_BYTES);
   }
 
@@ -305,7 +310,7 @@ export class UringDisk extends DirectoryDisk implements Disk {
   }
 
   #openWriter(): Worker | null {
-    const opened = this.#shim.openRing(WRITE_RING_ENTRIES);
+    const opened = this.#shim.openRing(WRITE_RING_ENTRIES, { isPlain: this.backend === "file" });
     return opened.ok ? { ring: opened.ring, job: this.#shim.newJob(WRITE_RING_ENTRIES) } : null;
   }
 
@@ -319,7 +324,7 @@ export class UringDisk extends DirectoryDisk implements Disk {
     if (this.#waitingReads.length === 0) return;
     if (this.#idleReaders.length === 0 && this.#readerCount < READ_RINGS_MAX) {
       // If another ring cannot be opened (no memory or descriptors), continue with the existing ones.
-      const opened = this.#shim.openRing(READ_RING_ENTRIES);
+      const opened = this.#shim.openRing(READ_RING_ENTRIES, { isPlain: this.backend === "file" });
       if (opened.ok) this.#addReader(opened.ring);
     }
     const reader = this.#idleReaders.pop();
@@ -366,7 +371,7 @@ export class UringDisk extends DirectoryDisk implements Disk {
 /** The outcome of an inline commit. `repeat` means that it must be retried as a threaded commit. */
 export type InlineOutcome = "done" | "repeat" | { op: "write" | "sync"; errno: number };
 
-/** Runs the inline commits of one `UringDisk`, one at a time. Owns the `DurableWriter`. */
+/** Runs the inline commits of one `NativeDisk`, one at a time. Owns the `DurableWriter`. */
 export class InlineCommits {
   readonly #writer: Pick<DurableWriter, "fd" | "start" | "result" | "finished" | "close">;
   /** Set only if there is no watcher. An inline commit is then faster only if the main thread can block on it. */

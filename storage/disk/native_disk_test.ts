@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import type { DurableResult } from "../../ffi/mod.ts";
 import type { DiskWrite } from "../../world/mod.ts";
 import { OpenFile } from "./open_file.ts";
-import { InlineCommits, type InlineOutcome } from "./uring_disk.ts";
+import { InlineCommits, type InlineOutcome } from "./native_disk.ts";
 
 const BYTES = 4096;
 
