@@ -9,8 +9,11 @@ import type { Claimant, MemoryPool, Reservation } from "../common/mod.ts";
 
 /** Fraction of the share that reservations leave free, because session buffers grow without one. */
 const HEADROOM_FRACTION = 1 / 4;
-/** Maximum size of the buffer that one connection retains. It fits a Kafka producer's default request size. */
-const RETAINED_BYTES_MAX = 1024 * 1024;
+/**
+ * Limit on the buffer that one connection retains: a fraction of the budget, within bounds. A full request of a default
+ * Kafka producer is slightly larger than 1 MiB.
+ */
+const RETAINED = { fraction: 1 / 16, bytesMin: 512 * 1024, bytesMax: 2 * 1024 * 1024 } as const;
 
 /** Reserves memory in the `connections` pool that the session buffers don't need. Returns `null` if there is none. */
 export function tryReserveSpare(
@@ -26,10 +29,14 @@ export function tryReserveSpare(
 
 /** A non-blocking byte budget. */
 export class BufferBudget {
+  /** Maximum size of one buffer. */
+  readonly bufferBytesMax: number;
   #leftBytes: number;
 
   constructor(totalBytes: number) {
     this.#leftBytes = totalBytes;
+    const { bytesMax, bytesMin, fraction } = RETAINED;
+    this.bufferBytesMax = Math.min(bytesMax, Math.max(bytesMin, fraction * totalBytes));
   }
 
   take(bytes: number): boolean {
@@ -55,7 +62,7 @@ export class RetainedBuffer {
   /** Reserves budget for an empty buffer of this size. Returns false if the buffer must be dropped. */
   mayRetain(bytes: number): boolean {
     if (bytes <= this.#bytes) return true;
-    if (bytes <= RETAINED_BYTES_MAX && this.#budget.take(bytes - this.#bytes)) {
+    if (bytes <= this.#budget.bufferBytesMax && this.#budget.take(bytes - this.#bytes)) {
       this.#bytes = bytes;
       return true;
     }
