@@ -119,7 +119,7 @@ export const DEFAULT_LIMITS: StorageLimits = {
   bypassCycleBytesMin: 128 * KIB,
   bypassSampleCommits: 32,
   tailCacheBytes: 48 * MIB,
-  tailBufferBytes: 2 * MIB,
+  tailBufferBytes: MIB,
   singleLogBytesMin: 64 * KIB,
   cachedWritesAfterRead: 256,
   busyLogBytesMin: 128 * KIB,
@@ -173,6 +173,7 @@ export function resolveLimits(overrides: Partial<StorageLimits> = {}): StorageLi
   assert(limits.frameBytesTarget <= limits.chunkBytes, "a frame must fit in a staging buffer");
   assert(limits.recoveryProbeBytes >= FRAME_HEADER_BYTES, "a probe must cover a frame header");
   assert(limits.tailBufferBytes % EXTENT_ALIGN_BYTES === 0, "the tail buffer size must be aligned");
+  assert(limits.tailBufferBytes <= limits.tailCacheBytes, "the tail cache must hold a buffer");
   return limits;
 }
 

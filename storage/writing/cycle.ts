@@ -235,7 +235,6 @@ export class CycleLayout {
   /** Whether this cycle is a single-log write, which goes directly to the log's extents. */
   #isSingleLog = false;
   readonly #bypass: JournalBypass;
-  /** Number of logs in this cycle that have enough data to bypass the journal. */
   #busyCount = 0;
   /** Number of catalog records in the cycle before the layout added its own. */
   #originalRecordCount = 0;
@@ -248,6 +247,10 @@ export class CycleLayout {
     this.#bypass = new JournalBypass(store.limits.bypassSampleCommits);
   }
 
+  /** Number of logs in this cycle that have enough data to bypass the journal. */
+  get busyCount(): number {
+    return this.#busyCount;
+  }
   /** Number of logs in this cycle that may bypass the journal. */
   get bypassingCount(): number {
     return this.#bypass.isActive ? this.#busyCount : 0;

@@ -381,8 +381,12 @@ export class GroupCommit {
   /** Whether the next cycle is large enough to keep the disk busy. */
   get #isNextCycleFull(): boolean {
     const { pendingBytes, isAnySynced, dirty } = this.#filling;
-    const { cycleBytesMin, syncedCycleBytesMin, cycleLogsMin } = this.#store.limits;
+    const { bypassLogBytesMin, cycleBytesMin, syncedCycleBytesMin, cycleLogsMin } =
+      this.#store.limits;
     if (dirty.length >= cycleLogsMin) return true;
+    // The responses for busy logs take long to send, so the disk should work meanwhile.
+    const { busyCount } = this.#layout;
+    if (busyCount > 1 && pendingBytes >= 2 * busyCount * bypassLogBytesMin) return true;
     return pendingBytes >= (isAnySynced ? syncedCycleBytesMin : cycleBytesMin);
   }
 

@@ -13,7 +13,7 @@
  * @module
  */
 
-import { bisect, type Clock, DIRECT_BLOCK_BYTES, type Disk } from "../../world/mod.ts";
+import { assert, bisect, type Clock, DIRECT_BLOCK_BYTES, type Disk } from "../../world/mod.ts";
 import {
   decodeFrameHeader,
   type Extent,
@@ -28,9 +28,9 @@ import { alignBlock, Chunk, type StagedFrame } from "./staging.ts";
 import type { WriteList } from "./write_list.ts";
 
 /** Upper bound of the padding around a run, in bytes. */
-const PADDING_BYTES_MAX = 2 * DIRECT_BLOCK_BYTES;
+const PADDING_BYTES_MAX = 2 * DIRECT_BLOCK_BYTES + TERMINATOR_BYTES;
 /** Time without additions after which the next cycle frees the buffers, in milliseconds. */
-const IDLE_MS_MAX = 10_000;
+const IDLE_MS_MAX = 60_000;
 
 /** A sealed frame, and its location in an extent. */
 export interface PlacedFrame {
@@ -59,8 +59,6 @@ interface RingBuffer {
   readonly chunk: Chunk;
   /** The logs with runs in this buffer. */
   readonly logs: LogState[];
-  /** Number of the last cycle that added to it. */
-  cycle: number;
 }
 
 /** Dependencies of a {@link TailCache}. */
@@ -73,33 +71,30 @@ interface TailCacheDeps {
 /** Owns the cached tails of one store. The cycle layout adds frames, and the reader finds them. */
 export class TailCache {
   readonly #deps: TailCacheDeps;
-  /** The buffers, oldest first. */
-  readonly #ring: RingBuffer[] = [];
+  /** The buffers, oldest first. Empty while no log is busy. */
+  #ring: RingBuffer[] = [];
   /** The runs of each log, oldest first. The log may have other frames between two of them. */
   readonly #runs = new Map<LogState, CachedRun[]>();
   readonly #header = new FrameHeader();
-  #cycle = 0;
+  /** Number of buffers that the current cycle has started. */
+  #cycleBuffers = 0;
   #usedMs = 0;
-  /** Upper bound of the bytes that the current cycle has added. */
+  /** Number of bytes that the current cycle has added. */
   #cycleBytes = 0;
 
   constructor(deps: TailCacheDeps) {
     this.#deps = deps;
   }
 
-  get sizeBytes(): number {
-    return this.#ring.length * this.#deps.limits.tailBufferBytes;
-  }
-
   /** Must be called at the start of a cycle, when no write is in flight. */
   begin(): void {
     if (this.#ring.length === 0) return;
-    const { clock, limits } = this.#deps;
-    if (this.#cycleBytes > 0) this.#usedMs = clock.nowMs();
-    this.#cycle++;
-    this.#cycleBytes = 0;
-    const bytesMax = clock.nowMs() - this.#usedMs < IDLE_MS_MAX ? limits.tailCacheBytes : 0;
-    while (this.sizeBytes > bytesMax) this.#evictOldest();
+    const nowMs = this.#deps.clock.nowMs();
+    if (this.#cycleBytes > 0) this.#usedMs = nowMs;
+    this.#cycleBuffers = this.#cycleBytes = 0;
+    if (nowMs - this.#usedMs < IDLE_MS_MAX) return;
+    this.#ring = [];
+    this.#runs.clear();
   }
 
   /** Whether this cycle can add `bytes` more. It may fill half of the cache, so that readers find the previous cycle. */
@@ -107,14 +102,15 @@ export class TailCache {
     return this.#cycleBytes + bytes <= this.#deps.limits.tailCacheBytes / 2;
   }
 
-  /** Copies a log's new frames, and adds their writes to the list. Returns false if a frame exceeds a buffer. */
+  /** Copies a log's new frames, and adds their writes to the list. Returns false if they don't fit. */
   maybeAdd(
     log: LogState,
     { frames, list }: { frames: readonly PlacedFrame[]; list: WriteList },
   ): boolean {
     const { disk, limits: { tailBufferBytes } } = this.#deps;
-    const bytesMax = tailBufferBytes - PADDING_BYTES_MAX;
-    if (frames.some(({ staged }) => frameBytes(staged.bodyBytes) > bytesMax)) return false;
+    if (this.#ring.length === 0) this.#allocate();
+    // ⛔ W2: the ring must not wrap onto the frames of this cycle, which are not written yet.
+    if (this.#cycleBuffers + this.#buffersFor(frames) >= this.#ring.length) return false;
     let run: CachedRun | null = null;
     for (const frame of frames) {
       const { bodyBytes, chunk, start } = frame.staged, length = frameBytes(bodyBytes);
@@ -193,30 +189,45 @@ export class TailCache {
     });
   }
 
-  #bufferFor(bytes: number): RingBuffer {
-    const { disk, limits: { tailBufferBytes, tailCacheBytes } } = this.#deps, ring = this.#ring;
-    if (ring.length === 0 || ring.at(-1)!.chunk.used + bytes > tailBufferBytes) {
-      const isFull = ring.length > 0 && this.sizeBytes + tailBufferBytes > tailCacheBytes;
-      // ⛔ W2: this cycle's buffers are not written yet. Exceed the limit until the next cycle instead.
-      const chunk = isFull && ring[0]!.cycle !== this.#cycle
-        ? this.#evictOldest()
-        : new Chunk(disk.newBuffer(tailBufferBytes));
-      ring.push({ chunk, logs: [], cycle: this.#cycle });
-    }
-    const buffer = ring.at(-1)!;
-    buffer.cycle = this.#cycle;
-    return buffer;
+  /** Allocates the ring in one piece, so that the disk can place it in huge pages. */
+  #allocate(): void {
+    const { clock, disk, limits: { tailBufferBytes: bytes, tailCacheBytes } } = this.#deps;
+    const length = Math.floor(tailCacheBytes / bytes), memory = disk.newBuffer(length * bytes);
+    this.#ring = Array.from({ length }, (_, index) => (
+      { chunk: new Chunk(memory.subarray(index * bytes, (index + 1) * bytes)), logs: [] }
+    ));
+    this.#usedMs = clock.nowMs();
   }
 
-  /** Removes the oldest buffer and its runs, and returns its memory. */
-  #evictOldest(): Chunk {
-    const { chunk, logs } = this.#ring.shift()!;
-    for (const log of logs) {
+  /** Returns an upper bound of the number of buffers that the frames would start. */
+  #buffersFor(frames: readonly PlacedFrame[]): number {
+    const { tailBufferBytes } = this.#deps.limits;
+    let count = 0, { used } = this.#ring.at(-1)!.chunk, previous: Extent | null = null;
+    for (const { extent, staged } of frames) {
+      const length = frameBytes(staged.bodyBytes), paddedLength = length + PADDING_BYTES_MAX;
+      if (paddedLength > tailBufferBytes) return Infinity;
+      used += extent === previous ? length : paddedLength;
+      previous = extent;
+      if (used <= tailBufferBytes) continue;
+      used = paddedLength;
+      count++;
+    }
+    return count;
+  }
+
+  /** Returns the newest buffer if it has space for `bytes`. Otherwise evicts the runs of the oldest one. */
+  #bufferFor(bytes: number): RingBuffer {
+    const newest = this.#ring.at(-1)!;
+    if (newest.chunk.used + bytes <= newest.chunk.bytes.length) return newest;
+    assert(++this.#cycleBuffers < this.#ring.length, "a cycle reuses none of its own buffers");
+    const oldest = this.#ring.shift()!;
+    for (const log of oldest.logs.splice(0)) {
       const runs = this.#runs.get(log);
-      if (runs?.[0]?.chunk === chunk) runs.shift();
+      if (runs?.[0]?.chunk === oldest.chunk) runs.shift();
       if (runs?.length === 0) this.#runs.delete(log);
     }
-    chunk.used = 0;
-    return chunk;
+    oldest.chunk.used = 0;
+    this.#ring.push(oldest);
+    return oldest;
   }
 }

@@ -161,7 +161,9 @@ Deno.test("A busy log that fills its extent exactly leaves the next extent intac
 
 Deno.test("A commit doesn't reuse its own buffers of a full tail cache", () =>
   run(async (scene) => {
-    for (let round = 0; round < 10; round++) await scene.commit(8500, 3);
+    for (let round = 0; round < 10; round++) {
+      await scene.commit(8500, 3).catch((error) => assert.fail(`${error}`));
+    }
   }, { tailCacheBytes: LIMITS.tailBufferBytes }));
 
 /** Appends records that reach the extents through the journal. */

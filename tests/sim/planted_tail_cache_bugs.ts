@@ -28,8 +28,8 @@ export const PLANTED_TAIL_CACHE_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   unwrittenBufferReused: tested("W2: a buffer is reused only after its commit", "its own buffers", {
     file: CACHE,
-    from: " && ring[0]!.cycle !== this.#cycle",
-    to: "",
+    from: ">= this.#ring.length) return false",
+    to: "=== Infinity) return false",
   }),
   truncatedTailCached: tested("W3: truncated frames leave the cache", "no truncated", {
     file: STORE,

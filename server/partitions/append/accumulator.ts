@@ -17,6 +17,8 @@ import { RejectedBatches } from "./rejected_batches.ts";
 
 /** Maximum size of an append that is merged into another. Above it, the copy costs more than it saves. */
 const MERGED_BYTES_MAX = 16 * 1024;
+/** Size above which an append may be sent early. A full batch of Java's producer is just below 16 KiB. */
+const EARLY_BYTES = 8 * 1024;
 /** Target size of an append. A batch that would exceed it starts a new append. */
 export const APPEND_TARGET_BYTES: number = 512 * 1024;
 /** An append is never split across segments, so its size limits how far a segment can exceed `segment.bytes`. */
@@ -37,7 +39,7 @@ export class Accumulator {
    * @param earlyBytes Appends above this size may be sent before their predecessor completes (see
    * `partition_queue.ts`). Smaller appends benefit more from merging.
    */
-  constructor(routes: Routes, earlyBytes: number = MERGED_BYTES_MAX) {
+  constructor(routes: Routes, earlyBytes: number = EARLY_BYTES) {
     const buffers = new AppendBuffers(routes.memory);
     this.#context = {
       routes,

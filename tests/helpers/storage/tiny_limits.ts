@@ -58,6 +58,6 @@ export function bypassLimits(random: Random): Partial<StorageLimits> {
   if (random.below(2) === 0) return {};
   return {
     bypassLogBytesMin: 1 + random.below(200),
-    tailCacheBytes: (1 + random.below(8)) * 12 * KIB,
+    tailCacheBytes: (2 + random.below(8)) * 12 * KIB,
   };
 }
