@@ -11,7 +11,7 @@ export const VERSION: string = config.version;
 
 /** Build information. An executable's entry point provides it; there is none when running from source. */
 export interface BuildInfo {
-  form: "source" | "deno compile" | "launcher";
+  form: "source" | "deno compile" | "launcher" | "image";
   /** Abbreviated commit hash, with `+changes` if the working tree was modified. */
   commit: string;
 }
@@ -20,6 +20,7 @@ const FORMS: Readonly<Record<BuildInfo["form"], string>> = {
   source: "run from source",
   "deno compile": "single executable, built with deno compile",
   launcher: "single executable, with a self-extracting launcher",
+  image: "container image",
 };
 /** A small ring is enough to test whether the kernel allows io_uring. */
 const PROBE_RING_ENTRIES = 4;

@@ -14,6 +14,14 @@ export type BuildResult =
   | { ok: true; path: string; built: boolean }
   | { ok: false; reason: string };
 
+/** A C compiler, and the flags that select its headers and libraries. */
+export interface Compiler {
+  command: string;
+  flags: readonly string[];
+  /** The architecture of its output. */
+  arch: "x86_64" | "aarch64";
+}
+
 const CC_FLAGS = [
   "-std=gnu11",
   "-O2",
@@ -44,11 +52,18 @@ const encoder = new TextEncoder();
  * @param options.defines Preprocessor definitions for tests, such as `MAX_TRANSFER_BYTES=1000u`.
  * @param options.isRecording Include `tests/helpers/ffi/recorder.h` before each source.
  * @param options.force Rebuild even if the file exists.
+ * @param options.compiler Default: the host's `cc`.
  */
 export async function buildShim(
-  options: { defines?: string[]; isRecording?: boolean; force?: boolean } = {},
+  options: { defines?: string[]; isRecording?: boolean; force?: boolean; compiler?: Compiler } = {},
 ): Promise<BuildResult> {
-  const flags = [...CC_FLAGS, ...(options.defines ?? []).map((define) => `-D${define}`)];
+  const { arch = Deno.build.arch, command = "cc", flags: targetFlags = [] } = options.compiler ??
+    {};
+  const flags = [
+    ...CC_FLAGS,
+    ...targetFlags,
+    ...(options.defines ?? []).map((define) => `-D${define}`),
+  ];
   const here = new URL(".", import.meta.url);
   if (here.protocol !== "file:") return { ok: false, reason: "the shim's source is not on disk" };
   const paths = SOURCES.map((name) => fileURLToPath(new URL(name, here)));
@@ -63,7 +78,7 @@ export async function buildShim(
     return { ok: false, reason: "the shim's source files were not found" };
   }
   const directory = fileURLToPath(new URL("build", here));
-  const path = `${directory}/walrus_shim_${Deno.build.arch}_${await hashOf(hashInputs)}.so`;
+  const path = `${directory}/walrus_shim_${arch}_${await hashOf(hashInputs)}.so`;
   if (!options.force && existsSync(path)) return { ok: true, path, built: false };
 
   let temporary: string;
@@ -76,9 +91,9 @@ export async function buildShim(
   try {
     // Preprocess the first source, the only one checked for liburing, so that a missing library fails before any
     // compilation. This matters because tests open many disks.
-    let output = await runCompiler([...flags, "-E", "-o", "/dev/null", paths[0]!]);
+    let output = await runCompiler(command, [...flags, "-E", "-o", "/dev/null", paths[0]!]);
     if (output.success) {
-      output = await runCompiler([...flags, "-o", temporary, ...paths, ...LIBRARIES]);
+      output = await runCompiler(command, [...flags, "-o", temporary, ...paths, ...LIBRARIES]);
     }
     if (!output.success) {
       return { ok: false, reason: explain(new TextDecoder().decode(output.stderr)) };
@@ -95,8 +110,9 @@ export async function buildShim(
   }
 }
 
-function runCompiler(args: string[]): Promise<Deno.CommandOutput> {
-  return new Deno.Command("cc", { args, stdin: "null", stdout: "null", stderr: "piped" }).output();
+function runCompiler(command: string, args: string[]): Promise<Deno.CommandOutput> {
+  return new Deno.Command(command, { args, stdin: "null", stdout: "null", stderr: "piped" })
+    .output();
 }
 
 /**

@@ -6,22 +6,35 @@
 
 import { VERSION } from "../cli/version.ts";
 import type { ProgramFile } from "./program_bundle.ts";
+import type { Arch } from "./target.ts";
 import { DENO_PINNED, DIST, firstLine, run } from "./tools.ts";
 
 const COMPILE_TIMEOUT_MS = 300_000;
 const PROBE_TIMEOUT_MS = 4_000;
 const START_TIMEOUT_MS = 30_000;
 
-/** Download URL of the runtime that `deno compile` embeds. */
-const RUNTIME_URL = `https://dl.deno.land/release/v${DENO_PINNED}/denort-${Deno.build.target}.zip`;
+/** Download directory of the runtimes that `deno compile` embeds. */
+const RUNTIMES_URL = `https://dl.deno.land/release/v${DENO_PINNED}`;
+
+function tripleOf(arch: Arch): string {
+  return `${arch}-unknown-linux-gnu`;
+}
 
 /** Checks whether the runtime for `deno compile` is cached or downloadable. Returns the reason if it isn't. */
-export async function findRuntime(): Promise<{ ok: true } | { ok: false; reason: string }> {
-  if (Deno.env.get("DENORT_BIN")) return { ok: true };
-  if (await isCached()) return { ok: true };
+export async function findRuntime(
+  arch: Arch,
+): Promise<{ ok: true } | { ok: false; reason: string }> {
+  if (Deno.env.get("DENORT_BIN")) {
+    // `deno compile` would embed this file for any target.
+    return arch === Deno.build.arch
+      ? { ok: true }
+      : { ok: false, reason: `DENORT_BIN is not for ${arch}` };
+  }
+  const file = `denort-${tripleOf(arch)}.zip`;
+  if (await isCached(file)) return { ok: true };
   try {
     // Probe first, because `deno compile` would retry for 20 seconds.
-    const response = await fetch(RUNTIME_URL, {
+    const response = await fetch(`${RUNTIMES_URL}/${file}`, {
       method: "HEAD",
       signal: AbortSignal.timeout(PROBE_TIMEOUT_MS),
     });
@@ -32,7 +45,7 @@ export async function findRuntime(): Promise<{ ok: true } | { ok: false; reason:
   }
 }
 
-async function isCached(): Promise<boolean> {
+async function isCached(file: string): Promise<boolean> {
   const info = await run(Deno.execPath(), {
     args: ["info", "--json"],
     timeoutMs: START_TIMEOUT_MS,
@@ -41,7 +54,7 @@ async function isCached(): Promise<boolean> {
     const { denoDir } = JSON.parse(info.stdout) as { denoDir: string };
     const folder = `${denoDir}/dl/release/v${DENO_PINNED}`;
     for await (const entry of Deno.readDir(folder)) {
-      if (entry.name.startsWith("denort-")) return true;
+      if (entry.name === file) return true;
     }
   } catch {
     // The directory doesn't exist, so nothing is cached.
@@ -49,9 +62,15 @@ async function isCached(): Promise<boolean> {
   return false;
 }
 
+async function runsWalrus(executable: string): Promise<boolean> {
+  const started = await run(executable, { args: ["version"], timeoutMs: START_TIMEOUT_MS });
+  return started.success && started.stdout.startsWith(`walrus ${VERSION}\n`);
+}
+
 /** Writes the executable to `output`. Returns the reason on failure. */
 export async function buildCompiledForm(
-  { program, shim, shimBeside }: {
+  { arch, program, shim, shimBeside }: {
+    arch: Arch;
     program: readonly ProgramFile[];
     shim: string;
     shimBeside: string;
@@ -63,6 +82,8 @@ export async function buildCompiledForm(
   await Deno.mkdir(folder, { recursive: true });
   await Deno.copyFile(shim, `${folder}/${shimBeside}`);
   for (const { name, text } of program) await Deno.writeTextFile(`${folder}/${name}`, text);
+  // The executable stores modification times.
+  for await (const { name } of Deno.readDir(folder)) await Deno.utime(`${folder}/${name}`, 0, 0);
   const temporary = `${output}.tmp`;
   try {
     const compiled = await run(Deno.execPath(), {
@@ -74,6 +95,8 @@ export async function buildCompiledForm(
         "--no-config",
         "--no-lock",
         "--no-remote",
+        "--target",
+        tripleOf(arch),
         "--include",
         `${folder}/${shimBeside}`,
         "-o",
@@ -84,8 +107,7 @@ export async function buildCompiledForm(
     });
     if (!compiled.success) return { ok: false, reason: firstLine(compiled.stderr) };
     // Smoke test: with an invalid runtime, such as plain `deno`, the output would not run Walrus.
-    const started = await run(temporary, { args: ["version"], timeoutMs: START_TIMEOUT_MS });
-    if (!started.success || !started.stdout.startsWith(`walrus ${VERSION}\n`)) {
+    if (arch === Deno.build.arch && !await runsWalrus(temporary)) {
       return { ok: false, reason: "invalid runtime (DENORT_BIN must point to denort)" };
     }
     await Deno.rename(temporary, output);

@@ -1,5 +1,6 @@
 /**
- * Builds release artifacts. `compile.ts` builds the executable `dist/walrus`, and `package.ts` builds the archive.
+ * Builds release artifacts. `compile.ts` builds the executable `dist/walrus`, and `release.ts` builds all files of a
+ * release, from the inputs that `install_tools.sh` pins.
  *
  * The build prefers `deno compile`. The fallback is a small C launcher (`launcher/`) that embeds the runtime, the
  * bundled program and the io_uring shim, and extracts them on its first start. `files/` has deployment and monitoring
@@ -9,4 +10,3 @@
  */
 
 export { buildExecutable, type BuiltExecutable } from "./executable.ts";
-export { makePackage } from "./package.ts";

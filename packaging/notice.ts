@@ -36,7 +36,8 @@ export async function makeNotice(): Promise<string> {
   return parts.join(`\n\n${"-".repeat(80)}\n\n`) + "\n";
 }
 
-interface Package {
+/** An npm package, and its directory in the cache. */
+export interface Package {
   name: string;
   version: string;
   folder: string;
@@ -51,7 +52,7 @@ interface InfoJson {
 const ENTRIES = ["main.ts", ...Object.values(WORKERS).map(({ href }) => href), "console/main.tsx"];
 
 /** Returns the packages that the entry points import, including transitive dependencies. */
-async function bundledPackages(): Promise<Package[]> {
+export async function bundledPackages(): Promise<Package[]> {
   const { npmCache } = await denoInfo<{ npmCache: string }>([]);
   const host = await onlyFolderOf(npmCache);
   const packages = new Map<string, Package>();
@@ -86,13 +87,15 @@ async function onlyFolderOf(npmCache: string): Promise<string> {
   throw new BuildError(`No npm packages found in ${npmCache}: run deno install first.`);
 }
 
-async function licenceOf(folder: string): Promise<{ licence: string; text: string }> {
+/** Returns the name and the text of a package's licence. */
+export async function licenceOf(folder: string): Promise<{ licence: string; text: string }> {
   const { license } = JSON.parse(await Deno.readTextFile(`${folder}/package.json`)) as {
     license?: string;
   };
   let text = "";
-  for await (const entry of Deno.readDir(folder)) {
-    if (LICENCE_FILE.test(entry.name)) text = await Deno.readTextFile(`${folder}/${entry.name}`);
+  // The order of directory entries differs between hosts.
+  for (const name of (await Array.fromAsync(Deno.readDir(folder), ({ name }) => name)).sort()) {
+    if (LICENCE_FILE.test(name)) text = await Deno.readTextFile(`${folder}/${name}`);
   }
   return { licence: license ?? "see the licence text", text: text.trim() };
 }

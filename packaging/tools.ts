@@ -26,15 +26,24 @@ export interface RunResult {
   stderr: string;
 }
 
+/** Options of {@link run}. */
+export interface RunOptions {
+  args: string[];
+  timeoutMs: number;
+  env?: Record<string, string>;
+  /** Default: the repository. */
+  cwd?: string;
+}
+
 /** Runs a program to completion. `success` is false if the program is missing or exceeds `timeoutMs`. */
 export async function run(
   command: string,
-  options: { args: string[]; timeoutMs: number; env?: Record<string, string> },
+  options: RunOptions,
 ): Promise<RunResult> {
   try {
     const { success, stdout, stderr } = await new Deno.Command(command, {
       args: options.args,
-      cwd: ROOT,
+      cwd: options.cwd ?? ROOT,
       env: { NO_COLOR: "1", DENO_NO_UPDATE_CHECK: "1", ...options.env },
       stdin: "null",
       signal: AbortSignal.timeout(options.timeoutMs),
@@ -47,6 +56,13 @@ export async function run(
       : `${error}`;
     return { success: false, stdout: "", stderr: message };
   }
+}
+
+/** Runs a program to completion, and returns its output. @throws {BuildError} if it fails. */
+export async function mustRun(command: string, options: RunOptions): Promise<string> {
+  const { stderr, stdout, success } = await run(command, options);
+  if (success) return stdout;
+  throw new BuildError(`${command} ${options.args.join(" ")} failed:\n${stdout}${stderr}`.trim());
 }
 
 /** Formats a size in megabytes: `41.2 MB`. */

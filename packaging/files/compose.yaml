@@ -1,6 +1,6 @@
 # A three-node cluster on one host. Clients on the host use localhost:9091 to localhost:9093. Clients in containers on
 # this network use walrus-1:8080 to walrus-3:8080.
-# Build the image with the Dockerfile in this directory, then run:
+# Load the release's image as localhost/walrus (see docs/operating/install.md), then run:
 #   openssl rand -hex 32 > password
 #   docker compose up
 #   walrus cli --password-file password --addr 127.0.0.1:9091,127.0.0.1:9092,127.0.0.1:9093
@@ -16,33 +16,45 @@
 # service: security_opt: [seccomp=unconfined]
 name: walrus
 
+x-ready: &ready
+  test: [CMD, wget, -q, -O, /dev/null, "http://127.0.0.1:8080/ready"]
+  interval: 10s
+  timeout: 5s
+  start_period: 30s
+
 services:
   walrus-1:
-    image: walrus
-    command: serve --node-id 1 --data-dir /var/lib/walrus --raft-host 0.0.0.0 --raft-advertise-host walrus-1 --client-host 0.0.0.0 --client-listener localhost:9091 --join walrus-1:6000,walrus-2:6000,walrus-3:6000 --password-file /run/secrets/password
+    image: localhost/walrus
+    command: serve --node-id 1 --data-dir /var/lib/walrus --raft-host 0.0.0.0 --raft-advertise-host walrus-1 --client-listener localhost:9091 --join walrus-1:6000,walrus-2:6000,walrus-3:6000 --password-file /run/secrets/password
     secrets: [password]
     ports: ["127.0.0.1:9091:9091"]
     volumes: ["walrus-1:/var/lib/walrus"]
+    read_only: true
+    healthcheck: *ready
     restart: unless-stopped
     stop_grace_period: 60s
     ulimits: { nofile: 65536 }
 
   walrus-2:
-    image: walrus
-    command: serve --node-id 2 --data-dir /var/lib/walrus --raft-host 0.0.0.0 --raft-advertise-host walrus-2 --client-host 0.0.0.0 --client-listener localhost:9092 --join walrus-1:6000,walrus-2:6000,walrus-3:6000 --password-file /run/secrets/password
+    image: localhost/walrus
+    command: serve --node-id 2 --data-dir /var/lib/walrus --raft-host 0.0.0.0 --raft-advertise-host walrus-2 --client-listener localhost:9092 --join walrus-1:6000,walrus-2:6000,walrus-3:6000 --password-file /run/secrets/password
     secrets: [password]
     ports: ["127.0.0.1:9092:9092"]
     volumes: ["walrus-2:/var/lib/walrus"]
+    read_only: true
+    healthcheck: *ready
     restart: unless-stopped
     stop_grace_period: 60s
     ulimits: { nofile: 65536 }
 
   walrus-3:
-    image: walrus
-    command: serve --node-id 3 --data-dir /var/lib/walrus --raft-host 0.0.0.0 --raft-advertise-host walrus-3 --client-host 0.0.0.0 --client-listener localhost:9093 --join walrus-1:6000,walrus-2:6000,walrus-3:6000 --password-file /run/secrets/password
+    image: localhost/walrus
+    command: serve --node-id 3 --data-dir /var/lib/walrus --raft-host 0.0.0.0 --raft-advertise-host walrus-3 --client-listener localhost:9093 --join walrus-1:6000,walrus-2:6000,walrus-3:6000 --password-file /run/secrets/password
     secrets: [password]
     ports: ["127.0.0.1:9093:9093"]
     volumes: ["walrus-3:/var/lib/walrus"]
+    read_only: true
+    healthcheck: *ready
     restart: unless-stopped
     stop_grace_period: 60s
     ulimits: { nofile: 65536 }

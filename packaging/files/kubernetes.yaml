@@ -1,5 +1,5 @@
 # A three-node cluster for Kubernetes 1.32 or newer: pods walrus-1 to walrus-3, spread across zones if possible.
-# Build the image with the Dockerfile in this directory, push it, and set its name below. Then run:
+# Push the release's image to your registry, and set its name below. Then run:
 #   kubectl create secret generic walrus --from-literal=password=$(openssl rand -hex 32)
 #   kubectl apply -f kubernetes.yaml
 #   kubectl rollout status statefulset/walrus
@@ -87,7 +87,7 @@ spec:
                   matchLabels: { app: walrus }
       containers:
         - name: walrus
-          image: walrus
+          image: localhost/walrus
           args: [serve]
           env:
             - name: POD_NAME
@@ -137,6 +137,7 @@ spec:
             limits: { memory: 1Gi }
           securityContext:
             allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: data, mountPath: /var/lib/walrus }

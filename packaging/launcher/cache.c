@@ -22,6 +22,8 @@
 #define LEFTOVER_SECONDS_MAX 3600
 #define DEPTH_MAX 8
 
+static const char UNSAFE_PARENT[] = "other users can write to it";
+
 struct root {
   char parent[PATH_BYTES_MAX];
   char name[32];
@@ -56,8 +58,11 @@ static int is_trusted_owner(const struct stat *stat) {
   return stat->st_uid == geteuid() || stat->st_uid == 0;
 }
 
-/* Opens a cache root, and creates it if necessary. Returns -1 and sets `reason` if it is unusable. */
-static int open_root(const struct root *root, const char **reason) {
+/*
+ * Opens a cache root, and creates it if necessary. Returns -1 and sets `reason` if it is unusable. `is_pinned` means
+ * that the caller uses only the descriptor and never the path, so the parent's permissions don't matter.
+ */
+static int open_root(const struct root *root, int is_pinned, const char **reason) {
   mkdir(root->parent, 0700);
   int parent = open(root->parent, O_PATH | O_DIRECTORY | O_CLOEXEC);
   struct stat stat;
@@ -67,8 +72,9 @@ static int open_root(const struct root *root, const char **reason) {
     return -1;
   }
   /* A user who can rename entries in the parent could substitute another directory. */
-  if (!is_trusted_owner(&stat) || ((stat.st_mode & 022) != 0 && (stat.st_mode & S_ISVTX) == 0)) {
-    *reason = "other users can write to it";
+  int is_shared = (stat.st_mode & 022) != 0 && (stat.st_mode & S_ISVTX) == 0;
+  if (!is_pinned && (!is_trusted_owner(&stat) || is_shared)) {
+    *reason = UNSAFE_PARENT;
     close(parent);
     return -1;
   }
@@ -199,25 +205,42 @@ static int unpack(int root, const struct payload *payload) {
   /* The temporary name may still hold an incomplete or redundant directory, or the corrupt one after a swap. */
   remove_folder(root, temporary, 0);
   unlinkat(root, temporary, 0);
-  if (error == 0) remove_unused(root, payload->folder);
   return error;
 }
 
-int cache_prepare(const struct payload *payload, char path[PATH_BYTES_MAX]) {
+/* Extracts the payload into an open root if necessary, and sets the cache's path. Returns 0 or an errno. */
+static int prepare(int fd, const struct root *root, const struct payload *payload, struct cache *cache) {
+  if (!is_complete(fd, payload)) {
+    int error = unpack(fd, payload);
+    if (error != 0) return error;
+    /* A pinned root may be an unrelated directory of this user, which another user has renamed. */
+    if (!cache->is_pinned) remove_unused(fd, payload->folder);
+  }
+  int length;
+  if (cache->is_pinned) {
+    int inherited = fcntl(fd, F_DUPFD, STDERR_FILENO + 1); /* stays open across execv */
+    if (inherited < 0) return errno;
+    length = snprintf(cache->path, PATH_BYTES_MAX, "/proc/self/fd/%d/%s", inherited, payload->folder);
+  } else {
+    length = snprintf(cache->path, PATH_BYTES_MAX, "%s/%s/%s", root->parent, root->name, payload->folder);
+  }
+  return length > 0 && length < PATH_BYTES_MAX ? 0 : ENAMETOOLONG;
+}
+
+int cache_prepare(const struct payload *payload, struct cache *cache) {
   static struct root roots[ROOTS_MAX];
   int count = list_roots(roots);
   const char *reasons[ROOTS_MAX];
-  for (int i = 0; i < count; i++) {
-    int root = open_root(&roots[i], &reasons[i]);
+  /* The second pass retries the roots that have an unsafe parent. */
+  for (int attempt = 0; attempt < 2 * count; attempt++) {
+    int i = attempt % count;
+    cache->is_pinned = attempt >= count;
+    if (cache->is_pinned && reasons[i] != UNSAFE_PARENT) continue;
+    int root = open_root(&roots[i], cache->is_pinned, &reasons[i]);
     if (root < 0) continue;
-    int error = is_complete(root, payload) ? 0 : unpack(root, payload);
+    int error = prepare(root, &roots[i], payload, cache);
     close(root);
-    if (error == 0) {
-      int length = snprintf(path, PATH_BYTES_MAX, "%s/%s/%s", roots[i].parent, roots[i].name,
-                            payload->folder);
-      if (length > 0 && length < PATH_BYTES_MAX) return 0;
-      error = ENAMETOOLONG;
-    }
+    if (error == 0) return 0;
     if (error == EBADMSG) {
       fprintf(stderr, "walrus: The executable is corrupt. Download it again.\n");
       return -1;

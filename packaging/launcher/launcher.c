@@ -2,6 +2,8 @@
  * The entry point of the self-extracting executable, which is built if `deno compile` is unavailable. On its first start
  * it extracts the runtime, the program and the shim into a cache directory. It then calls execv on the runtime, so the
  * program keeps the process id, receives signals directly, and sets the exit code.
+ *
+ * In the container image, the files are already in the directory WALRUS_UNPACKED, and the launcher has no payload.
  */
 #define _GNU_SOURCE
 #include <errno.h>
@@ -48,23 +50,34 @@ static int hold_signals(void) {
   return sigprocmask(SIG_BLOCK, &held, NULL) == 0 && setenv("WALRUS_SIGNALS_HELD", "1", 1) == 0;
 }
 
+/* Finds or creates the directory with the members. Returns 0, or prints the error and returns -1. */
+static int find_files(struct cache *cache) {
+#ifdef WALRUS_UNPACKED
+  strcpy(cache->path, WALRUS_UNPACKED);
+  return 0;
+#else
+  static struct payload payload;
+  const char *error = payload_open(&payload);
+  if (error == NULL) return cache_prepare(&payload, cache);
+  fprintf(stderr, "walrus: %s\n", error);
+  return -1;
+#endif
+}
+
 int main(int argc, char **argv) {
   if (argc > 1 && strcmp(argv[1], "serve") == 0 && !hold_signals()) {
     fprintf(stderr, "walrus: %s\n", strerror(errno));
     return 1;
   }
-  static struct payload payload;
-  const char *error = payload_open(&payload);
-  if (error != NULL) {
-    fprintf(stderr, "walrus: %s\n", error);
-    return 1;
-  }
-  static char folder[PATH_BYTES_MAX];
-  if (cache_prepare(&payload, folder) != 0) return 1;
+  static struct cache cache;
+  if (find_files(&cache) != 0) return 1;
+  const char *folder = cache.path;
+  /* SQLite resolves /proc/self/fd to the unsafe path, so a pinned directory must not hold the runtime's code cache. */
+  const char *runtime_cache = cache.is_pinned ? "/dev/null" : path_of(folder, "deno");
 
   char *runtime = path_of(folder, RUNTIME);
   if (setenv("WALRUS_SHIM", path_of(folder, SHIM), 1) != 0 ||
-      setenv("DENO_DIR", path_of(folder, "deno"), 1) != 0 ||
+      setenv("DENO_DIR", runtime_cache, 1) != 0 ||
       setenv("DENO_NO_UPDATE_CHECK", "1", 1) != 0) {
     fprintf(stderr, "walrus: out of memory\n");
     return 1;

@@ -87,6 +87,15 @@ export const PARTS: Readonly<Record<string, Part>> = {
       ...["packaging/executable_test.ts", ...clusterFiles("compare")].map(fileStep),
     )],
   },
+  release: {
+    summary: "the archives, packages and container image of a release",
+    phases: () => [oneByOne(
+      taskStep("release", "exit code"),
+      ...["archives", "packages", "image", "reproducible"].map((name) =>
+        fileStep(`tests/release/${name}_test.ts`)
+      ),
+    )],
+  },
   "kafka-clients": kafkaPart(["clients", "compacted", "logins", "transactions", "zones-3"]),
   "kafka-hostile": kafkaPart(["hostile"]),
   "kafka-franz-go": kafkaPart(["franz-go"]),

@@ -10,7 +10,7 @@ import { membersOf } from "../server/common/mod.ts";
 import { formatAddress } from "../world/mod.ts";
 import { manPage, programForDocuments } from "./man_page.ts";
 import { makeNotice } from "./notice.ts";
-import { copyDocuments } from "./package.ts";
+import { copyDocuments } from "./archive.ts";
 
 async function textOf(file: string): Promise<string> {
   return await Deno.readTextFile(new URL(`files/${file}`, import.meta.url));
@@ -108,8 +108,8 @@ Deno.test("kubernetes.yaml starts three nodes of one cluster from one template",
   assert.deepEqual(joins, [null, first, first]);
 });
 
-Deno.test("Dockerfile exposes the ports that its node uses", async () => {
-  const text = await textOf("Dockerfile");
+Deno.test("Containerfile exposes the ports that its node uses", async () => {
+  const text = await textOf("../Containerfile");
   const list = /^CMD (\["serve".*\])$/m.exec(text)![1]!;
   const { config, dataDir } = plan(JSON.parse(list) as string[]);
   assert.match(
@@ -124,7 +124,7 @@ Deno.test("walrus.service has a valid command line", async () => {
   const value = (pattern: RegExp) => pattern.exec(text)![1]!;
   const examples = [value(/^Environment="WALRUS_FLAGS=(.*)"$/m), value(/^#\s+WALRUS_FLAGS=(.*)$/m)];
   const ids = examples.map((flags) => {
-    const line = value(/^ExecStart=\S+\/walrus (.*)$/m)
+    const line = value(/^ExecStart=walrus (.*)$/m)
       .replace("${STATE_DIRECTORY}", "/var/lib/walrus").replace("$WALRUS_FLAGS", flags);
     return plan(line.split(" ")).config.nodeId;
   });
