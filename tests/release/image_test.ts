@@ -34,7 +34,7 @@ Deno.test("The image's serve --dev serves Kafka clients outside a restricted con
       config.process.env.push(`WALRUS_CLIENT_ADVERTISE_HOST=${ADDRESS}`);
     });
     await node.waitFor(HEALTH_CHECK);
-    assert.equal(await node.exec("id -u"), "4242");
+    assert.equal(await node.exec("stat -c %u /proc/1"), "4242");
     assert.match(await node.exec("walrus version"), /io_uring is not permitted/);
     await assert.rejects(node.exec("touch /var/lib/x"), /Read-only file system/);
     const kcat = `kcat -b ${ADDRESS}:8080 -t logs`;
@@ -59,7 +59,7 @@ for (const user of [null, ARBITRARY_USER]) {
         });
       await using first = await start();
       await first.waitFor(HEALTH_CHECK);
-      assert.equal(await first.exec("id -u"), `${user?.uid ?? 65532}`);
+      assert.equal(await first.exec("stat -c %u /proc/1"), `${user?.uid ?? 65532}`);
       await first.exec("walrus cli register logs; walrus cli put logs kept");
       assert.equal(await first.stop(), 0);
       await using second = await start();
@@ -67,6 +67,35 @@ for (const user of [null, ARBITRARY_USER]) {
       assert.equal(await second.exec("walrus cli get logs"), "kept");
     }));
 }
+
+Deno.test("The image's runtime trusts the certificates in /etc/ssl/certs", () =>
+  inFolder(async (folder) => {
+    await unpackImage("amd64", folder);
+    const root = `${folder}/bundle/rootfs`;
+    await shell(
+      root,
+      `
+      issue() { openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=$1 -keyout $1.key -out $1.crt "\${@:2}"; }
+      issue ca
+      issue node -CA ca.crt -CAkey ca.key -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE
+      chmod 644 node.* ca.crt`,
+    );
+    await using node = await Container.start(`${folder}/bundle`, ({ process }) => {
+      process.args.splice(
+        1,
+        Infinity,
+        "serve",
+        "--dev",
+        "--tls-cert=/node.crt",
+        "--tls-key=/node.key",
+      );
+    });
+    await node.waitFor("walrus cli --tls-ca /ca.crt nodes");
+    const request = `/usr/lib/walrus/walrus eval 'await fetch("https://127.0.0.1:8080/live")'`;
+    await assert.rejects(node.exec(request), /UnknownIssuer/);
+    await shell(root, "cat ca.crt >>etc/ssl/certs/ca-certificates.crt");
+    await node.exec(request);
+  }));
 
 Deno.test("The arm64 image starts under emulation, and has CA certificates", () =>
   inFolder(async (folder) => {
