@@ -173,6 +173,7 @@ export type OpenShimResult = { ok: true; shim: Shim } | { ok: false; reason: str
  * it first if necessary (this takes less than a second). A previous build that fails to load is rebuilt.
  */
 export async function openShim(options: { path?: string } = {}): Promise<OpenShimResult> {
+  if (!("Deno" in globalThis)) return { ok: false, reason: "the native shim requires Deno" };
   const prebuilt = options.path ?? prebuiltPath();
   if (prebuilt !== undefined) return open(prebuilt, tryLoad(prebuilt));
   const build = await buildShim();

@@ -29,6 +29,17 @@ export function writeFully(
   }
 }
 
+/** Whether a system call failed because the file does not exist. */
+export function isMissing(error: unknown): boolean {
+  return (error as NodeJS.ErrnoException).code === "ENOENT";
+}
+
+/** Reads a whole file. The result is not a `Buffer`, whose `slice` would not copy. */
+export async function readFile(path: string): Promise<Uint8Array> {
+  const { buffer, byteOffset, length } = await fs.promises.readFile(path);
+  return new Uint8Array(buffer, byteOffset, length);
+}
+
 /** Promisifies a call that takes a Node-style callback. */
 export function settle(
   call: (done: (error: Error | null | undefined) => void) => void,

@@ -17,10 +17,19 @@ import {
   type IdleOpenOptions,
   type OpenOptions,
 } from "../../world/mod.ts";
+import { IS_NODE } from "../../world/real/mod.ts";
 import type { Shim } from "../../ffi/mod.ts";
 import { CHECKPOINT_NAMES, isCheckpoint, isLostSector } from "../layout/mod.ts";
 import { type Crc32c, crc32cByTables } from "../common/mod.ts";
-import { closeDescriptor, openDescriptor, settle, syncDirectory, writeFully } from "./calls.ts";
+import {
+  closeDescriptor,
+  isMissing,
+  openDescriptor,
+  readFile,
+  settle,
+  syncDirectory,
+  writeFully,
+} from "./calls.ts";
 import { DescriptorPool } from "./descriptor_pool.ts";
 import { type DirectoryLock, LOCK_FILE } from "./directory_lock.ts";
 import { diskError, diskErrorFrom } from "./disk_errors.ts";
@@ -75,7 +84,7 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
   #closed = false;
   /**
    * SIGXFSZ handler that makes writes beyond `ulimit -f` fail instead of killing the process. Used only without the
-   * shim, because Deno installs it with a delay.
+   * shim, because Deno installs it with a delay. Node ignores the signal by default.
    */
   readonly #onSizeLimit = () => {};
 
@@ -97,7 +106,7 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
     const restore = () => this.#smallFiles.restore();
     this.#watch = options.isReadOnly ? null : new NameWatch(directory, this.#files, restore);
     if (this.#shim !== null) this.#shim.surviveSizeLimit();
-    else Deno.addSignalListener("SIGXFSZ", this.#onSizeLimit);
+    else if (!IS_NODE) Deno.addSignalListener("SIGXFSZ", this.#onSizeLimit);
   }
 
   get lost(): Promise<DiskError> {
@@ -115,11 +124,11 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
         if (!isFileOrLink || !isOwnFile(entry.name)) continue;
         try {
           // Use the synchronous call: dispatching to another thread takes ten times as long.
-          const { isFile, size } = Deno.statSync(this.#path(entry.name));
-          if (isFile) found.push({ name: entry.name, sizeBytes: size });
+          const stat = fs.statSync(this.#path(entry.name));
+          if (stat.isFile()) found.push({ name: entry.name, sizeBytes: stat.size });
         } catch (error) {
           // Skip dangling links, and files that were renamed or deleted concurrently.
-          if (entry.isFile() && !(error instanceof Deno.errors.NotFound)) throw error;
+          if (entry.isFile() && !isMissing(error)) throw error;
         }
       }
       return found.sort((a, b) => a.name < b.name ? -1 : 1);
@@ -164,7 +173,7 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
   #openReadOnly(name: string): OpenFile {
     checkName(name);
     try {
-      const path = this.#path(name), { blocks, size: sizeBytes } = Deno.statSync(path);
+      const path = this.#path(name), { blocks, size: sizeBytes } = fs.statSync(path);
       const isSparse = (blocks ?? Infinity) * STAT_BLOCK_BYTES < sizeBytes;
       const handle = fs.openSync(path, fs.constants.O_RDONLY);
       return new OpenFile(name, { handle, isSparse, sizeBytes });
@@ -357,9 +366,9 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
   async readSmall(name: string): Promise<Uint8Array | null> {
     checkName(name);
     try {
-      return await Deno.readFile(this.#path(name));
+      return await readFile(this.#path(name));
     } catch (error) {
-      if (error instanceof Deno.errors.NotFound) return null;
+      if (isMissing(error)) return null;
       throw diskErrorFrom(error, "read", name);
     }
   }
@@ -377,7 +386,7 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
     for (const file of [...this.#files]) await this.closeFile(file);
     this.closeBackend();
     if (this.#shim !== null) this.#shim.close();
-    else Deno.removeSignalListener("SIGXFSZ", this.#onSizeLimit);
+    else if (!IS_NODE) Deno.removeSignalListener("SIGXFSZ", this.#onSizeLimit);
     this.#lock.release();
   }
 
@@ -484,7 +493,7 @@ export async function removeLeftovers(directory: string): Promise<void> {
 /** Returns whether the directory contains a Walrus checkpoint, even a corrupt one. */
 export async function hasIndex(directory: string): Promise<boolean> {
   for (const name of CHECKPOINT_NAMES) {
-    const bytes = await Deno.readFile(`${directory}/${name}`).catch(() => null);
+    const bytes = await readFile(`${directory}/${name}`).catch(() => null);
     if (bytes !== null && isCheckpoint(bytes)) return true;
   }
   return false;
@@ -499,7 +508,7 @@ function checkName(name: string): void {
 }
 
 function nullIfMissing(error: NodeJS.ErrnoException): null {
-  if (error.code === "ENOENT") return null;
+  if (isMissing(error)) return null;
   throw error;
 }
 

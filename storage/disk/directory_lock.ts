@@ -8,6 +8,10 @@
  * @module
  */
 
+import fs from "node:fs";
+import { isMissing } from "./calls.ts";
+import { type LockableFile, openLockable } from "./lockable_file.ts";
+
 /** The process that uses the directory holds an exclusive lock on this file. */
 export const LOCK_FILE = "LOCK";
 
@@ -17,10 +21,10 @@ const LOCK_RETRY_MS = 10;
 
 /** Holds the locks on a data directory until `release` is called. */
 export class DirectoryLock {
-  readonly #file: Deno.FsFile | null;
-  readonly #directory: Deno.FsFile | null;
+  readonly #file: LockableFile | null;
+  readonly #directory: LockableFile | null;
 
-  private constructor(file: Deno.FsFile | null, directory: Deno.FsFile | null) {
+  private constructor(file: LockableFile | null, directory: LockableFile | null) {
     this.#file = file;
     this.#directory = directory;
   }
@@ -53,8 +57,9 @@ export class DirectoryLock {
    */
   assertLocked(path: string): void {
     const handle = (this.#directory ?? this.#file)?.statSync();
-    const current = statAt(this.#directory === null ? `${path}/${LOCK_FILE}` : path);
-    if (current !== null && current.ino === handle?.ino && current.dev === handle.dev) return;
+    const lockedPath = this.#directory === null ? `${path}/${LOCK_FILE}` : path;
+    const current = fs.statSync(lockedPath, { throwIfNoEntry: false });
+    if (current && current.ino === handle?.ino && current.dev === handle.dev) return;
     throw new Error(`${path} was emptied or replaced while this process was using it`);
   }
 
@@ -71,32 +76,21 @@ export class DirectoryLock {
   }
 }
 
-function statAt(path: string): Deno.FileInfo | null {
-  try {
-    return Deno.statSync(path);
-  } catch (error) {
-    if (error instanceof Deno.errors.NotFound) return null;
-    throw error;
-  }
-}
-
 /** Opens the lock file. Returns `null` in read-only mode if there is none, for example in a backup. */
-async function openFile(path: string, isReadOnly: boolean): Promise<Deno.FsFile | null> {
-  // Use mode 0600: any user who can read the file could lock it and prevent the next process from starting.
-  if (!isReadOnly) return await Deno.open(path, { create: true, write: true, mode: 0o600 });
+async function openFile(path: string, isReadOnly: boolean): Promise<LockableFile | null> {
   try {
-    return await Deno.open(path, { read: true });
+    return await openLockable(path, { isReadOnly });
   } catch (error) {
-    if (error instanceof Deno.errors.NotFound) return null;
+    if (isReadOnly && isMissing(error)) return null;
     throw error;
   }
 }
 
 /** Locks the directory. Returns `null` if the platform does not support that. */
-async function tryDirectory(path: string): Promise<Deno.FsFile | "taken" | null> {
-  let directory: Deno.FsFile | null = null;
+async function tryDirectory(path: string): Promise<LockableFile | "taken" | null> {
+  let directory: LockableFile | null = null;
   try {
-    directory = await Deno.open(path, { read: true });
+    directory = await openLockable(path, { isReadOnly: true });
     for (let waitedMs = 0; waitedMs <= LOCK_WAIT_MS_MAX; waitedMs += LOCK_RETRY_MS) {
       if (await directory.tryLock(true)) return directory;
       await new Promise<void>((resolve) => setTimeout(resolve, LOCK_RETRY_MS));

@@ -9,7 +9,7 @@ import { dirname, resolve } from "node:path";
 import { openShim, type Ring, type Shim } from "../../ffi/mod.ts";
 import { type Disk, DiskError, errorMessage } from "../../world/mod.ts";
 import type { Crc32c } from "../common/mod.ts";
-import { syncDirectory } from "./calls.ts";
+import { isMissing, syncDirectory } from "./calls.ts";
 import { removeLeftovers } from "./directory.ts";
 import { DirectoryLock } from "./directory_lock.ts";
 import { diskErrorFrom } from "./disk_errors.ts";
@@ -119,10 +119,10 @@ export async function makeDirectory(directory: string, { mode = 0o700 } = {}): P
 
 async function exists(path: string): Promise<boolean> {
   try {
-    await Deno.stat(path);
+    await fs.promises.stat(path);
     return true;
   } catch (error) {
-    if (error instanceof Deno.errors.NotFound) return false;
+    if (isMissing(error)) return false;
     throw error;
   }
 }
@@ -138,7 +138,7 @@ function openRings(
   return read;
 }
 
-/** Returns the first clause of Deno's error message, without the details of the call. */
+/** Returns the first clause of the runtime's error message, without the details of the call. */
 function errorSummary(error: unknown): string {
-  return errorMessage(error).split(/ ?\(os error|: (?:open|mkdir) '/)[0]!;
+  return errorMessage(error).split(/ ?\(os error|[:,] (?:open|mkdir|stat) '/)[0]!;
 }

@@ -7,6 +7,7 @@
 
 import fs from "node:fs";
 import type { DiskError } from "../../world/mod.ts";
+import { IS_NODE } from "../../world/real/mod.ts";
 import { closeDescriptor, openDescriptor, settle, writeFully } from "./calls.ts";
 import { diskErrorFrom } from "./disk_errors.ts";
 
@@ -89,7 +90,7 @@ export class SmallFiles {
       const { O_RDONLY, O_RDWR, O_CREAT, O_TRUNC } = fs.constants;
       const temporaryFd = fd = await openDescriptor(temporary, O_RDWR | O_CREAT | O_TRUNC);
       // Use `Deno.writeFile`, because `fs.write` would also run on this thread.
-      if (bytes.length > INLINE_WRITE_BYTES_MAX) {
+      if (!IS_NODE && bytes.length > INLINE_WRITE_BYTES_MAX) {
         await Deno.writeFile(temporary, bytes, { create: false });
       } else writeFully(temporaryFd, { bytes, start: 0, end: bytes.length, fileOffset: 0 });
       // A failure here loses nothing, because the old file still exists. Some file systems report ENOSPC only now.

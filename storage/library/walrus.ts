@@ -133,11 +133,6 @@ export class Walrus implements AsyncDisposable {
    */
   static async open(options: WalrusOptions = {}): Promise<Walrus> {
     checkOptions(options);
-    if (!("Deno" in globalThis)) {
-      throw new Error(
-        "Walrus.open() requires Deno's file APIs. On Node, use the client: @walrus/walrus/client.",
-      );
-    }
     const { dataDir = "./walrus-data", disableUring = false, log = stderrSink() } = options;
     const prefersPageCache = options.fsync === "none";
     const disk = await openDisk({ directory: dataDir, disableUring, prefersPageCache });

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { writeSync } from "node:fs";
 import type { Clock } from "../clock.ts";
 import { printableJson, printableText } from "../printable.ts";
 import { LOG_LEVELS, type LogFields, type Logger, type LogLevel } from "../logger.ts";
@@ -70,7 +71,7 @@ export class LineLogger implements Logger {
 
 /** Writes lines to stderr. Drops them if the reader has exited, and blocks if the reader is slow. */
 export function stderrSink(): LogSink {
-  return sinkTo(Deno.stderr);
+  return sinkTo({ writeSync: (bytes) => writeSync(STDERR, bytes) });
 }
 
 /**

@@ -10,6 +10,7 @@ export { sha256InBackground } from "./background_sha256.ts";
 export * from "./clock.ts";
 export { LazyTimers } from "./lazy_timers.ts";
 export { openLibc } from "./libc.ts";
+export { IS_NODE, loadNodeFfi } from "./node_ffi.ts";
 export * from "./logger.ts";
 export * from "./network.ts";
 export { TrustedProxies } from "./proxies.ts";

@@ -4,10 +4,12 @@
  * @module
  */
 
+import { readFileSync } from "node:fs";
+
 /** Returns the file's text, or `null` if it is missing or unreadable. */
 export function readTextOrNull(path: string): string | null {
   try {
-    return Deno.readTextFileSync(path);
+    return readFileSync(path, "utf8");
   } catch {
     return null;
   }
