@@ -11,12 +11,13 @@ export const VERSION: string = config.version;
 
 /** Build information. An executable's entry point provides it; there is none when running from source. */
 export interface BuildInfo {
-  form: "source" | "deno compile" | "launcher" | "image";
+  form: "source" | "deno compile" | "launcher" | "npm" | "image";
   /** Abbreviated commit hash, with `+changes` if the working tree was modified. */
   commit: string;
 }
 
 const FORMS: Readonly<Record<BuildInfo["form"], string>> = {
+  npm: "npm package",
   source: "run from source",
   "deno compile": "single executable, built with deno compile",
   launcher: "single executable, with a self-extracting launcher",

@@ -50,7 +50,8 @@ export async function buildUnpacked(target: Target, root: string): Promise<void>
   });
 }
 
-async function exclusively<T>(work: () => Promise<T>): Promise<T> {
+/** Runs a build that uses `dist/build`. Calls must not be nested. */
+export async function exclusively<T>(work: () => Promise<T>): Promise<T> {
   mustBeBuildable();
   await Deno.mkdir(DIST, { recursive: true });
   // Builds share `dist/build`, so a lock serializes them. Tests may build while CI runs `deno task compile`.

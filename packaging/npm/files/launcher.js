@@ -1,0 +1,79 @@
+#!/usr/bin/env node
+// The `walrus` command of the npm package. It runs the program in Deno, forwards signals, and exits as the program did.
+
+import { execFile, spawn } from "node:child_process";
+import { readFile } from "node:fs/promises";
+import { createRequire } from "node:module";
+import { constants } from "node:os";
+import process from "node:process";
+import { isatty } from "node:tty";
+import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
+
+/** These flags make Deno ignore the configuration of the user's project. */
+const FLAGS = ["--quiet", "--allow-all", "--no-config", "--no-lock", "--no-remote", "--no-npm"];
+/** One Ctrl-C can arrive twice, from the terminal and from npm. A second signal would force the node to exit. */
+const DUPLICATE_SIGNAL_MS = 500;
+const POLL_MS = 200;
+
+const args = process.argv.slice(2);
+const isWindows = process.platform === "win32";
+// A node gets its own process group, so that it receives each signal only once. Other commands need the terminal.
+const isDetached = args[0] === "serve" && !isWindows;
+let stoppedAtMs = null;
+
+for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => forward(signal));
+
+// The `deno` command of that package does not forward signals, so run its executable directly.
+const deno = createRequire(import.meta.url)("deno/install_api.cjs").runInstall();
+const entry = fileURLToPath(new URL("deno_entry.js", import.meta.url));
+const child = spawn(deno, ["run", ...FLAGS, entry, ...args], {
+  stdio: "inherit",
+  detached: isDetached,
+  env: { ...process.env, DENO_NO_UPDATE_CHECK: "1", WALRUS_LAUNCHER_PID: `${process.pid}` },
+});
+child.on("error", (error) => {
+  process.stderr.write(`walrus: Failed to start ${deno}: ${error.message}\n`);
+  process.exit(1);
+});
+child.on("exit", (code, signal) => {
+  if (signal !== null) process.removeAllListeners(signal).kill(process.pid, signal);
+  process.exit(code ?? 128 + constants.signals[signal]);
+});
+const { npm_lifecycle_event: event, npm_lifecycle_script: script = "" } = process.env;
+if (event === "npx" && /^"?walrus\b/.test(script) && !isWindows) stopWithNpx();
+
+function forward(signal) {
+  // The console or terminal has already sent the signal to the child.
+  if (isWindows || (signal === "SIGINT" && !isDetached && [0, 1, 2].some(isatty))) return;
+  if (signal !== "SIGHUP") {
+    if (stoppedAtMs !== null && performance.now() - stoppedAtMs < DUPLICATE_SIGNAL_MS) return;
+    stoppedAtMs = performance.now();
+  }
+  child.kill(signal);
+}
+
+/** npx runs this script through `sh -c`. Some shells stay in between, forward no signals, and outlive npx. */
+async function stopWithNpx() {
+  const { ppid } = process, parent = await describe(ppid);
+  const isShell = parent?.name.endsWith("sh");
+  setInterval(async () => {
+    const isOrphan = process.ppid !== ppid ||
+      (isShell && (await describe(ppid) ?? parent).ppid !== parent.ppid);
+    if (isOrphan && stoppedAtMs === null) forward("SIGTERM");
+  }, POLL_MS);
+}
+
+/** Returns the name and parent of a process, or `null` if they are unavailable. */
+async function describe(pid) {
+  try {
+    if (process.platform === "linux") {
+      const stat = await readFile(`/proc/${pid}/stat`, "utf8");
+      return /\((?<name>.*)\) . (?<ppid>\d+)/.exec(stat).groups;
+    }
+    const { stdout } = await promisify(execFile)("ps", ["-o", "ppid=", "-o", "comm=", `${pid}`]);
+    return /(?<ppid>\d+) +(?<name>.*)/.exec(stdout).groups;
+  } catch {
+    return null;
+  }
+}

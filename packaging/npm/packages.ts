@@ -1,0 +1,94 @@
+/**
+ * Stages the npm packages and packs them. `npm pack` fixes the order, owners and times, so the tarballs are reproducible.
+ *
+ * @module
+ */
+
+import { rm } from "node:fs/promises";
+import { resolve } from "node:path";
+import { commitOfSource, VERSION } from "../../cli/version.ts";
+import config from "../../deno.json" with { type: "json" };
+import { exclusively } from "../executable.ts";
+import { makeNotice } from "../notice.ts";
+import { bundleProgram } from "../program_bundle.ts";
+import { DENO_PINNED, DIST, mustRun, ROOT } from "../tools.ts";
+
+/** Name of the package with the client and the embedded log. */
+export const LIBRARY_PACKAGE: string = config.name;
+/** Name of the package with the `walrus` command. */
+export const SERVER_PACKAGE: string = config.name.replace(/[^/]+$/, "server");
+
+/** See `world/real/node_ffi.ts`. */
+const KOFFI_PINNED = "3.3.6";
+const TIMEOUT_MS = 120_000;
+const FILES = `${ROOT}packaging/npm/files`;
+const STAGING = `${DIST}/build/npm`;
+
+/** Paths of prebuilt shims for Linux. On other platforms, the server uses the file backend. */
+type Shims = Partial<Record<"x86_64" | "aarch64", string>>;
+
+/** Returns the paths of the tarballs: the library, then the server. @throws {BuildError} if npm is missing. */
+export function buildNpmPackages(
+  { outputDir, shims }: { outputDir: string; shims: Shims },
+): Promise<string[]> {
+  return exclusively(async () => {
+    await Deno.mkdir(outputDir, { recursive: true });
+    return [await pack(stageLibrary, outputDir), await pack(() => stageServer(shims), outputDir)];
+  });
+}
+
+/** `stage` writes a package's files to {@link STAGING}, and returns its own fields of `package.json`. */
+async function pack(stage: () => Promise<{ name: string }>, outputDir: string): Promise<string> {
+  await rm(STAGING, { recursive: true, force: true });
+  await Deno.mkdir(STAGING, { recursive: true });
+  const common = { version: VERSION, license: config.license, type: "module" };
+  const manifest = { ...await stage(), ...common, engines: { node: ">=20.5" } };
+  await Deno.writeTextFile(`${STAGING}/package.json`, `${JSON.stringify(manifest, null, 2)}\n`);
+  for (const name of ["LICENSE", "README.md"]) {
+    await Deno.copyFile(ROOT + name, `${STAGING}/${name}`);
+  }
+  // npm keeps the modes, which depend on the umask.
+  await inStaging("chmod", ["-R", "u=rwX,go=rX", "."]);
+  const name = await inStaging("npm", ["pack", "--pack-destination", resolve(outputDir)]);
+  return resolve(outputDir, name.trim());
+}
+
+async function stageLibrary(): Promise<{ name: string }> {
+  const transpiled = `${DIST}/build/library.tgz`;
+  await mustRun(Deno.execPath(), {
+    args: ["pack", "--allow-dirty", "--no-source-maps", "--output", transpiled],
+    timeoutMs: TIMEOUT_MS,
+  });
+  await inStaging("tar", ["-xzf", transpiled, "--strip-components=1"]);
+  await Deno.copyFile(`${FILES}/polyfills.js`, `${STAGING}/polyfills.js`);
+  const entry = `${STAGING}/mod.js`;
+  await Deno.writeTextFile(entry, `import "./polyfills.js";\n${await Deno.readTextFile(entry)}`);
+  return {
+    ...JSON.parse(await Deno.readTextFile(`${STAGING}/package.json`)),
+    description: "The Walrus client and embedded log, for Node.js and Deno",
+    optionalDependencies: { koffi: KOFFI_PINNED },
+  };
+}
+
+async function stageServer(shims: Shims) {
+  const program = await bundleProgram({ form: "npm", commit: await commitOfSource() });
+  for (const { name, text } of [...program, { name: "NOTICE", text: await makeNotice() }]) {
+    await Deno.writeTextFile(`${STAGING}/${name}`, text);
+  }
+  for (const name of ["launcher.js", "deno_entry.js"]) {
+    await Deno.copyFile(`${FILES}/${name}`, `${STAGING}/${name}`);
+  }
+  for (const [arch, path] of Object.entries(shims)) {
+    await Deno.copyFile(path, `${STAGING}/walrus_shim_linux_${arch}.so`);
+  }
+  return {
+    name: SERVER_PACKAGE,
+    description: "The Walrus server, a Kafka-compatible log, for development and tests",
+    bin: { walrus: "launcher.js" },
+    dependencies: { deno: DENO_PINNED },
+  };
+}
+
+function inStaging(command: string, args: string[]): Promise<string> {
+  return mustRun(command, { args, cwd: STAGING, timeoutMs: TIMEOUT_MS });
+}
