@@ -75,10 +75,8 @@ const LANES = {
   read: { allocates: true },
   /** Large values in JSON responses. They hold a lot of memory, so they do not queue behind requests. */
   encode: {},
-  /**
-   * Decompression and record scans. One batch can take many milliseconds. Other work then gets equal time, because an
-   * append needs several turns.
-   */
+  // Decompression and record scans. One batch can take many milliseconds. Other work then gets equal time, because an
+  // append needs several turns. (A multi-line doc comment here makes `deno pack` emit an invalid declaration.)
   decompress: { budgetMs: 8, pauseFactor: 1, allocates: true },
   /** Copies of large messages. After each one, other work gets equal time. */
   copy: { budgetMs: 0, pauseFactor: 1, allocates: true },

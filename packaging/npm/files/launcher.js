@@ -55,12 +55,15 @@ function forward(signal) {
 
 /** npx runs this script through `sh -c`. Some shells stay in between, forward no signals, and outlive npx. */
 async function stopWithNpx() {
-  const { ppid } = process, parent = await describe(ppid);
-  const isShell = parent?.name.endsWith("sh");
+  // Node 20 does not update `process.ppid`, so ask the system.
+  const parents = new Map([[process.pid, `${process.ppid}`]]);
+  const parent = await describe(process.ppid);
+  if (parent?.name.endsWith("sh")) parents.set(process.ppid, parent.ppid);
   setInterval(async () => {
-    const isOrphan = process.ppid !== ppid ||
-      (isShell && (await describe(ppid) ?? parent).ppid !== parent.ppid);
-    if (isOrphan && stoppedAtMs === null) forward("SIGTERM");
+    for (const [pid, ppid] of parents) {
+      const current = await describe(pid);
+      if (current !== null && current.ppid !== ppid && stoppedAtMs === null) forward("SIGTERM");
+    }
   }, POLL_MS);
 }
 
