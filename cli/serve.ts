@@ -267,7 +267,7 @@ async function runNode(
   { hintProgram: program, ...plan }: ResolvedPlan,
 ): Promise<number> {
   const address = formatAddress(node.clientAddress);
-  // `performance.now()` counts from process start.
+  // `performance.now()` counts from process start. Users' tests parse this line: see docs/guides/integration-tests.md.
   logger.log("info", `Ready in ${Math.round(performance.now())} ms`, {
     clients: address,
     raft: formatAddress(node.raftAddress),

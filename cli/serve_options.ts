@@ -149,7 +149,7 @@ export function makeServeCommand(): Command {
     .option("--machine <name>", "host, for placement (default: the host name)", domainName)
     .option("--bucket <url>", "back up to s3://bucket/prefix or file:///path", bucketUrl)
     .option("--memory <size>", "memory, e.g. 2GiB (default: cgroup limit)", memorySize)
-    .option("--client-port <port>", "port for clients", port, CLIENT_PORT_DEFAULT)
+    .option("--client-port <port>", "port for clients; 0 for any", port, CLIENT_PORT_DEFAULT)
     .option("--client-host <host>", "listen address", host, LOOPBACK)
     .option("--client-advertise-host <host>", "host advertised to clients", host)
     .option("--client-advertise-port <port>", "port advertised to clients", port)
@@ -184,6 +184,7 @@ export function makeServeCommand(): Command {
     if (setting.hasFlag) command.addOption(optionOf(setting));
   }
   return command
+    .hook("preAction", maybeUseFreeRaftPort)
     .addHelpText(
       "after",
       `
@@ -207,6 +208,14 @@ function makeOption(flags: string, description?: string): Option {
   if (!option.required) return option;
   const variable = `WALRUS_${option.long!.slice(2).replaceAll("-", "_").toUpperCase()}`;
   return Deno.env.get(variable) ? option.env(variable) : option;
+}
+
+/** `--dev --client-port 0` must not bind any fixed port, so that tests can start nodes in parallel. */
+function maybeUseFreeRaftPort(command: Command): void {
+  const { clientPort, dev } = command.opts<ServeFlags>();
+  if (dev && clientPort === 0 && command.getOptionValueSource("raftPort") === "default") {
+    command.setOptionValue("raftPort", 0);
+  }
 }
 
 function optionOf(setting: Setting): Option {
