@@ -1,0 +1,43 @@
+#!/usr/bin/env bash
+# `deno task release:publish`: signs and publishes dist/release. The release workflow calls it, and
+# docs/internals/releasing.md lists its variables. Requires cosign, gh, skopeo and npm.
+set -euo pipefail
+
+version=$(node -p 'require("./deno.json").version')
+readonly version tag=${GITHUB_REF_NAME:?only the release workflow can publish}
+if [ "$tag" != "v$version" ]; then
+  echo "The tag is $tag, but deno.json has version $version. Tag the commit as v$version." >&2
+  exit 1
+fi
+is_prerelease=false npm_tag=latest
+if [[ $version == *-* ]]; then is_prerelease=true npm_tag=next; fi
+temporary=$(mktemp -d)
+trap 'rm -r "$temporary"' EXIT
+
+cd dist/release
+sha256sum --check --strict SHA256SUMS
+cosign sign-blob --yes --bundle SHA256SUMS.sigstore.json SHA256SUMS
+# The release stays a draft until all uploads have succeeded.
+gh release create "$tag" --draft --verify-tag --prerelease="$is_prerelease" --notes-file ../../CHANGELOG.md ./*
+
+if [ -n "${IMAGE:-}" ]; then
+  export DOCKER_CONFIG=$temporary REGISTRY_AUTH_FILE=$temporary/config.json
+  skopeo login --username "${REGISTRY_USER:?}" --password-stdin "${IMAGE%%/*}" <<<"${REGISTRY_TOKEN:?}"
+  skopeo copy --all --preserve-digests --digestfile "$temporary/digest" \
+    "oci-archive:walrus-$version-oci.tar" "docker://$IMAGE:$version"
+  cosign sign --yes "$IMAGE@$(cat "$temporary/digest")"
+else
+  echo "::warning::The image was not pushed, because IMAGE is not set."
+fi
+
+if [ -n "${NPM_TOKEN:-}" ]; then
+  registry=$(npm config get registry)
+  echo "${registry#https:}:_authToken=\${NPM_TOKEN}" >"$temporary/npmrc"
+  for tarball in ./*.tgz; do
+    npm publish --userconfig "$temporary/npmrc" --access public --tag "$npm_tag" "$tarball"
+  done
+else
+  echo "::warning::The npm packages were not published, because NPM_TOKEN is not set."
+fi
+
+gh release edit "$tag" --draft=false
