@@ -101,6 +101,11 @@ export const PARTS: Readonly<Record<string, Part>> = {
   "kafka-franz-go": kafkaPart(["franz-go"]),
   "kafka-librdkafka": kafkaPart(["librdkafka"]),
   "kafka-tools": kafkaPart(["configs", "defaults", "workers", "streams", "perf", "zones-6"]),
+  npm: filePart("the npm packages, installed in an empty project", ["tests/npm/packages_test.ts"]),
+  workflows: {
+    summary: "actionlint on the GitHub workflows",
+    phases: () => [oneByOne(taskStep("lint:workflows", "exit code"))],
+  },
   "only-deno": {
     summary: "the tests on a host without the native shim or any other program",
     prepare: hideOtherPrograms,

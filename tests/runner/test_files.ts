@@ -10,6 +10,7 @@ import { ROOT } from "./step.ts";
 const MULTI_PROCESS = [
   "tests/cluster",
   "tests/console",
+  "tests/npm",
   "tests/release",
   "tests/docs/docs_test.ts",
   "tests/docs/guides_test.ts",
