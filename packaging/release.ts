@@ -10,6 +10,7 @@ import { print } from "../world/real/mod.ts";
 import { stageArchive, writeTar } from "./archive.ts";
 import { billOfMaterials } from "./bill_of_materials.ts";
 import { buildImage, mustHaveBuildah } from "./image.ts";
+import { buildNpmPackages } from "./npm/mod.ts";
 import { DEBIAN_ARCH, releaseTargets, type Target, TOOLS } from "./target.ts";
 import { BuildError, DIST, megabytes, mustRun, ROOT } from "./tools.ts";
 
@@ -31,6 +32,9 @@ async function buildRelease(): Promise<void> {
   print("Preparing the pinned tools. The first build downloads them.");
   const targets = await releaseTargets();
   for (const target of targets) await buildPackages(target, epochSeconds);
+  print("Building the npm packages.");
+  const shims = Object.fromEntries(targets.map(({ arch, shim }) => [arch, shim]));
+  await buildNpmPackages({ outputDir: OUTPUT, shims });
   print("Building the container image.");
   const output = `${OUTPUT}/walrus-${VERSION}-oci.tar`;
   await buildImage(targets, { output, staging: `${STAGING}/image`, epochSeconds });
