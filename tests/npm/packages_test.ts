@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { cpSync, existsSync } from "node:fs";
 import { buildShim } from "../../ffi/mod.ts";
 import { buildNpmPackages, LIBRARY_PACKAGE } from "../../packaging/npm/mod.ts";
+import { ROOT } from "../../packaging/tools.ts";
 import { blocksIn, Project } from "./project.ts";
 
 const RUNTIMES = { Node: "node", Deno: `${Deno.execPath()} run -q -A` } as const;
@@ -64,6 +65,23 @@ Deno.test("tsc rejects arguments of the wrong type", async () => {
     Walrus.open({ dataDir: 1 });
     WalrusClient.connect(true);`;
   await assert.rejects(compile(source), /example\.ts\(3,.*example\.ts\(4,/s);
+});
+
+Deno.test("The polyfills cover the functions that the storage engine uses and Node 20 lacks", async () => {
+  const tsc = TSC.replace("esnext", "es2023,es2024.string,esnext.disposable").replace(
+    "nodenext",
+    "preserve",
+  );
+  const errors = await project.run(
+    `${tsc} --noEmit --allowImportingTsExtensions "${ROOT}mod.ts" || true`,
+  );
+  const polyfills = Deno.readTextFileSync(`${ROOT}packaging/npm/files/polyfills.js`);
+  const namesIn = (text: string, pattern: RegExp) =>
+    new Set(text.matchAll(pattern).map((match) => match[1]));
+  assert.deepEqual(
+    namesIn(errors, /\/storage\/.*Property '(\w+)' does not exist/g),
+    namesIn(polyfills, /^provide\(\w+, "(\w+)"/gm),
+  );
 });
 
 for (const [name, runtime] of Object.entries(RUNTIMES)) {

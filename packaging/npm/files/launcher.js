@@ -41,7 +41,7 @@ child.on("exit", (code, signal) => {
   process.exit(code ?? 128 + constants.signals[signal]);
 });
 const { npm_lifecycle_event: event, npm_lifecycle_script: script = "" } = process.env;
-if (event === "npx" && /^"?walrus\b/.test(script) && !isWindows) stopWithNpx();
+if (event === "npx" && /^["']?walrus\b/.test(script) && !isWindows) stopWithNpx();
 
 function forward(signal) {
   // The console or terminal has already sent the signal to the child.
@@ -55,7 +55,6 @@ function forward(signal) {
 
 /** npx runs this script through `sh -c`. Some shells stay in between, forward no signals, and outlive npx. */
 async function stopWithNpx() {
-  // Node 20 does not update `process.ppid`, so ask the system.
   const parents = new Map([[process.pid, `${process.ppid}`]]);
   const parent = await describe(process.ppid);
   if (parent?.name.endsWith("sh")) parents.set(process.ppid, parent.ppid);

@@ -25,3 +25,9 @@ provide(Map, "groupBy", (items, keyOf) => {
   }
   return groups;
 });
+
+const iteratorPrototype = Object.getPrototypeOf(Object.getPrototypeOf([].values()));
+provide(iteratorPrototype, "find", function (isMatch) {
+  let index = 0;
+  for (const item of { [Symbol.iterator]: () => this }) if (isMatch(item, index++)) return item;
+});
