@@ -109,7 +109,7 @@ Deno.test("kubernetes.yaml starts three nodes of one cluster from one template",
 });
 
 Deno.test("Containerfile exposes the ports that its node uses", async () => {
-  const text = await textOf("../Containerfile");
+  const text = await textOf("../release/Containerfile");
   const list = /^CMD (\["serve".*\])$/m.exec(text)![1]!;
   const { config, dataDir } = plan(JSON.parse(list) as string[]);
   assert.match(

@@ -1,5 +1,5 @@
 /**
- * Builds release artifacts. `compile.ts` builds the executable `dist/walrus`, and `release.ts` builds all files of a
+ * Builds release artifacts. `compile.ts` builds the executable `dist/walrus`, and `release/` builds all files of a
  * release, from the inputs that `install_tools.sh` pins.
  *
  * The build prefers `deno compile`. The fallback is a small C launcher (`launcher/`) that embeds the runtime, the

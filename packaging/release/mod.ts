@@ -5,14 +5,14 @@
  */
 
 import { rm } from "node:fs/promises";
-import { VERSION } from "../cli/version.ts";
-import { print } from "../world/real/mod.ts";
-import { stageArchive, writeTar } from "./archive.ts";
+import { VERSION } from "../../cli/version.ts";
+import { print } from "../../world/real/mod.ts";
+import { stageArchive, writeTar } from "../archive.ts";
 import { billOfMaterials } from "./bill_of_materials.ts";
 import { buildImage, mustHaveBuildah } from "./image.ts";
-import { buildNpmPackages } from "./npm/mod.ts";
-import { DEBIAN_ARCH, releaseTargets, type Target, TOOLS } from "./target.ts";
-import { BuildError, DIST, megabytes, mustRun, ROOT } from "./tools.ts";
+import { buildNpmPackages } from "../npm/mod.ts";
+import { DEBIAN_ARCH, releaseTargets, type Target, TOOLS } from "../target.ts";
+import { BuildError, DIST, megabytes, mustRun, ROOT } from "../tools.ts";
 
 const TIMEOUT_MS = 120_000;
 const OUTPUT = `${DIST}/release`;
@@ -59,7 +59,7 @@ async function buildPackages(target: Target, epochSeconds: number): Promise<void
   await writeTar(`${OUTPUT}/${name}.tar.gz`, { from: STAGING, names: [name], epochSeconds });
   await mustRun("gzip", { args: ["-9n", "walrus.1"], cwd, timeoutMs: TIMEOUT_MS });
   // nfpm resolves all paths against its working directory.
-  await Deno.symlink(`${ROOT}packaging/linux`, `${cwd}/linux`);
+  await Deno.symlink(`${ROOT}packaging/release/linux`, `${cwd}/linux`);
   for (const format of ["deb", "rpm"]) {
     await mustRun(`${TOOLS}/bin/nfpm`, {
       args: ["package", "--config", "linux/nfpm.yaml", "--packager", format, "--target", OUTPUT],

@@ -4,11 +4,11 @@
  * @module
  */
 
-import { commitOfSource, VERSION } from "../cli/version.ts";
-import { writeTar } from "./archive.ts";
-import { buildUnpacked } from "./executable.ts";
-import { DEBIAN_ARCH, type Target, TOOLS } from "./target.ts";
-import { BuildError, firstLine, mustRun, ROOT, run } from "./tools.ts";
+import { commitOfSource, VERSION } from "../../cli/version.ts";
+import { writeTar } from "../archive.ts";
+import { buildUnpacked } from "../executable.ts";
+import { DEBIAN_ARCH, type Target, TOOLS } from "../target.ts";
+import { BuildError, firstLine, mustRun, ROOT, run } from "../tools.ts";
 
 /** The version in Debian 12. Another version may produce other bytes. */
 const BUILDAH_PINNED = "1.28.2";
@@ -36,13 +36,13 @@ export async function buildImage(
   for (const target of targets) {
     const context = `${staging}/${target.arch}`;
     await mustRun("bash", {
-      args: ["packaging/image_base.sh", TOOLS, target.arch, context],
+      args: ["packaging/release/image_base.sh", TOOLS, target.arch, context],
       timeoutMs: TIMEOUT_MS,
     });
     await buildUnpacked(target, `${context}/root`);
     await buildah(
       "build",
-      `--file=${ROOT}packaging/Containerfile`,
+      `--file=${ROOT}packaging/release/Containerfile`,
       `--platform=linux/${DEBIAN_ARCH[target.arch]}`,
       `--manifest=${MANIFEST}`,
       `--timestamp=${epochSeconds}`,

@@ -5,10 +5,10 @@
  * @module
  */
 
-import { VERSION } from "../cli/version.ts";
-import { bundledPackages, licenceOf } from "./notice.ts";
-import { TOOLS } from "./target.ts";
-import { mustRun } from "./tools.ts";
+import { VERSION } from "../../cli/version.ts";
+import { bundledPackages, licenceOf } from "../notice.ts";
+import { TOOLS } from "../target.ts";
+import { mustRun } from "../tools.ts";
 
 const TIMEOUT_MS = 30_000;
 /** The Debian packages whose files are in a release. Both architectures have the same versions. */
