@@ -87,11 +87,25 @@ export const PARTS: Readonly<Record<string, Part>> = {
       ...["packaging/executable_test.ts", ...clusterFiles("compare")].map(fileStep),
     )],
   },
+  release: {
+    summary: "the archives, packages and container image of a release",
+    phases: () => [oneByOne(
+      taskStep("release", "exit code"),
+      ...["archives", "packages", "image", "reproducible"].map((name) =>
+        fileStep(`tests/release/${name}_test.ts`)
+      ),
+    )],
+  },
   "kafka-clients": kafkaPart(["clients", "compacted", "logins", "transactions", "zones-3"]),
   "kafka-hostile": kafkaPart(["hostile"]),
   "kafka-franz-go": kafkaPart(["franz-go"]),
   "kafka-librdkafka": kafkaPart(["librdkafka"]),
   "kafka-tools": kafkaPart(["configs", "defaults", "workers", "streams", "perf", "zones-6"]),
+  npm: filePart("the npm packages, installed in an empty project", ["tests/npm/packages_test.ts"]),
+  workflows: {
+    summary: "actionlint on the GitHub workflows",
+    phases: () => [oneByOne(taskStep("lint:workflows", "exit code"))],
+  },
   "only-deno": {
     summary: "the tests on a host without the native shim or any other program",
     prepare: hideOtherPrograms,
