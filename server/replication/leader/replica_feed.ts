@@ -28,6 +28,8 @@ const MESSAGE_BYTES = 1024 * 1024;
 const WINDOW_REQUESTS = 8;
 /** With this many requests in flight, the appends of an event loop turn are batched into one request. */
 const UNBATCHED_MAX = 2;
+/** An append of this size is never batched, in bytes. Buffering it would cost more than a request. */
+const UNBATCHED_BYTES_MIN = 8 * 1024;
 /** Maximum bytes in flight to one follower. */
 const WINDOW_BYTES = 8 * 1024 * 1024;
 /**
@@ -200,7 +202,9 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
    */
   offer(position: number, batch: RecordBatch): boolean {
     if (!this.#isStreaming) return true;
-    const isNext = position === this.#next && !this.#isNew && this.#requestCount < UNBATCHED_MAX;
+    const isBatched = this.#requestCount >= UNBATCHED_MAX &&
+      batch.bytes.length < UNBATCHED_BYTES_MIN;
+    const isNext = position === this.#next && !this.#isNew && !isBatched;
     if (!isNext || this.#isWindowFull || !this.#window.hasCapacityFor(this)) return false;
     this.#send(batch);
     return true;
