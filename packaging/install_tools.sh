@@ -9,8 +9,6 @@
 #   <arch>/image/         the packages that the image's files come from
 #   <arch>/*.deb.d/       the package files of these two directories
 #   <arch>/liburing/      only liburing.a, so that the shim's linker doesn't find Debian's glibc
-#
-# Debian's mirrors drop a version when an update replaces it. If apt can't find a version, pin the new one.
 set -euo pipefail
 umask 022
 
@@ -46,7 +44,11 @@ apt_for() {
 # extract DIRECTORY DEBIAN-ARCH PACKAGE…
 extract() {
   mkdir -p "$1.deb.d"
-  (cd "$1.deb.d" && apt_for "$2" download "${@:3}")
+  (cd "$1.deb.d" && apt_for "$2" download "${@:3}") || {
+    echo "Debian's mirrors drop a version when an update replaces it. If a version was not found," \
+      "look up the new one with 'apt-cache policy' on Debian 12, and pin it in $0." >&2
+    exit 1
+  }
   for file in "$1".deb.d/*.deb; do dpkg-deb --extract "$file" "$1"; done
 }
 

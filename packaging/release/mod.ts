@@ -32,6 +32,10 @@ async function buildRelease(): Promise<void> {
   print("Preparing the pinned tools. The first build downloads them.");
   const targets = await releaseTargets();
   for (const target of targets) await buildPackages(target, epochSeconds);
+  // nfpm writes a prerelease as `1.0.0~rc.1`. GitHub would rename such a file, and SHA256SUMS would not cover it.
+  for (const name of outputNames()) {
+    await Deno.rename(`${OUTPUT}/${name}`, `${OUTPUT}/${name.replaceAll("~", ".")}`);
+  }
   print("Building the npm packages.");
   const shims = Object.fromEntries(targets.map(({ arch, shim }) => [arch, shim]));
   await buildNpmPackages({ outputDir: OUTPUT, shims });
