@@ -26,6 +26,11 @@ Deno.test("Each page with commands is run by a test", () => {
   assert.deepEqual(left.map(([path]) => path).toArray(), []);
 });
 
+Deno.test("No info string has a backtick, which turns a fence into text", () => {
+  const broken = TEXTS.entries().filter(([, text]) => /^ *```+[^`\n]+`/m.test(text));
+  assert.deepEqual(broken.map(([path]) => path).toArray(), []);
+});
+
 Deno.test("Pages are short", () => {
   const long = PAGES.entries().filter(([, text]) =>
     text.split("\n").length > PAGE_LINES_MAX && !text.includes("<!-- Generated")
