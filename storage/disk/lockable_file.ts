@@ -24,6 +24,13 @@ export interface LockableFile {
   close(): void;
 }
 
+/** @throws if this runtime can't lock files in any directory. */
+export function mustSupportLocks(): void {
+  if (!IS_NODE) return;
+  if (process.platform === "win32") throw new Error("On Node, the log does not support Windows.");
+  loadNodeFfi();
+}
+
 /**
  * Opens a file, and creates it unless `isReadOnly` is set. The mode is 0600: any user who can read the file could lock
  * it and prevent the next process from starting.
@@ -40,7 +47,6 @@ export async function openLockable(
 }
 
 async function openOnNode(path: string, isReadOnly: boolean): Promise<LockableFile> {
-  if (process.platform === "win32") throw new Error("on Node, the log does not support Windows");
   const ffi = loadNodeFfi();
   const flock = ffi.load(null).func("flock", "int", ["int", "int"]);
   const { O_CREAT, O_RDONLY, O_WRONLY } = fs.constants;

@@ -14,6 +14,7 @@ import { removeLeftovers } from "./directory.ts";
 import { DirectoryLock } from "./directory_lock.ts";
 import { diskErrorFrom } from "./disk_errors.ts";
 import { FileDisk } from "./file_disk.ts";
+import { mustSupportLocks } from "./lockable_file.ts";
 import { COMMIT_RING_ENTRIES, READ_RING_ENTRIES, UringDisk, type Watcher } from "./uring_disk.ts";
 
 /** Options of {@link openDisk}. */
@@ -78,6 +79,7 @@ export async function openDisk(options: OpenDiskOptions): Promise<RealDisk> {
 
 /** Creates the directory if necessary, checks that it is usable, and locks it. */
 async function lockDirectory(directory: string, isReadOnly: boolean): Promise<DirectoryLock> {
+  mustSupportLocks();
   let lock: DirectoryLock | null;
   try {
     if (!isReadOnly) await makeDirectory(directory);

@@ -28,7 +28,7 @@ export function loadNodeFfi(): NodeFfi {
     return createRequire(import.meta.url)("koffi");
   } catch (cause) {
     throw new Error(
-      "on Node, the log requires the optional dependency koffi; run npm install --include=optional",
+      "On Node, the log requires the optional dependency koffi. Run: npm install --include=optional",
       { cause },
     );
   }
