@@ -5,4 +5,9 @@
  * @module
  */
 
-export { buildNpmPackages, LIBRARY_PACKAGE, SERVER_PACKAGE } from "./packages.ts";
+export {
+  buildLibraryPackage,
+  buildNpmPackages,
+  LIBRARY_PACKAGE,
+  SERVER_PACKAGE,
+} from "./packages.ts";

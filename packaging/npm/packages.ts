@@ -28,19 +28,22 @@ const STAGING = `${DIST}/build/npm`;
 type Shims = Partial<Record<"x86_64" | "aarch64", string>>;
 
 /** Returns the paths of the tarballs: the library, then the server. @throws {BuildError} if npm is missing. */
-export function buildNpmPackages(
+export async function buildNpmPackages(
   { outputDir, shims }: { outputDir: string; shims: Shims },
 ): Promise<string[]> {
-  return exclusively(async () => {
-    await Deno.mkdir(outputDir, { recursive: true });
-    return [await pack(stageLibrary, outputDir), await pack(() => stageServer(shims), outputDir)];
-  });
+  const library = await buildLibraryPackage(outputDir);
+  return [library, await exclusively(() => pack(() => stageServer(shims), outputDir))];
+}
+
+/** Builds only the library, and returns the path of its tarball. */
+export function buildLibraryPackage(outputDir: string): Promise<string> {
+  return exclusively(() => pack(stageLibrary, outputDir));
 }
 
 /** `stage` writes a package's files to {@link STAGING}, and returns its own fields of `package.json`. */
 async function pack(stage: () => Promise<{ name: string }>, outputDir: string): Promise<string> {
   await rm(STAGING, { recursive: true, force: true });
-  await Deno.mkdir(STAGING, { recursive: true });
+  for (const folder of [STAGING, outputDir]) await Deno.mkdir(folder, { recursive: true });
   const common = { version: VERSION, license: config.license, type: "module" };
   const manifest = { ...await stage(), ...common, engines: { node: ">=20.5" } };
   await Deno.writeTextFile(`${STAGING}/package.json`, `${JSON.stringify(manifest, null, 2)}\n`);

@@ -148,11 +148,6 @@ Deno.test("A log on Node evicts the page cache when it recovers", async () => {
   );
 });
 
-Deno.test("A log on Node refuses to open without koffi", async () => {
-  const script = `mv node_modules/koffi .; trap 'mv koffi node_modules' EXIT; node ${LOG} 1`;
-  await assert.rejects(project.run(script), /requires the optional dependency koffi/);
-});
-
 Deno.test("npx starts nodes on free ports, and the README's commands work", async () => {
   await using node = project.start(NPX_SERVE);
   await using other = project.start(NPX_SERVE);

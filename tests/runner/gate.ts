@@ -82,6 +82,7 @@ export const SUITES = {
       ...CLUSTER_FILES.filter((file) => !SHORT_FILES.includes(file)).map(fileStep),
       taskStep("test:kafka clients kcat confluent-kafka"),
       taskStep("test:kafka hostile confluent-kafka"),
+      fileStep("tests/npm/library_test.ts"),
       ...EXECUTABLE_STEPS,
     ),
   ],
