@@ -92,6 +92,8 @@ export async function buildCompiledForm(
         "-q",
         "-A",
         "--no-check",
+        // The runtime may keep its code cache in /tmp, where another user could plant one.
+        "--no-code-cache",
         "--no-config",
         "--no-lock",
         "--no-remote",
