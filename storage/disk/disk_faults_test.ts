@@ -51,8 +51,9 @@ function testBackends(
   what: string,
   whyNotHere: string | null,
   check: (backend: Backend) => Promise<void>,
+  backends: readonly (typeof BACKENDS)[number][] = BACKENDS,
 ): void {
-  for (const { backend, whyNot } of BACKENDS) {
+  for (const { backend, whyNot } of backends) {
     const skipped = whyNotHere ?? whyNot;
     Deno.test({
       name: `Disk (${backend}) ${what}${skipped === null ? "" : ` (skipped: ${skipped})`}`,
@@ -610,8 +611,12 @@ testBackends(
 
 const whyNoVolume = await FaultyVolume.whyNot();
 const shim = await buildShim();
+
 /** Without the shim, a disk zero-fills the space that it allocates, so later writes need no new blocks. */
-const whyNoNewBlocks = whyNoVolume ?? (shim.ok ? null : shim.reason);
+function testNewBlocks(what: string, check: (backend: Backend) => Promise<void>): void {
+  const backends = BACKENDS.filter(({ backend }) => backend !== "no shim");
+  testBackends(what, whyNoVolume ?? (shim.ok ? null : shim.reason), check, backends);
+}
 
 /** Calls `check` with a new disk on a {@link FaultyVolume} that has an unwritten 8 MiB file. */
 function onVolume(
@@ -646,9 +651,8 @@ testBackends(
 );
 
 for (const [what, commitBytes] of [["", 1 << 20], [", in short commits", 1 << 17]] as const) {
-  testBackends(
+  testNewBlocks(
     `fails when a device is smaller than it reported${what}`,
-    whyNoNewBlocks,
     (backend) =>
       onVolume(backend, async (disk, { file, volume }) => {
         const write = writeOf(file, 0, disk.newBuffer(commitBytes).fill(9));
@@ -663,9 +667,8 @@ for (const [what, commitBytes] of [["", 1 << 20], [", in short commits", 1 << 17
   );
 }
 
-testBackends(
+testNewBlocks(
   "detects each lost write both in a commit and in a concurrent sync",
-  whyNoNewBlocks,
   async (backend) => {
     for (const first of ["commit", "sync"] as const) {
       await onVolume(backend, async (disk, { file, volume }) => {
@@ -683,9 +686,8 @@ testBackends(
   },
 );
 
-testBackends(
+testNewBlocks(
   "writes to the location of a lost write after the file was reloaded",
-  whyNoNewBlocks,
   (backend) =>
     FaultyVolume.with({ sizeMiB: 64 }, async (volume) => {
       const directory = `${volume.path}/data`;
