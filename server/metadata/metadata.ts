@@ -47,7 +47,7 @@ export type ProposeResponse = { index: number; rejection: string | null } | null
 
 /** The metadata RPCs. They carry Raft messages (`raft/message_codec.ts`) and encoded commands (`command.ts`). */
 export const METADATA_RPC = defineService("metadata", {
-  raft: oneWay({ request: RAW }),
+  raft: oneWay({ request: RAW, isControl: true }),
   propose: rpc<Uint8Array, ProposeResponse>({ request: RAW }),
 });
 

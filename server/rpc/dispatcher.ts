@@ -44,7 +44,7 @@ export class RpcDispatcher {
     const endpoint = this.#endpoints.get(id);
     if (endpoint === undefined) throw this.#unknownMethodError(id);
     const { method } = endpoint;
-    if (!caller.isAuthenticated || caller.purpose !== "stream") authorizeNonMember(caller, method);
+    if (!caller.isAuthenticated || caller.purpose === "visit") authorizeNonMember(caller, method);
     try {
       const result = endpoint.dispatch(body, caller);
       return result instanceof Promise

@@ -21,7 +21,7 @@
  * | ----- | ---- | - |
  * | magic | 4 bytes | `WALN` |
  * | version | u16 | the sender's protocol version |
- * | purpose | u8 | 0: the node's persistent connection; 1: a one-shot connection, used for joining |
+ * | purpose | u8 | 0: the node's main connection; 1: a one-shot connection, used for joining; 2: control connection |
  * | has packet MAC | u8 | 1 if the sender supports the fast MAC (authenticated_connection.ts) |
  * | nonce | uuid | random |
  * | for node | u32 | id of the target node, or 0 for any node at the address |
@@ -121,8 +121,11 @@ export interface NodeIdentity {
   rollbackCounter: number;
 }
 
-/** `stream` is a node's one persistent connection to a peer. `visit` is a one-shot connection for a single RPC. */
-export type ConnectionPurpose = "stream" | "visit";
+/**
+ * `stream` is a node's main persistent connection to a peer. `visit` is a one-shot connection for a single RPC.
+ * `control` accompanies a main connection, and carries Raft messages (control_link.ts).
+ */
+export type ConnectionPurpose = "stream" | "visit" | "control";
 
 /** The fields of a `hello` other than the sender's identity. */
 export interface Opening {
@@ -202,7 +205,7 @@ export class HandshakeRejectedError extends Error {
 
 /** The fields that follow the magic and version in `hello` and `welcome`. */
 const HELLO = struct<NodeIdentity & Opening>({
-  purpose: oneOf(["stream", "visit"]),
+  purpose: oneOf(["stream", "visit", "control"]),
   hasPacketMac: bool,
   nonce: uuid,
   forNode: u32,

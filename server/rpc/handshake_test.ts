@@ -56,7 +56,7 @@ function decoded({ nonce: _, ...said }: Opening, self = identity): Hello {
 }
 
 Deno.test("decodeHello() returns what encodeHello() has encoded", () => {
-  for (const purpose of ["stream", "visit"] as const) {
+  for (const purpose of ["stream", "visit", "control"] as const) {
     const said = { ...opening, purpose };
     assert.deepEqual(decodeHello(encodeHello(identity, said)), decoded(said));
   }

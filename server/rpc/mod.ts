@@ -1,5 +1,5 @@
 /**
- * RPC between nodes over any {@link Network}: handshakes, framing, one connection per peer with reconnects, timeouts,
+ * RPC between nodes over any {@link Network}: handshakes, framing, connections to peers with reconnects, timeouts,
  * backpressure and liveness tracking. Each component declares its RPCs with `service.ts`, and `dispatcher.ts` routes
  * requests to them. Depends on `world/` and `common/`.
  *

@@ -19,11 +19,14 @@ import {
 import { OverloadedError, PeerUnavailableError } from "../common/call_errors.ts";
 import { MAX_BODY_BYTES } from "../common/config.ts";
 import { withLimit } from "../common/time_limit.ts";
+import { ControlLink } from "./control_link.ts";
 import type { FrameReader } from "./frame.ts";
 import { outgoingBytesMax } from "./frame_queue.ts";
 import {
+  type ConnectionPurpose,
   type HandshakeOptions,
   HandshakeRejectedError,
+  type HandshakeResult,
   type Hello,
   initiateHandshake,
   type Rejection,
@@ -51,6 +54,15 @@ const WARN_AFTER_MS = 10_000;
 /** Maximum number of calls that wait for a connection. `outgoingBytesMax` limits their size. */
 const MAX_WAITING_CALLS = 1024;
 
+/** Options of {@link Peers.send}. */
+export interface SendOptions {
+  /**
+   * Whether to use the control connection while it is open. Such messages may be reordered or lost even if the main
+   * connection stays open. Default: false.
+   */
+  readonly isControl?: boolean;
+}
+
 /** Options of {@link Peers}. */
 export interface PeersOptions extends Omit<HandshakeOptions, "timeoutMs"> {
   network: Network;
@@ -74,7 +86,7 @@ interface LinkOptions extends PeersOptions {
 }
 
 /**
- * Maintains one outgoing connection to each known node, and sends all RPCs. The class of an error
+ * Maintains the outgoing connections to each known node, and sends all RPCs. The class of an error
  * (`common/call_errors.ts`) specifies whether the RPC may have taken effect.
  */
 export class Peers {
@@ -179,8 +191,8 @@ export class Peers {
   }
 
   /** Sends a one-way message. Returns false if it was dropped because there is no connection or the queue is full. */
-  send(nodeId: number, method: number, body: Uint8Array): boolean {
-    return this.#links.get(nodeId)?.send(method, body) ?? false;
+  send(nodeId: number, method: number, body: Uint8Array, options?: SendOptions): boolean {
+    return this.#links.get(nodeId)?.send(method, body, options) ?? false;
   }
 
   /**
@@ -308,9 +320,7 @@ export class Peers {
 
   /** Closes the connections whose `hello` matches. They reconnect automatically. */
   disconnect(matches: (hello: Hello) => boolean, reason: string): void {
-    for (const link of this.#links.values()) {
-      if (link.hello && matches(link.hello)) link.disconnect(reason);
-    }
+    for (const link of this.#links.values()) link.disconnect(matches, reason);
   }
 
   /** Closes all connections, and rejects pending calls. */
@@ -346,6 +356,8 @@ class PeerLink {
   readonly #logger: Logger;
   readonly #stop = new AbortController();
   #connection: RpcConnection | null = null;
+  /** The control connection's owner. `null` while there is no main connection. */
+  #control: ControlLink | null = null;
   /** Resolves once there is a connection. */
   #connected = Promise.withResolvers<void>();
   /** Resolves when the current connection attempt ends. `null` if there is none. */
@@ -403,8 +415,9 @@ class PeerLink {
   }
 
   /** Like `RpcConnection.send`, but also returns false while there is no connection. */
-  send(method: number, body: Uint8Array): boolean {
-    return this.#connection?.send(method, body) ?? false;
+  send(method: number, body: Uint8Array, options?: SendOptions): boolean {
+    const control = options?.isControl ? this.#control?.maybeConnect() : null;
+    return (control ?? this.#connection)?.send(method, body) ?? false;
   }
 
   /** Cancels the backoff. The peer has contacted this node, so an attempt may now succeed. */
@@ -412,8 +425,9 @@ class PeerLink {
     this.#cancelBackoff?.abort();
   }
 
-  disconnect(reason: string): void {
-    this.#connection?.close(reason);
+  disconnect(matches: (hello: Hello) => boolean, reason: string): void {
+    this.#control?.disconnect(matches, reason);
+    if (this.hello && matches(this.hello)) this.#connection?.close(reason);
   }
 
   close(reason: string): void {
@@ -459,17 +473,21 @@ class PeerLink {
 
   /** Connects, and resolves when the connection has closed. */
   async #connect(): Promise<void> {
-    const timeoutMs = this.#options.connectionTimeoutMs;
-    const connection = await this.#options.network.connect(this.address, { timeoutMs });
-    const { hello, ...session } = await initiateHandshake(connection, {
-      ...this.#options,
-      timeoutMs,
-      purpose: "stream",
-      forNode: this.nodeId,
-    });
+    const { connection, hello, reader } = await this.#openSession("stream");
     if (this.#isStopped) return connection.close();
     this.hello = hello;
-    await this.#adopt(session.connection, session.reader);
+    await this.#adopt(connection, reader);
+  }
+
+  async #openSession(purpose: ConnectionPurpose): Promise<HandshakeResult> {
+    const timeoutMs = this.#options.connectionTimeoutMs;
+    const connection = await this.#options.network.connect(this.address, { timeoutMs });
+    return await initiateHandshake(connection, {
+      ...this.#options,
+      timeoutMs,
+      purpose,
+      forNode: this.nodeId,
+    });
   }
 
   #endAttempt(): void {
@@ -487,6 +505,8 @@ class PeerLink {
         onWallClock: (wallMs) => onWallClock(this.nodeId, wallMs),
         onClosed: (reason) => {
           this.#connection = null;
+          this.#control?.close(reason);
+          this.#control = null;
           this.#connected = Promise.withResolvers();
           this.#disconnectedMs = clock.nowMs();
           this.#lastError = reason;
@@ -495,6 +515,13 @@ class PeerLink {
         },
       });
       this.#connection = rpc;
+      this.#control = new ControlLink({
+        clock,
+        connectionTimeoutMs,
+        logger: this.#logger,
+        connect: () => this.#openSession("control"),
+        onContact: () => onContact(this.nodeId),
+      });
       this.#connected.resolve();
       this.#failures = 0;
       this.#lastLogged = "";

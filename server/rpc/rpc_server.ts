@@ -24,7 +24,7 @@ import {
 } from "./handshake.ts";
 import { type DispatchResult, RpcConnection } from "./rpc_connection.ts";
 
-/** Maximum number of incoming inter-node connections. */
+/** Maximum number of incoming inter-node connections. A main connection and its control connection count as one. */
 const MAX_NODE_CONNECTIONS = 256;
 /** Maximum number of those connections that are still in the handshake or are one-shot connections. */
 export const MAX_PENDING_CONNECTIONS = 64;
@@ -90,6 +90,11 @@ export class RpcServer {
   readonly #open = new Map<RpcConnection, Hello>();
   /** The persistent connection of each node. A newer one replaces it, so that messages stay in order. */
   readonly #streams = new Map<number, { nodeEpoch: string; rpc: RpcConnection }>();
+  /**
+   * The control connection of each node. ⛔ It ends with the main connection, so that only one process of a node can
+   * send Raft messages.
+   */
+  readonly #controls = new Map<number, RpcConnection>();
   /** Handshake failures since the last successful persistent connection. Each reason is logged once. */
   readonly #failuresLogged = new Set<string>();
   /** The earliest time at which a full `#failuresLogged` may be cleared again. */
@@ -172,7 +177,9 @@ export class RpcServer {
         timeoutMs: HANDSHAKE_TIMEOUT_MS,
       });
       if (this.#isClosed) return connection.close();
-      if (session.hello.purpose === "stream") this.#pending.delete(connection);
+      const { nodeEpoch, nodeId, purpose } = session.hello;
+      if (purpose !== "visit") this.#pending.delete(connection);
+      if (purpose === "control" && !this.hasStreamOf(nodeId, nodeEpoch)) return connection.close();
       this.#adopt(connection, session);
     } catch (error) {
       this.#pending.delete(connection);
@@ -210,7 +217,10 @@ export class RpcServer {
       // ⛔ A node without a cluster may have a member's id after losing that member's disk. If it counted as contact,
       // the member would appear alive and would never be replaced.
       if (hello.clusterId === NO_CLUSTER) return;
-      this.#options.onContact(hello.nodeId, isStream ? hello.raftAddress : undefined);
+      this.#options.onContact(
+        hello.nodeId,
+        hello.purpose === "visit" ? undefined : hello.raftAddress,
+      );
     };
     const rpc = new RpcConnection(session.connection, reader, {
       clock,
@@ -221,6 +231,8 @@ export class RpcServer {
       onClosed: (reason) => {
         this.#open.delete(rpc);
         this.#pending.delete(connection);
+        if (isStream) this.#controls.get(hello.nodeId)?.close(reason);
+        if (this.#controls.get(hello.nodeId) === rpc) this.#controls.delete(hello.nodeId);
         if (this.#streams.get(hello.nodeId)?.rpc === rpc) {
           this.#streams.delete(hello.nodeId);
           if (!this.#isClosed) this.#options.onCallerDisconnected?.(hello.nodeId);
@@ -240,6 +252,9 @@ export class RpcServer {
       // ⛔ Only persistent connections reset the set of logged failures. In a cluster without authentication, any host
       // could alternate one-shot connections with failures, and fill the disk with log lines.
       this.#failuresLogged.clear();
+    } else if (hello.purpose === "control") {
+      this.#controls.get(hello.nodeId)?.close(`Node ${hello.nodeId} opened a newer connection.`);
+      this.#controls.set(hello.nodeId, rpc);
     }
     this.#open.set(rpc, hello);
     logger.log("debug", "accepted peer connection", { peer: hello.nodeId, remote: caller.remote });

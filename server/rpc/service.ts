@@ -24,7 +24,7 @@ import { RemoteError, RpcCode } from "../common/call_errors.ts";
 import { REQUEST_TIMEOUT_MS } from "../common/config.ts";
 import { RejectedError } from "../common/errors.ts";
 import { type Codec, json } from "./codecs.ts";
-import type { Peers } from "./peers.ts";
+import type { Peers, SendOptions } from "./peers.ts";
 import type { CallOptions, DispatchResult, Reply } from "./rpc_connection.ts";
 import type { Caller } from "./rpc_server.ts";
 
@@ -113,11 +113,21 @@ export class RpcMethod<Request, Response> extends Method<Request, Response> {
   };
 }
 
+/** Options of a method without a response. */
+type OneWayOptions<Request> = Pick<MethodOptions<Request, void>, "request"> & SendOptions;
+
 /** A method without a response. Its messages may be lost, and may overtake calls. */
 export class OneWayMethod<Request> extends Method<Request, void> {
+  readonly #options: SendOptions;
+
+  constructor(name: string, options: OneWayOptions<Request>) {
+    super(name, options);
+    this.#options = options;
+  }
+
   /** Returns false if the message was dropped: see `Peers.send`. */
   send(peers: Pick<Peers, "send">, node: number, request: Request): boolean {
-    return peers.send(node, this.id, this.request.encode(request));
+    return peers.send(node, this.id, this.request.encode(request), this.#options);
   }
 }
 
@@ -130,7 +140,7 @@ export function rpc<Request, Response>(
 
 /** Declares a method without a response, for {@link defineService}. */
 export function oneWay<Request>(
-  options: Pick<MethodOptions<Request, void>, "request"> = {},
+  options: OneWayOptions<Request> = {},
 ): (name: string) => OneWayMethod<Request> {
   return (name) => new OneWayMethod(name, options);
 }

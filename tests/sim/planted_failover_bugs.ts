@@ -10,6 +10,7 @@ import { PLANTED_REASSIGNMENT_BUGS } from "./planted_reassignment_bugs.ts";
 
 const DETECTOR = "server/cluster/placement/failure_detector.ts";
 const PEERS = "server/rpc/peers.ts";
+const CONTROL_TEST = "server/rpc/control_link_test.ts";
 const CURSOR = "server/replication/leader/shared_cursor.ts";
 
 /** Creates a bug that a situation in `failovers.ts` detects. */
@@ -17,9 +18,46 @@ function foundIn(situation: SituationName, rule: string, ...edits: Edit[]): Plan
   return { rule, edits, scenario: "failovers", situation, seedsMax: 10 };
 }
 
+/** Creates a bug. `filter` is a substring of the name of the test that detects it. */
+function tested(rule: string, [file, filter]: [string, string], edit: Edit): PlantedBug {
+  return { rule, edits: [edit], scenario: null, test: { file, filter }, seedsMax: 1 };
+}
+
 /** The planted bugs of this file, by name. */
 export const PLANTED_FAILOVER_BUGS: Readonly<Record<string, PlantedBug>> = {
   ...PLANTED_REASSIGNMENT_BUGS,
+  raftBehindRecords: tested("Raft messages don't wait behind records", [
+    "tests/sim/busy_connections_test.ts",
+    "replication backlog",
+  ], {
+    file: "server/metadata/metadata.ts",
+    from: "isControl: true",
+    to: "isControl: false",
+  }),
+  controlOfOtherProcess: tested("a control connection needs its process's main connection", [
+    CONTROL_TEST,
+    "keeps one",
+  ], {
+    file: "server/rpc/rpc_server.ts",
+    from: "!this.hasStreamOf(nodeId, nodeEpoch)",
+    to: "!this.#streams.has(nodeId)",
+  }),
+  controlOutlivesMain: tested("a control connection ends with the main connection", [
+    CONTROL_TEST,
+    "keeps one",
+  ], {
+    file: "server/rpc/rpc_server.ts",
+    from: "if (isStream) this.#controls.get(hello.nodeId)?.close(reason);",
+    to: "",
+  }),
+  controlKeepsOldSecret: tested("a secret rotation closes old control connections", [
+    CONTROL_TEST,
+    "own handshake",
+  ], {
+    file: PEERS,
+    from: "this.#control?.disconnect(matches, reason);",
+    to: "",
+  }),
   signSkipsFences: foundIn(
     "livingLeader",
     "a closed port shortens timeouts, but skips no recovery step",

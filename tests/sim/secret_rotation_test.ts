@@ -14,7 +14,8 @@ import { type Identity, readIdentity } from "../../server/cluster/membership/ide
 import { openRotation } from "../../server/cluster/membership/sealed_secret.ts";
 import { DEFAULT_TIMEOUTS, Passwords } from "../../server/common/mod.ts";
 import { NO_CLUSTER, type NodeIdentity } from "../../server/rpc/mod.ts";
-import { initiateHandshake } from "../../server/rpc/handshake.ts";
+import { FRAME_HEADER_BYTES } from "../../server/rpc/frame.ts";
+import { decodeHello, initiateHandshake } from "../../server/rpc/handshake.ts";
 import { NO_PAST_NODE_EPOCHS } from "../../server/rpc/node_epochs.ts";
 import { RpcConnection } from "../../server/rpc/rpc_connection.ts";
 import { sleep } from "../../world/mod.ts";
@@ -123,10 +124,12 @@ Deno.test("Neither the disk nor the tokens of a removed node grant access", asyn
   finish();
 });
 
-Deno.test("A rotation closes the connections that use the old secret, but none between members", async () => {
+Deno.test("A rotation closes the connections that use the old secret, but no main connection of a member", async () => {
   let handshakes = 0;
   const onBytes = (_: Machine, remote: string, bytes: Uint8Array) => {
-    if (remote.startsWith("n") && new TextDecoder().decode(bytes).includes("WALN")) handshakes++;
+    const body = bytes.subarray(FRAME_HEADER_BYTES);
+    const isHello = remote.startsWith("n") && new TextDecoder().decode(body).startsWith("WALN");
+    if (isHello && decodeHello(body).purpose !== "control") handshakes++;
     return bytes;
   };
   const { finish, intrude, machines, rotate, stealDisk, until, wait } = await setUp("open", {

@@ -120,7 +120,7 @@ function replyTo(
 Deno.test("admit() trusts nothing in the hello of an unauthenticated node", () => {
   const past = { confirmed: runOf(7), pending: [] };
   const lies: Partial<Hello>[] = [{}, { nodeId: 77 }, { pastNodeEpochs: past }, { nodeId: 1 }];
-  for (const purpose of ["stream", "visit"] as const) {
+  for (const purpose of ["stream", "visit", "control"] as const) {
     for (const isOpen of [false, true]) {
       for (const claim of ["nothing", "secret", "token"] as const) {
         for (const lie of lies) {
