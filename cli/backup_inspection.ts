@@ -1,5 +1,5 @@
 /**
- * Read-only backup commands: `restore --dry-run`, `dump --from` and `verify --from`.
+ * Read-only backup commands: `restore --dry-run`, `dump --bucket` and `verify --bucket`.
  *
  * @module
  */
@@ -21,7 +21,7 @@ import {
 } from "../server/features/backup/restore/mod.ts";
 import { EXIT } from "./common/mod.ts";
 import { BufferedOutput } from "./dump.ts";
-import { alignedTable } from "./shell/cluster_view.ts";
+import { alignedTable } from "./shell/table.ts";
 import { type FormatFlags, messagePrinter } from "./shell/message_format.ts";
 import type { BackupFlags, RestoreDeps, RestoreFlags } from "./restore_command.ts";
 import {
@@ -38,28 +38,42 @@ import { bytesText, counted, grouped } from "../world/units.ts";
 export function describeBackup(flags: RestoreFlags, deps: RestoreDeps): Promise<number> {
   return withPlan(flags, deps, async (plan) => {
     const { backup: { restorePoints }, coordinator, partitions, state } = plan;
-    const rows = [...Map.groupBy(partitions, ({ info }) => info.topic.name)].map(([name, all]) => {
-      const sum = (of: (planned: PlannedPartition) => number) =>
-        all.map(of).reduce((a, b) => a + b);
-      const offsets = sum(({ endOffset: end, info: { deleteRecordsOffset, segments: [first] } }) =>
-        Math.max(0, end - Math.max(first?.baseOffset ?? end, deleteRecordsOffset))
-      );
-      return [name, grouped(all.length), grouped(offsets), bytesText(sum(bytesOf))];
-    }).sort(([a], [b]) => a! < b! ? -1 : 1);
+    const topics = [...Map.groupBy(partitions, ({ info }) => info.topic.name)].map(
+      ([name, all]) => {
+        const sum = (of: (planned: PlannedPartition) => number) =>
+          all.map(of).reduce((a, b) => a + b);
+        const offsets = sum((
+          { endOffset: end, info: { deleteRecordsOffset, segments: [first] } },
+        ) => Math.max(0, end - Math.max(first?.baseOffset ?? end, deleteRecordsOffset)));
+        return { name, partitionCount: all.length, offsetCount: offsets, bytes: sum(bytesOf) };
+      },
+    ).sort((a, b) => a.name < b.name ? -1 : 1);
+    const losses = describeLosses(plan, await findMissing(plan), { isPartial: true });
+    const exitCode = losses.length > 0 ? EXIT.failure : EXIT.ok;
+    if (flags.json) {
+      const times = restorePoints.map(({ timeMs }) => isoText(timeMs));
+      deps.output.out(`${JSON.stringify({ topics, restorePoints: times })}\n`);
+      deps.output.error([restorePointLine(plan), ...warningsOf(plan), ...losses].join(""));
+      return exitCode;
+    }
+    const rows = topics.map((
+      { bytes, name, offsetCount, partitionCount },
+    ) => [name, grouped(partitionCount), grouped(offsetCount), bytesText(bytes)]);
     const head = ["topic", "partitions", "offsets", "size"];
     deps.output.out([
       restorePointLine(plan),
-      ...alignedTable(head, rows, { right: head.slice(1) }).map((line) => `${line}\n`),
+      ...alignedTable(head, rows, { columns: deps.output.columns, right: head.slice(1) }).map((
+        line,
+      ) => `${line}\n`),
       `${counted(coordinator.groupCount, "group")}, ${counted(state.queues.byId.size, "queue")}, `,
       `${counted(state.users.byName.size, "user")}\n`,
       `${counted(restorePoints.length, "restore point")} available for --at, `,
       `from ${isoText(restorePoints[0]!.timeMs)} to ${isoText(restorePoints.at(-1)!.timeMs)}\n`,
       ...warningsOf(plan),
     ].join(""));
-    const losses = describeLosses(plan, await findMissing(plan), { isPartial: true });
     deps.output.out(losses.join(""));
     if (losses.length > 0) deps.output.out(await suggestRestorePoint(plan, flags.topic));
-    return losses.length > 0 ? EXIT.failure : EXIT.ok;
+    return exitCode;
   });
 }
 

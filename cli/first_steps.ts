@@ -20,7 +20,7 @@ export function firstSteps(
   const cli = words.join(" ");
   return [
     `Try: ${cli} put logs hello`,
-    `Then: ${cli} tail logs --from beginning`,
+    `Then: ${cli} tail logs --from earliest`,
     `Or open ${tls === null ? "http" : "https"}://${address} in a browser`,
   ];
 }

@@ -5,7 +5,7 @@ Deno.test("firstSteps() suggests commands that work for this node", () => {
   const open = { address: "127.0.0.1:8080", passwordFile: null, tls: null };
   assert.deepEqual(firstSteps("walrus", open), [
     "Try: walrus cli put logs hello",
-    "Then: walrus cli tail logs --from beginning",
+    "Then: walrus cli tail logs --from earliest",
     "Or open http://127.0.0.1:8080 in a browser",
   ]);
   const tls = { certificate: "node.pem", key: "node.key", authority: null };

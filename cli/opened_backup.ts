@@ -30,13 +30,13 @@ const RETRY_LOG_INTERVAL_MS = 10_000;
 
 /** Plans the restore, passes the plan to `use`, and then closes the bucket. */
 export async function withPlan<T>(
-  { at, cluster, from, runningId, topic }: BackupFlags & { topic?: string; runningId?: string },
+  { at, bucket, cluster, runningId, topic }: BackupFlags & { topic?: string; runningId?: string },
   { output, worker }: RestoreDeps,
   use: (plan: RestorePlan) => Promise<T>,
 ): Promise<T> {
   const opened = await openShim({}), clock = new RealClock();
   const crc32c = opened.ok ? opened.shim.crc32c : crc32cByTables;
-  const store = openBucket(from, worker);
+  const store = openBucket(bucket, worker);
   const limiter = new LogLimiter({ intervalMs: RETRY_LOG_INTERVAL_MS });
   const onRetry = ({ message }: Error) => {
     if (limiter.admit(clock.nowMs())) output.error(`Retrying: ${printableText(message)}\n`);
@@ -73,7 +73,7 @@ export async function withPlan<T>(
       : error.advice === undefined
       ? ""
       : ` ${error.advice}.`;
-    throw new FailureError(`Can't read ${from}: ${error.message.replace(/\.$/, "")}.${advice}`);
+    throw new FailureError(`Can't read ${bucket}: ${error.message.replace(/\.$/, "")}.${advice}`);
   } finally {
     store.close();
     if (opened.ok) opened.shim.close();

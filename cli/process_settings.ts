@@ -1,5 +1,5 @@
 /**
- * Process-level settings of `walrus serve`. They are available only as environment variables, because other threads
+ * Process-level settings of `walrus serve`. They are environment variables, not `--config` names, because other threads
  * and commands also read them. The S3 client reads its settings with the AWS variables (world/real/s3/settings.ts).
  *
  * @module
@@ -11,10 +11,11 @@ import { LOG_LEVELS } from "../world/mod.ts";
 /** All settings of the process. */
 export const PROCESS_SETTINGS = defineSettings("process", {
   logThreshold: {
-    name: "log",
+    name: "log.level",
+    hasFlag: true,
     type: choice(...LOG_LEVELS, "off"),
     default: "info",
-    description: "Minimum log level.",
+    description: "Log level: debug, info, warn, error or off.",
   },
   disableUring: {
     name: "disable.io.uring",

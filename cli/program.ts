@@ -229,7 +229,7 @@ function makeJoinTokenCommand(output: Output): Command {
 
 const JOIN_TOKEN_HELP = `
 Run this command on the host of any node. The token is valid for 30 minutes.
-A node that has the cluster's --password-file doesn't need a token.
+A node that has the cluster's --cluster-password-file doesn't need a token.
 
 Examples:
   walrus join-token --data-dir ./data/1
@@ -245,7 +245,7 @@ Exit codes: 0 success, 1 some data is unreadable, 3 no data found.
 Examples:
   walrus dump logs --data-dir ./data/1
   walrus dump logs --data-dir ./data/1 --null | walrus cli --addr db4:8080 put logs --null -
-  walrus dump logs --from s3://backups/prod --at 2h`;
+  walrus dump logs --bucket s3://backups/prod --at 2h`;
 
 const VERIFY_HELP = `
 Exit codes: 0 no problems found, 1 some data is corrupt or can't be checked.
@@ -253,7 +253,7 @@ Exit codes: 0 no problems found, 1 some data is corrupt or can't be checked.
 Examples:
   walrus verify --data-dir ./data/1
   walrus verify --data-dir ./data/1 --json
-  walrus verify --from s3://backups/prod`;
+  walrus verify --bucket s3://backups/prod`;
 
 const CHECK_BUCKET_HELP = `
 Use the OS user and environment of a node. No running node is required. The test
@@ -285,7 +285,7 @@ function reportError(error: unknown, output: Output): number {
   if (error instanceof Deno.errors.BrokenPipe) return EXIT.failure;
   // The parser has already printed its own errors.
   if (!(error instanceof CommanderError)) {
-    const withStack = Deno.env.get("WALRUS_LOG") === "debug";
+    const withStack = Deno.env.get("WALRUS_LOG_LEVEL") === "debug";
     output.error(`walrus: ${describeError(error, { withStack })}\n`);
   }
   return exitCodeOf(error);

@@ -1,5 +1,6 @@
 import { deepStrictEqual, doesNotMatch, match, ok, strictEqual } from "node:assert/strict";
-import { type FakeNode, startFakeNode } from "../tests/helpers/client/mod.ts";
+import { WalrusClient } from "../client/mod.ts";
+import { type FakeNode, LONG_TIMEOUT, startFakeNode } from "../tests/helpers/client/mod.ts";
 import { startTestNode } from "../tests/helpers/test_node.ts";
 import { formatAddress } from "../world/mod.ts";
 import { HELP_COLUMNS, type Output, painterFor, pathOf, withSubcommands } from "./common/mod.ts";
@@ -29,8 +30,8 @@ Deno.test("a usage error doesn't quote the password of a URL", async () => {
   const commands = [
     ["serve", "--bucket", "s3://key:a/hunter2@backups/prod"],
     ["serve", "--buckett=s3://key:hunter2@backups"],
-    ["restore", "--from", "key:hunter2@backups"],
-    ["verify", "--from=https://hunter2@backups"],
+    ["restore", "--bucket", "key:hunter2@backups"],
+    ["verify", "--bucket=https://hunter2@backups"],
     ["check-bucket", "s3://key:it's@hunter2@backups"],
     ["cli", "--addr", "http://admin:hunter2@backups:8080", "topics"],
   ];
@@ -106,16 +107,16 @@ testCli("walrus cli shows the cluster, and registers topics with settings", asyn
     (await cli("topics", "replication", "t", "2")).error,
     /invalid replication factor 2 .* allows 1 to 1/,
   );
-  match((await cli("remove-node", "3")).error, /node 3 not found/);
-  match((await cli("remove-node", "1")).error, /last/);
+  match((await cli("nodes", "remove", "3")).error, /node 3 not found/);
+  match((await cli("nodes", "remove", "1")).error, /last/);
   strictEqual((await cli("register", "t", "--config", "fsync")).code, 2);
   match(
     (await cli("register", "t", "--config", "fsync=often")).error,
     /invalid value "often" for fsync/,
   );
-  strictEqual((await cli("remove-node", "x")).code, 2);
+  strictEqual((await cli("nodes", "remove", "x")).code, 2);
   match(
-    (await cli("new-backup-prefix", "--yes")).error,
+    (await cli("backup", "new-prefix", "--yes")).error,
     /backup is not configured on this node: .*--bucket/,
   );
 });
@@ -163,29 +164,47 @@ testCli("walrus cli get --peek doesn't advance the cursor", async (cli) => {
   match((await cli("get", "nobody", "--peek")).error, /unknown topic nobody/);
 });
 
-testCli("walrus cli trim reports what it deleted, and delete --yes doesn't prompt", async (cli) => {
-  await cli("register", "t");
-  for (const message of ["a", "b", "c"]) await cli("put", "t", message);
-  strictEqual(
-    (await cli("trim", "t", "2")).out,
-    "OK 2 messages deleted: t now starts at offset 2\n",
-  );
-  strictEqual(
-    (await cli("trim", "t", "1")).out,
-    "OK 0 messages deleted: t now starts at offset 2\n",
-  );
-  match((await cli("trim", "t", "4")).error, /4 exceeds the high watermark 3/);
-  deepStrictEqual(await cli("delete", "t", "--yes"), { code: 0, out: "OK\n", error: "" });
-  const gone = await cli("delete", "t", "--yes");
-  deepStrictEqual([gone.code, gone.out], [1, ""]);
-  match(gone.error, /^walrus: unknown topic t/);
-});
+testCli(
+  "walrus cli topics trim reports what it deleted, and delete --yes doesn't prompt",
+  async (cli) => {
+    await cli("register", "t");
+    for (const message of ["a", "b", "c"]) await cli("put", "t", message);
+    strictEqual(
+      (await cli("topics", "trim", "t", "2")).out,
+      "OK 2 messages deleted: t now starts at offset 2\n",
+    );
+    strictEqual(
+      (await cli("topics", "trim", "t", "1")).out,
+      "OK 0 messages deleted: t now starts at offset 2\n",
+    );
+    match((await cli("topics", "trim", "t", "4")).error, /4 exceeds the high watermark 3/);
+    deepStrictEqual(await cli("topics", "delete", "t", "--yes"), {
+      code: 0,
+      out: "OK\n",
+      error: "",
+    });
+    const gone = await cli("topics", "delete", "t", "--yes");
+    deepStrictEqual([gone.code, gone.out], [1, ""]);
+    match(gone.error, /^walrus: unknown topic t/);
+  },
+);
 
 Deno.test("walrus reports a usage error in one line, and returns 2", async () => {
   const wrong: [string[], RegExp][] = [
     [["serv"], /unknown command 'serv'.*Did you mean serve/],
     [["cli", "gett", "t"], /Unknown command "gett"\. Did you mean get\?/],
-    [["cli", "create", "t"], /Unknown command "create"\. Did you mean register\?/],
+    [["cli", "create", "t"], /Unknown command "create"\. Did you mean topics create\?/],
+    [["cli", "describe", "t"], /Did you mean topics describe\?/],
+    [["cli", "delete", "t", "--yes"], /Did you mean topics delete\?/],
+    [["cli", "add-user", "bob"], /Did you mean users add\?/],
+    [["cli", "topics", "descibe", "t"], /Did you mean describe\?/],
+    [["cli", "topics", "list"], /Did you mean walrus cli topics\?/],
+    [["cli", "groups", "describe", "g"], /Did you mean walrus cli groups \[group\]\?/],
+    [["cli", "queues", "take", "t", "q"], /Did you mean acquire\?/],
+    [["cli", "topics", "alter", "t"], /at least one of/],
+    [["cli", "tail", "t", "--format", "%x"], /Unknown placeholder %x/],
+    [["cli", "--timeout", "30", "topics"], /with a unit/],
+    [["restore", "--bucket", "s3://backups", "--json"], /requires --dry-run/],
     [["cli", "users", "create", "bob"], /Unknown command "create"\. Did you mean add\?/],
     [["cli", "--adr", "x"], /unknown option '--adr'.*Did you mean --addr/],
     [["cli", "--addr", "x", "metrics"], /HOST:PORT/],
@@ -218,7 +237,7 @@ testCli("walrus prints the OS error if it can't read a file", async (cli) => {
   await cli("register", "t");
   const unreadable = [
     ["put", "t", "--file", "/nonexistent/x"],
-    ["users", "add", "bob", "--file", "/nonexistent/x"],
+    ["users", "add", "bob", "--new-password-file", "/nonexistent/x"],
     ["--password-file", "/nonexistent/x", "topics"],
     ["--data-dir", "/nonexistent/x", "topics"],
   ];
@@ -294,11 +313,11 @@ testCli("walrus cli groups shows lag, resets offsets and deletes groups", async 
     (await cli(...reset, "2")).out,
     "partition  before  after\nt/1             1      2\nOK\n",
   );
-  for (const place of ["beginning", "first", "2026-01-05T10:30Z"]) {
+  for (const place of ["earliest", "2026-01-05T10:30Z"]) {
     match((await cli(...reset, place, "--dry-run")).out, /current +new\nt\/1 +2 +0\n$/);
   }
   match(
-    (await cli("groups", "reset", "two words", "t", "--to", "end", "--dry-run")).error,
+    (await cli("groups", "reset", "two words", "t", "--to", "latest", "--dry-run")).error,
     /two words had no committed offsets in t/,
   );
   deepStrictEqual((await cli(...reset, "tomorrow")).code, 2);
@@ -347,7 +366,7 @@ testCli("walrus cli writes and prints keys, headers and partitions", async (cli)
   const put = ["put", "t", "v 1", "--key", "a", "-H", "from=web", "-H", "x=a=b"];
   match((await cli(...put)).out, /^OK partition \d, offset 0\n$/);
   await cli("put", "t/2", "v 2");
-  const all = ["tail", "t", "--from", "beginning", "--no-follow", "--json"];
+  const all = ["tail", "t", "--from", "earliest", "--no-follow", "--json"];
   const { out } = await cli(...all);
   const printed = out.trimEnd().split("\n").map((line) => JSON.parse(line));
   const { partition, ...first } = printed.find(({ text }) => text === "v 1");
@@ -367,7 +386,7 @@ testCli("walrus cli writes and prints keys, headers and partitions", async (cli)
   const copied = (await cli("tail", "copy", "--from", "0", "--no-follow", "--json")).out;
   deepStrictEqual(copied.match(/"key":"a","headers":.*"v 1"/g)?.length, 1);
   // A group has an offset in each partition.
-  const billing = ["tail", "t", "--group", "billing", "--from", "beginning", "--no-follow"];
+  const billing = ["tail", "t", "--group", "billing", "--from", "earliest", "--no-follow"];
   deepStrictEqual((await cli(...billing)).out.split("\n").sort(), ["", "v 1", "v 2"]);
   strictEqual((await cli(...billing)).error, "EMPTY\n");
   match((await cli("groups", "billing")).out, /\nt\/0 .*\nt\/1 .*\nt\/2 +([12]) +\1 +0 /);
@@ -394,17 +413,17 @@ testCli("walrus cli tail reads from any offset and doesn't move the cursor", asy
   await cli("register", "t");
   deepStrictEqual(await cli("tail", "t", "--no-follow"), { code: 3, out: "", error: "EMPTY\n" });
   for (const message of ["a", "b", "c", "d"]) await cli("put", "t", message);
-  strictEqual((await cli("tail", "t", "--from", "beginning", "--no-follow")).out, "a\nb\nc\nd\n");
+  strictEqual((await cli("tail", "t", "--from", "earliest", "--no-follow")).out, "a\nb\nc\nd\n");
   strictEqual((await cli("tail", "t", "--from", "-2", "-n", "1")).out, "c\n");
   strictEqual(
     (await cli("tail", "t", "--from", "3", "-n", "1", "--json")).out,
     '{"partition":0,"offset":3,"text":"d"}\n',
   );
-  strictEqual((await cli("tail", "t", "--from", "beginning", "-n", "2", "-0")).out, "a\0b\0");
+  strictEqual((await cli("tail", "t", "--from", "earliest", "-n", "2", "-0")).out, "a\0b\0");
   strictEqual((await cli("tail", "t", "--from", "start")).code, 2);
   const billing = ["--group", "billing", "--no-follow"];
   strictEqual(
-    (await cli("tail", "t", ...billing, "--from", "beginning", "-n", "3")).out,
+    (await cli("tail", "t", ...billing, "--from", "earliest", "-n", "3")).out,
     "a\nb\nc\n",
   );
   strictEqual((await cli("tail", "t", ...billing)).out, "d\n");
@@ -425,8 +444,8 @@ testCli(
     await cli("register", "t");
     for (const message of ["a", "b", "c", "d"]) await cli("put", "t", message);
     const billing = ["tail", "t", "--group", "billing", "--no-follow", "--json"];
-    await cli(...billing, "--from", "beginning", "-n", "1");
-    await cli("trim", "t", "3");
+    await cli(...billing, "--from", "earliest", "-n", "1");
+    await cli("topics", "trim", "t", "3");
     deepStrictEqual(await cli(...billing), {
       code: 0,
       out: '{"partition":0,"offset":3,"text":"d"}\n',
@@ -438,11 +457,60 @@ testCli(
     match(from.error, /^Skipped 1 message \(offset 2\)/);
     // Trimmed messages are also reported if no message remains, but only once.
     await cli("put", "t", "e");
-    await cli("trim", "t", "5");
+    await cli("topics", "trim", "t", "5");
     match((await cli(...billing)).error, /^Skipped 1 message \(offset 4\).*\nEMPTY\n$/);
     deepStrictEqual(await cli(...billing), { code: 3, out: "", error: "EMPTY\n" });
   },
 );
+
+testCli("walrus cli creates, alters and describes a topic, and looks up its keys", async (cli) => {
+  const run = (line: string) => cli(...line.split(" "));
+  await run(
+    "topics create t --partitions 2 --replication-factor 1 --config cleanup.policy=compact",
+  );
+  match((await run("topics create t")).error, /already exists/);
+  for (const key of ["a/b?", ".."]) {
+    for (const value of ["old", "new"]) await run(`put t/1 ${value} --key ${key}`);
+    strictEqual((await run(`lookup t ${key} --format %k=%s`)).out, `${key}=new`);
+  }
+  strictEqual((await run("lookup t missing")).code, 3);
+  await run("topics alter t --partitions 3 --config retention.ms=1d");
+  match((await run("topics describe t")).out, /^1 +1 +1 +1 +0 +4\n2 .*^retention.ms +86400000 /ms);
+  await run("topics alter t --delete-config retention.ms");
+  const topic = JSON.parse((await run("topics describe t --json")).out);
+  deepStrictEqual([topic.retention.ms, topic.isCompacted, topic.replicationFactor], [
+    null,
+    true,
+    1,
+  ]);
+  match((await run("topics alter other --partitions 2")).error, /unknown topic other/);
+  const check = await run("check --nodes 2 --json");
+  deepStrictEqual([check.code, JSON.parse(check.out).topicCount], [1, 1]);
+  match((await run("topics --settings --json")).out, /"name":"retention.ms","default":"-1"/);
+});
+
+Deno.test("walrus cli tail starts at a time in each partition, and prints a template", async () => {
+  await using node = await startTestNode();
+  await using client = await WalrusClient.connect(node.address, LONG_TIMEOUT);
+  await client.register("t", { partitions: 3 });
+  const old = { value: "old", timestampMs: Date.UTC(2020, 0) }, timestampMs = Date.UTC(2022, 0);
+  const recent = { value: "new", key: "k", headers: [{ name: "h", value: "1" }], timestampMs };
+  await client.produce("t/0", [old]);
+  await client.produce("t/1", [old, old, recent]);
+  await client.produce("t/2", [recent]);
+  const tail = async (name: string, format: string) =>
+    (await cliFor(node.address)(
+      "tail",
+      name,
+      "--from",
+      "2021-01-01",
+      "--no-follow",
+      "--format",
+      format,
+    )).out;
+  deepStrictEqual((await tail("t", "%p:%o\\n")).split("\n").sort(), ["", "1:2", "2:0"]);
+  strictEqual(await tail("t/1", "%k\\t%s %h %T %%s"), `k\tnew h=1 ${timestampMs} %s`);
+});
 
 testCli("walrus cli suggests a topic with a similar name", async (cli) => {
   await cli("register", "server-logs");
@@ -485,8 +553,8 @@ Deno.test("walrus cli check --within waits for a node that doesn't accept connec
   const listen = { host: "127.0.0.1", port: findFreePorts(1)[0]! };
   const check = (within: string) =>
     run("cli", "--addr", formatAddress(listen), "check", "--within", within);
-  const checked = check("60");
-  match((await check("0")).error, /connection refused/);
+  const checked = check("60s");
+  match((await check("0s")).error, /connection refused/);
   await using _node = await startTestNode({ clients: [{ listen }] });
   strictEqual((await checked).code, 0);
 });
@@ -500,6 +568,6 @@ Deno.test("walrus cli --wait chooses the address of a node that is ready", async
   ready.node.httpResponse = answer(1);
   const addresses = `${starting.address},${ready.address}`;
   // If it waited for the first node, the test would not end.
-  const { code } = await run("cli", "--addr", addresses, "--wait", "3600", "register", "t");
+  const { code } = await run("cli", "--addr", addresses, "--wait", "3600s", "register", "t");
   deepStrictEqual([code, ready.node.topics.has("t")], [0, true]);
 });

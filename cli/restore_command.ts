@@ -1,5 +1,5 @@
 /**
- * Flags of the commands that read a backup: `walrus restore`, and `dump` and `verify` with `--from`.
+ * Flags of the commands that read a backup: `walrus restore`, and `dump` and `verify` with `--bucket`.
  * `restore_into_directory.ts` creates a data directory, `restore_into_cluster.ts` imports a topic into a running
  * cluster, and `backup_inspection.ts` has the read-only commands. They use `server/features/backup/restore/`.
  *
@@ -24,7 +24,7 @@ import type { WorkerSource } from "./workers.ts";
 
 /** Flags that select a backup and a restore point. */
 export interface BackupFlags {
-  from: string;
+  bucket: string;
   cluster?: string;
   /** Time of the restore point, in milliseconds since the Unix epoch. */
   at?: number;
@@ -34,6 +34,7 @@ export interface BackupFlags {
 export interface RestoreFlags extends BackupFlags, AccessFlags {
   nodeId: number;
   dryRun?: boolean;
+  json?: boolean;
   download?: "all" | "needed";
   topic?: string;
   as?: string;
@@ -48,9 +49,9 @@ export interface RestoreDeps {
 }
 
 /** Adds the flags of {@link BackupFlags}. */
-export function addBackupOptions(command: Command, from: string): Command {
+export function addBackupOptions(command: Command, description: string): Command {
   return command
-    .option("--from <url>", from, bucketUrl)
+    .option("--bucket <url>", description, bucketUrl)
     .option("--at <time>", "time of the restore point (default: latest)", time)
     .option("--cluster <id>", "cluster id, if the bucket holds several clusters");
 }
@@ -61,21 +62,25 @@ export function selectsBackup<Flags extends Partial<BackupFlags>>(
   command: Command,
 ): flags is Flags & BackupFlags {
   const isSpecified = (name: string) => command.getOptionValueSource(name) === "cli";
-  if (flags.from === undefined && (isSpecified("at") || isSpecified("cluster"))) {
-    throw new UsageError("--at and --cluster require --from <url>: they select a restore point.");
+  if (flags.bucket === undefined && (isSpecified("at") || isSpecified("cluster"))) {
+    throw new UsageError("--at and --cluster require --bucket <url>: they select a restore point.");
   }
-  if (flags.from !== undefined && (isSpecified("dataDir") || isSpecified("segments"))) {
-    throw new UsageError("--from can't be used with --data-dir or --segments.");
+  if (flags.bucket !== undefined && (isSpecified("dataDir") || isSpecified("segments"))) {
+    throw new UsageError("--bucket can't be used with --data-dir or --segments.");
   }
-  return flags.from !== undefined;
+  return flags.bucket !== undefined;
 }
 
 /** Creates the `restore` command. */
 export function makeRestoreCommand(
   deps: RestoreDeps & { onExitCode: (code: number) => void },
 ): Command {
-  const command = addBackupOptions(new Command("restore"), "backup location (the nodes' --bucket)")
+  const command = addBackupOptions(
+    new Command("restore"),
+    "backup location, as on the original nodes",
+  )
     .option("--dry-run", "only show what would be restored")
+    .option("--json", "with --dry-run, print JSON")
     .option("--data-dir <path>", "empty target directory (default: ./data)")
     .option("--node-id <n>", "id of the restored node", integerBetween(1, NODE_ID_MAX), 1)
     .addOption(
@@ -94,11 +99,12 @@ export function makeRestoreCommand(
     .addOption(addressOption("nodes to connect to, with --as"))
     .addHelpText("after", HELP);
   return addAccessOptions(command).action(async (flags: RestoreFlags) => {
-    if (flags.from === undefined) {
+    if (flags.bucket === undefined) {
       throw new UsageError(
-        "walrus restore requires --from <url>, the --bucket of the original nodes.",
+        "walrus restore requires --bucket <url>, as on the original nodes.",
       );
     }
+    if (flags.json && !flags.dryRun) throw new UsageError("--json requires --dry-run.");
     if (flags.as !== undefined && flags.topic === undefined) {
       throw new UsageError("--as requires --topic <name>, the topic in the backup.");
     }
@@ -139,6 +145,6 @@ all data is downloaded if it is at most 16 GB and fits on the disk.
 Exit codes: 0 success, 1 the restore failed or the backup is incomplete.
 
 Examples:
-  walrus restore --from s3://backups/prod --dry-run
-  walrus restore --from s3://backups/prod --data-dir data/1 --node-id 1
-  walrus restore --from s3://backups/prod --at 1d --topic logs --as old-logs`;
+  walrus restore --bucket s3://backups/prod --dry-run
+  walrus restore --bucket s3://backups/prod --data-dir data/1 --node-id 1
+  walrus restore --bucket s3://backups/prod --at 1d --topic logs --as old-logs`;

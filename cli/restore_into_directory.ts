@@ -38,7 +38,7 @@ export async function restoreIntoDirectory(
   flags: RestoreFlags,
   deps: RestoreDeps,
 ): Promise<number> {
-  const { dataDir = "./data", from, nodeId } = flags, { output } = deps;
+  const { bucket, dataDir = "./data", nodeId } = flags, { output } = deps;
   const startMs = performance.now();
   await prepareDataDirectory(dataDir, []);
   return await withPlan(flags, deps, async (fullPlan) => {
@@ -77,7 +77,7 @@ export async function restoreIntoDirectory(
       output.out(
         `${losses.join("")}${outcome} in ${durationText(performance.now() - startMs)}. ` +
           `Start this node, then join the other nodes to it with empty disks:\n` +
-          `  walrus serve --node-id ${nodeId} --data-dir ${dataDir} --bucket ${from}\n`,
+          `  walrus serve --node-id ${nodeId} --data-dir ${dataDir} --bucket ${bucket}\n`,
       );
       const suggestion = losses.length > 0 ? await suggestRestorePoint(plan, flags.topic) : "";
       if (suggestion !== "") {

@@ -129,7 +129,9 @@ async function serveFrom(
 ): Promise<number> {
   const { dataDir, traceDirectory, passwordFile } = plan;
   const tls = plan.tls && readTls(plan.tls, logger);
-  const passwords = new Passwords(passwordFile === null ? [] : readPasswords(passwordFile));
+  const passwords = new Passwords(
+    passwordFile === null ? [] : readPasswords("--cluster-password-file", passwordFile),
+  );
   const { disableUring } = plan;
   const { reactor, clock, tcp, shimPath, reason } = await openSockets({ isDisabled: disableUring });
   if (reactor === null) logger.log("debug", "Using the runtime's sockets", { reason });
@@ -177,7 +179,7 @@ async function serveFrom(
     reloadableFiles.push({ name: "certificates", read });
   }
   if (passwordFile !== null) {
-    const read = () => passwords.replace(readPasswords(passwordFile));
+    const read = () => passwords.replace(readPasswords("--cluster-password-file", passwordFile));
     reloadableFiles.push({ name: "passwords", read });
   }
   let reloadJob: BackgroundJob | null = null;
@@ -305,7 +307,7 @@ function openLogFile(path: string | null): LogFile | null {
   }
 }
 
-/** Creates the audit logger. Programs parse its output, so it is always JSON and ignores `WALRUS_LOG`. */
+/** Creates the audit logger. Programs parse its output, so it is always JSON and ignores `WALRUS_LOG_LEVEL`. */
 function auditLoggerTo({ sink }: LogFile): Logger {
   return new LineLogger({ format: "json", threshold: "info", sink, clock: new RealClock() });
 }

@@ -40,7 +40,6 @@ import {
   configOption,
   host,
   integerBetween,
-  passwordFileOption,
   port,
   tlsCaOption,
   UsageError,
@@ -79,7 +78,7 @@ export interface ServeFlags {
   tlsCert?: string;
   tlsKey?: string;
   tlsCa?: string;
-  passwordFile?: string;
+  clusterPasswordFile?: string;
   join?: Address[];
   joinToken?: string;
   logFile?: string;
@@ -166,7 +165,8 @@ export function makeServeCommand(): Command {
     .option("--tls-cert <path>", "enable TLS with this certificate")
     .option("--tls-key <path>", "private key of the certificate")
     .addOption(tlsCaOption("CA that signed the other nodes' certificates"))
-    .addOption(passwordFileOption("cluster passwords, one per line"))
+    .option("--cluster-password-file <path>", "cluster passwords, one per line")
+    .addOption(optionOf(PROCESS_SETTINGS.logThreshold))
     .option("--log-file <path>", "log to this file instead of stderr")
     .addOption(makeOption("--log-format <format>", "format").choices(LOG_FORMATS).default("text"))
     .option("--audit-log <path>", "log changes to users, topics and nodes")
@@ -184,6 +184,7 @@ export function makeServeCommand(): Command {
     if (setting.hasFlag) command.addOption(optionOf(setting));
   }
   return command
+    .addHelpOption(new Option("-h, --help").hideHelp()) // so that the help fits a screen
     .hook("preAction", maybeUseFreeRaftPort)
     .addHelpText(
       "after",
@@ -309,7 +310,11 @@ export function planServe(flags: ServeFlags, environment: Environment): ServePla
   checkTimeouts(settings);
   const hasEntryLimit = NODE_SETTINGS.maxSegmentEntries.name in configured;
   const { disableUring, logThreshold } = PROCESS_SETTINGS;
-  const processValues = configuredValues({ disableUring, logThreshold }, null, environment);
+  const processValues = configuredValues(
+    { disableUring, logThreshold },
+    { ...flags, config: {} },
+    environment,
+  );
   return {
     config: {
       ...settings,
@@ -334,7 +339,7 @@ export function planServe(flags: ServeFlags, environment: Environment): ServePla
       : { url: flags.bucket, bytesPerSecond: settings.backupBytesPerSecond },
     proxies: flags.trustedProxy ?? null,
     tls: tlsFiles(flags),
-    passwordFile: flags.passwordFile || null,
+    passwordFile: flags.clusterPasswordFile || null,
     memoryBytes: flags.memory ?? null,
     disableUring: valueOf(disableUring, processValues),
     logThreshold: explicitValueOf(logThreshold, processValues) ??
@@ -486,14 +491,14 @@ function checkPorts(flags: ServeFlags): void {
  */
 function configuredValues(
   table: SettingTable,
-  flags: ServeFlags | null,
+  flags: ServeFlags,
   environment: Environment,
 ): SettingValues {
   try {
-    const config = parseSettings(table, Object.entries(flags?.config ?? {}));
+    const config = parseSettings(table, Object.entries(flags.config ?? {}));
     return Object.fromEntries(
       Object.values(table).flatMap((setting) => {
-        const flag = setting.hasFlag ? flags?.[optionOf(setting).attributeName()] : undefined;
+        const flag = setting.hasFlag ? flags[optionOf(setting).attributeName()] : undefined;
         const [name, value] = typeof flag === "string" ? [flagOf(setting), flag] : [
           variableOf(setting),
           config[setting.name] ?? (environment(variableOf(setting)) || undefined),

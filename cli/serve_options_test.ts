@@ -57,7 +57,7 @@ Deno.test("planServe() reads every flag and environment variable", () => {
     "--client-advertise-host in.example --client-advertise-port 19092 " +
     "--client-listener out.example:9094 --zone b --num-partitions 12 " +
     `--public-metrics --trusted-proxy 10.0.0.0/8,::1 --join-token ${joinToken} ` +
-    "--tls-cert /c --tls-key /k --tls-ca /a --password-file /p " +
+    "--tls-cert /c --tls-key /k --tls-ca /a --cluster-password-file /p " +
     "--config default.replication.factor=1 --fsync 25ms --log-file /l --log-format json --audit-log /u --config socket.request.max.bytes=2048";
   const { config, proxies, ...rest } = plan(args.split(" "), {
     WALRUS_MAX_SEGMENT_ENTRIES: "10",
@@ -69,7 +69,7 @@ Deno.test("planServe() reads every flag and environment variable", () => {
     WALRUS_FSYNC: "none",
     WALRUS_DEFAULT_REPLICATION_FACTOR: "5",
     WALRUS_DISABLE_IO_URING: "1",
-    WALRUS_LOG: "debug",
+    WALRUS_LOG_LEVEL: "debug",
   });
   deepStrictEqual(["10.1.2.3", "[::1]", "11.1.2.3"].map((host) => proxies!.has(host)), [
     true,
@@ -189,7 +189,7 @@ Deno.test("planServe() needs no other flag with --dev", () => {
 
 Deno.test("planServe() reads the log level", () => {
   strictEqual(plan(["--node-id", "1"], {}).logThreshold, "info");
-  strictEqual(plan(["--node-id", "1"], { WALRUS_LOG: "error" }).logThreshold, "error");
+  strictEqual(plan(["--node-id", "1"], { WALRUS_LOG_LEVEL: "error" }).logThreshold, "error");
 });
 
 Deno.test("planServe() falls back to RUST_LOG, and ignores what it doesn't understand", () => {
@@ -205,7 +205,9 @@ Deno.test("planServe() falls back to RUST_LOG, and ignores what it doesn't under
   for (const [RUST_LOG, level] of Object.entries(levels)) {
     strictEqual(plan(["--dev"], { RUST_LOG }).logThreshold, level, RUST_LOG);
   }
-  strictEqual(plan(["--dev"], { RUST_LOG: "debug", WALRUS_LOG: "error" }).logThreshold, "error");
+  const variables = { RUST_LOG: "debug", WALRUS_LOG_LEVEL: "error" };
+  strictEqual(plan(["--dev", "--log-level", "warn"], variables).logThreshold, "warn");
+  strictEqual(plan(["--dev"], variables).logThreshold, "error");
 });
 
 Deno.test("planServe() accepts --port and --initial-peer of the original Walrus", () => {
@@ -248,7 +250,7 @@ Deno.test("planServe() rejects invalid settings, and names them", () => {
       /repair\.after\.ms is 9000, but must exceed failure\.timeout\.ms, which is 9000/,
     ],
     ["--node-id 1 --config num.io.threads=9", /unsupported setting num\.io\.threads=9/],
-    ["--node-id 1", /"loud" for WALRUS_LOG/, { WALRUS_LOG: "loud" }],
+    ["--node-id 1", /"loud" for WALRUS_LOG_LEVEL/, { WALRUS_LOG_LEVEL: "loud" }],
   ];
   for (const [args, message, environment] of refused) {
     throws(() => plan(args === "" ? [] : args.split(" "), environment), message, args);

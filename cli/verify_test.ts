@@ -88,13 +88,13 @@ Deno.test("runVerify() reports a corrupt journal, the known logs, and the recomm
   );
   assert.match(
     text,
-    /The journal is corrupt: .* keep it: .*remove-node.* --join to .*backup/,
+    /The journal is corrupt: .* keep it: .*nodes remove.* --join to .*backup/,
   );
   const report = JSON.parse((await verify(killed, true)).text);
   assert.deepEqual(report.bad.map(({ log }: { log: string }) => log), ["catalog"]);
   await assert.rejects(Walrus.open({ dataDir: killed }), {
     name: "CorruptionError",
-    message: /journal is corrupt in data-00000001 at byte \d+\. .*remove-node.*backup/,
+    message: /journal is corrupt in data-00000001 at byte \d+\. .*nodes remove.*backup/,
   });
   for (const directory of [dataDir, killed]) await Deno.remove(directory, { recursive: true });
 });

@@ -136,7 +136,7 @@ Deno.test("manPage() has every command and flag, and escapes lines that look lik
   for (const name of ["serve", "cli", "bench", "verify", "version", "completions", "cli put"]) {
     assert.ok(page.includes(`.SS walrus ${name}\n`), name);
   }
-  for (const text of ["\\-\\-dev", "\\-\\-log\\-format", "WALRUS_LOG", "Examples:"]) {
+  for (const text of ["\\-\\-dev", "\\-\\-log\\-format", "WALRUS_LOG_LEVEL", "Examples:"]) {
     assert.ok(page.includes(text), text);
   }
   assert.match(page, /^\p{ASCII}+$/u);

@@ -55,7 +55,7 @@ Deno.test("The bootstrap node creates the cluster, but no second one after it lo
   const again = start("new", configOf(1, "new", { join: null, otherMembers: [n2!, n3!] }));
   await assert.rejects(
     clock.settle(again),
-    /registered with a different data directory.*remove-node 1/,
+    /registered with a different data directory.*nodes remove 1/,
   );
   await clock.settle(Promise.all(nodes.slice(1).map((node) => node.stop())));
 });

@@ -195,7 +195,7 @@ async function measureRollovers(running: RunningCluster): Promise<Report> {
   const { current_segment: segment } = await stateOf(port, "rolling");
   assert.ok(segment > ROLLOVERS, `${segment} segments`);
   let control: number[] = [];
-  await withCluster({ WALRUS_LOG: "warn" }, async ({ clientPorts }) => {
+  await withCluster({ WALRUS_LOG_LEVEL: "warn" }, async ({ clientPorts }) => {
     const [quietPort] = clientPorts as [number];
     await registerTopics(quietPort, ["quiet"]);
     control = await gapsOf(quietPort, "quiet", rolling.length);
@@ -371,7 +371,7 @@ async function measurePolls(running: RunningCluster): Promise<Report> {
   };
   if (options.other === undefined) await measure();
   else {
-    await withCluster({ WALRUS_LOG: "warn" }, async (other) => {
+    await withCluster({ WALRUS_LOG_LEVEL: "warn" }, async (other) => {
       versions.push(await pollersOf(other));
       await measure();
     }, { script: resolve(options.other) });
@@ -448,7 +448,7 @@ async function measured(
 ): Promise<Report> {
   let report: Report = {};
   const before = Deno.loadavg()[0];
-  await withCluster({ WALRUS_LOG: "warn", ...environment }, async (running) => {
+  await withCluster({ WALRUS_LOG_LEVEL: "warn", ...environment }, async (running) => {
     report = await measure(running);
   }, network);
   return { ...report, machine_load: [before, Deno.loadavg()[0]] };

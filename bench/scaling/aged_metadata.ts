@@ -235,7 +235,7 @@ async function isRestored(
 ): Promise<boolean> {
   const { args, env, program } = launchOptions(undefined), beganMs = performance.now();
   const child = new Deno.Command(program, {
-    args: [...args, "restore", "--from", url, "--data-dir", dataDir, "--download", "needed"],
+    args: [...args, "restore", "--bucket", url, "--data-dir", dataDir, "--download", "needed"],
     env: { ...env, ...environment },
     stdout: "null",
   }).spawn();

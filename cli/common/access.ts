@@ -30,17 +30,16 @@ export function tlsCaOption(description: string): Option {
   return new Option("--tls-ca <path>", description).env("WALRUS_TLS_CA");
 }
 
-/** Creates the `--password-file` option, for nodes and client commands. */
-export function passwordFileOption(description: string): Option {
-  return new Option("--password-file <path>", description).env("WALRUS_PASSWORD_FILE");
-}
-
 /** Adds the flags that {@link accessOf} reads. */
 export function addAccessOptions(command: Command): Command {
   return command
     .addOption(tlsCaOption("use TLS, and trust this CA certificate"))
     .addOption(new Option("--user <name>", "log in as this user").env("WALRUS_USER"))
-    .addOption(passwordFileOption("file with the user or cluster password"));
+    .addOption(
+      new Option("--password-file <path>", "file with the user or cluster password").env(
+        "WALRUS_PASSWORD_FILE",
+      ),
+    );
 }
 
 /**
@@ -64,7 +63,9 @@ function loginOf(
   { passwordFile, user }: Pick<AccessFlags, "passwordFile" | "user">,
   promptPassword: (user: string) => string,
 ): Pick<Access, "password" | "user"> {
-  if (passwordFile) return { ...user && { user }, password: readPasswords(passwordFile)[0]! };
+  if (passwordFile) {
+    return { ...user && { user }, password: readPasswords("--password-file", passwordFile)[0]! };
+  }
   return user ? { user, password: promptPassword(user) } : {};
 }
 
@@ -77,15 +78,15 @@ export function passwordPrompt(output: Pick<Output, "error">): (user: string) =>
 }
 
 /** Reads one password per line. Senders use the first one; a node accepts any of them. @throws {FailureError} */
-export function readPasswords(path: string): string[] {
-  const lines = passwordText(path).split(/\r?\n/).filter((line) => line !== "");
+export function readPasswords(flag: string, path: string): string[] {
+  const lines = passwordText(flag, path).split(/\r?\n/).filter((line) => line !== "");
   if (lines.length === 0) {
-    throw new FailureError(`--password-file ${path} is empty: expected one password per line.`);
+    throw new FailureError(`${flag} ${path} is empty: expected one password per line.`);
   }
   for (const [i, line] of lines.entries()) {
     if (new TextEncoder().encode(line).length <= MAX_PASSWORD_BYTES) continue;
     throw new FailureError(
-      `--password-file ${path}: line ${i + 1} exceeds ${MAX_PASSWORD_BYTES} bytes.`,
+      `${flag} ${path}: line ${i + 1} exceeds ${MAX_PASSWORD_BYTES} bytes.`,
     );
   }
   return lines;
@@ -99,12 +100,12 @@ export function readPem(flag: string, path: string): string {
 }
 
 /** Rejects invalid UTF-8. Invalid bytes would all decode to U+FFFD, so different passwords could match. */
-function passwordText(path: string): string {
-  const bytes = readFile("--password-file", path);
+function passwordText(flag: string, path: string): string {
+  const bytes = readFile(flag, path);
   try {
     return new TextDecoder("utf-8", { fatal: true }).decode(bytes);
   } catch {
-    throw new FailureError(`--password-file ${path} is not valid UTF-8.`);
+    throw new FailureError(`${flag} ${path} is not valid UTF-8.`);
   }
 }
 

@@ -24,14 +24,17 @@ Deno.test("accessOf() reads the files that the flags specify, and ignores empty 
 Deno.test("readPasswords() and readPem() explain why a file is invalid", async () => {
   await inFolder((folder) => {
     const file = `${folder}/file`;
-    throws(() => readPasswords(file), /Can't read --password-file .*file: No such file/);
+    throws(
+      () => readPasswords("--password-file", file),
+      /Can't read --password-file .*file: No such file/,
+    );
     Deno.writeTextFileSync(file, "\n\r\n");
-    throws(() => readPasswords(file), /file is empty/);
+    throws(() => readPasswords("--password-file", file), /file is empty/);
     throws(() => readPem("--tls-cert", file), /--tls-cert .* is not a PEM file/);
     Deno.writeTextFileSync(file, `right\n${"ö".repeat(129)}`);
-    throws(() => readPasswords(file), /line 2 exceeds 256 bytes/);
+    throws(() => readPasswords("--password-file", file), /line 2 exceeds 256 bytes/);
     Deno.writeFileSync(file, Uint8Array.of(0x80, 0x81, 0x61));
-    throws(() => readPasswords(file), /file is not valid UTF-8/);
+    throws(() => readPasswords("--password-file", file), /file is not valid UTF-8/);
   });
 });
 

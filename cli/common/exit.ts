@@ -100,5 +100,5 @@ function textOf(error: unknown, options: { withStack: boolean }): string {
     return hint ? line + hint[1] : line;
   }
   if (options.withStack) return `internal error: ${error.stack ?? line}`;
-  return `internal error: ${error.name}: ${line} (WALRUS_LOG=debug shows the stack trace)`;
+  return `internal error: ${error.name}: ${line} (WALRUS_LOG_LEVEL=debug shows the stack trace)`;
 }

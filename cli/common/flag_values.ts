@@ -22,13 +22,25 @@ export function bytesBetween(min: number, max: number): (text: string) => number
   return amountBetween(min, { max, unit: "bytes", expected: "bytes, or a size such as 10MiB" });
 }
 
-/** Returns a parser for a duration in milliseconds, or with a unit as in settings. */
-export function millisecondsBetween(min: number, max: number): (text: string) => number {
-  return amountBetween(min, {
-    max,
-    unit: "milliseconds",
-    expected: "milliseconds, or a duration such as 30s",
+/** Creates an option for a duration with a unit, such as `10s`. Its value is in milliseconds. */
+export function durationOption(
+  flags: string,
+  { description, initial, max, min }: {
+    description: string;
+    initial?: string;
+    max: string;
+    min: string;
+  },
+): Option {
+  const msOf = (text: string) => /[a-z]$/.test(text) ? amountOf(text, "milliseconds") : NaN;
+  const option = new Option(`${flags} <duration>`, description).argParser((text) => {
+    const ms = msOf(text);
+    if (ms >= msOf(min) && ms <= msOf(max)) return ms;
+    throw new InvalidArgumentError(
+      `Expected a duration from ${min} to ${max}, with a unit: ms, s, m or h.`,
+    );
   });
+  return initial === undefined ? option : option.default(msOf(initial), initial);
 }
 
 /** Returns a parser for a duration in whole seconds, or with a unit as in settings. */

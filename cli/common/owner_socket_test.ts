@@ -16,7 +16,7 @@ async function run(...args: string[]): Promise<string> {
     paint,
     paintError: paint,
   };
-  return `${await runProgram(["cli", "--timeout", "60000", ...args], { output })} ${said}`;
+  return `${await runProgram(["cli", "--timeout", "60s", ...args], { output })} ${said}`;
 }
 
 Deno.test("walrus cli --data-dir connects through the owner socket, and never over TCP", async () => {
@@ -43,7 +43,7 @@ Deno.test("walrus cli --data-dir connects through the owner socket, and never ov
       await using _node = await startTestNode({}, { dataDir });
       assert.equal((await Deno.stat(`${dataDir}/owner.sock`)).mode! & 0o777, 0o600);
       assert.match(
-        await run(...flags, "--wait", "60", "grant", "carol", "alter", "cluster"),
+        await run(...flags, "--wait", "60s", "grant", "carol", "alter", "cluster"),
         /^0 .*OK/s,
       );
     }

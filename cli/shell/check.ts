@@ -8,9 +8,9 @@
 import type { WalrusClient } from "../../client/mod.ts";
 import { problemLine } from "../../server/reports/problem.ts";
 import type { BackgroundJob, Cluster, ClusterProblem } from "../../server/protocols/http/api.ts";
-import { printableText } from "../../world/mod.ts";
+import { printableJson, printableText } from "../../world/mod.ts";
 import { EXIT, type Output } from "../common/mod.ts";
-import { alignedTable } from "./cluster_view.ts";
+import { alignedTable } from "./table.ts";
 import { pause } from "./signals.ts";
 import { counted } from "../../world/units.ts";
 
@@ -26,6 +26,8 @@ export interface CheckOptions {
   nodesMin?: number | undefined;
   /** Whether to also list all background jobs. */
   listsJobs?: boolean | undefined;
+  /** Whether to print the result as JSON. */
+  json?: boolean | undefined;
   output: Output;
   signal: AbortSignal;
 }
@@ -42,14 +44,18 @@ export async function checkCluster(
   const { listsJobs, output } = options;
   const cluster = await checkUntil(client, options);
   const { backup, nodes, tieredStorage, problems, segmentCount, topicCount } = cluster;
-  if (listsJobs) output.out(`${jobsTable(cluster.backgroundJobs).join("\n")}\n`);
+  const isHealthy = problems.every(isNote), exitCode = isHealthy ? EXIT.ok : EXIT.failure;
+  if (options.json) {
+    output.out(`${printableJson(cluster)}\n`);
+    return exitCode;
+  }
+  if (listsJobs) output.out(`${jobsTable(cluster.backgroundJobs, output.columns).join("\n")}\n`);
   for (const problem of problems) {
     const mark = isNote(problem) ? output.paint("yellow", "NOTE") : output.paint("red", "BAD ");
     output.out(`${mark} ${printableText(problemLine(problem))}\n`);
   }
   const lines = backup ? [`backup in ${backup}`, ...tieredStorage] : [];
   for (const line of lines) output.out(`     ${printableText(line)}\n`);
-  const isHealthy = problems.every(isNote);
   const counts = [
     counted(nodes.length, "node"),
     counted(topicCount, "topic"),
@@ -58,7 +64,7 @@ export async function checkCluster(
   if (isHealthy) {
     output.out(`${output.paint("green", "OK")}   ${counts}: all live and fully replicated\n`);
   }
-  return isHealthy ? EXIT.ok : EXIT.failure;
+  return exitCode;
 }
 
 /** Returns the first healthy result, or the last result at the deadline. */
@@ -91,7 +97,7 @@ async function checkUntil(
   }
 }
 
-function jobsTable(jobs: readonly BackgroundJob[]): string[] {
+function jobsTable(jobs: readonly BackgroundJob[], columns?: number): string[] {
   const rows = jobs.map(({ lastError, lastSuccess, name, node, state }) => [
     `${node}`,
     name,
@@ -100,7 +106,7 @@ function jobsTable(jobs: readonly BackgroundJob[]): string[] {
     lastError === null ? "-" : `${lastError.time} ${lastError.text}`,
   ]);
   const head = ["NODE", "JOB", "STATE", "LAST SUCCESS", "LAST ERROR"];
-  return alignedTable(head, rows, { right: ["NODE"] });
+  return alignedTable(head, rows, { columns, keyCount: 2, right: ["NODE"] });
 }
 
 /** Returns whether a problem is only informational. Waiting doesn't resolve such problems. */

@@ -1,82 +1,42 @@
 /**
- * Commands that inspect or change the cluster: `state`, `topics`, `nodes`, `metrics`, `check`, `watch`,
- * `remove-node`, `new-backup-prefix`, `delete`, `trim`.
+ * Commands that inspect or change the cluster: `state`, `nodes`, `metrics`, `check`, `watch`, `backup`.
  *
  * @module
  */
 
-import { type Command, Option } from "commander";
-import { ForbiddenError } from "../../client/errors.ts";
-import { splitPartition } from "../../client/wire/mod.ts";
-import type {
-  BackupPrefix,
-  LocalNode,
-  SecretRotation,
-  TopicDetails,
-} from "../../server/protocols/http/api.ts";
+import type { Command } from "commander";
+import type { BackupPrefix, SecretRotation } from "../../server/protocols/http/api.ts";
 import { printableJson } from "../../world/mod.ts";
-import { integerBetween, positiveInteger, secondsBetween } from "../common/mod.ts";
-import { problemLine, storageFailureOf } from "../../server/reports/problem.ts";
+import { durationOption, integerBetween, positiveInteger } from "../common/mod.ts";
 import { checkCluster } from "./check.ts";
-import { nodesTable, topicsTable } from "./cluster_view.ts";
-import { listOf } from "./lists.ts";
+import { nodesTable } from "./cluster_view.ts";
+import { printList } from "./lists.ts";
 import {
   type JsonFlag,
   partitionOrTopic,
   printOk,
-  printTable,
   requireConfirmation,
   shellCommand,
   type ShellDeps,
-  topicName,
   type YesFlag,
 } from "./parts.ts";
-import { replicationCommand } from "./replication_command.ts";
 import { showJson } from "./show.ts";
 import { watchCluster, type WatchFlags } from "./watch.ts";
-import { messageCountText } from "../../server/common/message_count.ts";
-
-const WITHIN_SECONDS_MAX = 86_400;
-const INTERVAL_SECONDS_MAX = 3600;
 
 const SECRET_ROTATION_NOTE =
   "The cluster secret will then be rotated, which invalidates the node's copy and all earlier join tokens.\n" +
-  "If the node has a --password-file or a TLS key, replace those manually.\n";
+  "If the node has a --cluster-password-file or a TLS key, replace those manually.\n";
 
 /** Creates the commands, in the order in which the help lists them. */
 export function clusterCommands(deps: ShellDeps): Command[] {
   return [
     stateCommand(deps),
-    topicsCommand(deps),
     nodesCommand(deps),
     metricsCommand(deps),
     checkCommand(deps),
     watchCommand(deps),
-    removeNodeCommand(deps),
-    newBackupPrefixCommand(deps),
-    deleteCommand(deps),
-    trimCommand(deps),
+    backupCommand(deps),
   ];
-}
-
-function topicsCommand(deps: ShellDeps): Command {
-  return shellCommand(deps, {
-    name: "topics",
-    summary: "List all topics.",
-    note: '"unread" is the number of messages that get has not returned yet. For consumer\n' +
-      "group lag, see groups.",
-    examples: ["topics --json", "topics --settings"],
-  }).option("--json", "print JSON with more details")
-    .addOption(
-      new Option("--settings", "list the topic settings, with defaults and descriptions")
-        .conflicts("json"),
-    )
-    .action(async (flags: JsonFlag & { settings?: boolean }) => {
-      if (!flags.settings) return await printList(deps, flags, "topics", topicsTable);
-      const { settingsTable } = await import("./settings_table.ts");
-      printTable(deps, null, { json: false, table: settingsTable });
-    })
-    .addCommand(replicationCommand(deps));
 }
 
 function stateCommand(deps: ShellDeps): Command {
@@ -114,35 +74,11 @@ function nodesCommand(deps: ShellDeps): Command {
     examples: ["nodes", "nodes --json"],
   }).option("--json", "print JSON with more details")
     .action((flags: JsonFlag) =>
-      printList(deps, flags, "nodes", (nodes) => nodesTable(nodes, deps.output.paint))
+      printList(deps, flags, "nodes", (nodes) => nodesTable(nodes, deps.output))
     )
+    .addCommand(removeNodeCommand(deps))
     .addCommand(expectNodesCommand(deps))
     .addCommand(rotateSecretCommand(deps));
-}
-
-function printList<Name extends "nodes" | "topics">(
-  deps: ShellDeps,
-  { json }: JsonFlag,
-  name: Name,
-  table: (items: Awaited<ReturnType<typeof listOf<Name>>>) => string[],
-): Promise<void> {
-  return deps.withClient(async (client) => {
-    const [items, nodeMetrics] = await Promise.all([
-      listOf(client, name),
-      ifAuthorized(client.http<LocalNode>("GET /v1/node")),
-    ]);
-    const failure = nodeMetrics && storageFailureOf(nodeMetrics);
-    if (failure !== null) deps.warn(problemLine(failure));
-    printTable(deps, { [name]: items }, { json, table: () => table(items) });
-  });
-}
-
-/** Returns the response, or `null` if the user isn't authorized. */
-function ifAuthorized<T>(response: Promise<T>): Promise<T | null> {
-  return response.catch((error) => {
-    if (error instanceof ForbiddenError) return null;
-    throw error;
-  });
 }
 
 function checkCommand(deps: ShellDeps): Command {
@@ -150,23 +86,34 @@ function checkCommand(deps: ShellDeps): Command {
     name: "check",
     summary: "Check nodes, replicas and background jobs.",
     note: "Prints one line per problem. Exits with 0 if the cluster is healthy, else 1.",
-    examples: ["check --jobs", "check --within 60 --nodes 3"],
-  }).option(
-    "--within <seconds>",
-    "wait up to this long for a healthy cluster",
-    secondsBetween(0, WITHIN_SECONDS_MAX),
-    0,
+    examples: ["check --jobs", "check --within 60s --nodes 3"],
+  }).addOption(
+    durationOption("--within", {
+      description: "wait up to this long for a healthy cluster",
+      initial: "0s",
+      min: "0s",
+      max: "24h",
+    }),
   )
     .option("--nodes <n>", "fail if the cluster has fewer nodes", positiveInteger)
     .option("--jobs", "list each background job's last success and last error")
-    .action(({ jobs, nodes, within }: { within: number; nodes?: number; jobs?: boolean }) => {
-      const endMs = performance.now() + within * 1000;
-      const options = { endMs, nodesMin: nodes, listsJobs: jobs, output: deps.output };
-      return deps.withClient(
-        (client) => deps.interruptible((signal) => checkCluster(client, { ...options, signal })),
-        { connectUntilMs: endMs },
-      );
-    });
+    .option("--json", "print JSON with more details")
+    .action(
+      (
+        { jobs, json, nodes, within }: JsonFlag & {
+          within: number;
+          nodes?: number;
+          jobs?: boolean;
+        },
+      ) => {
+        const endMs = performance.now() + within;
+        const options = { endMs, nodesMin: nodes, listsJobs: jobs, json, output: deps.output };
+        return deps.withClient(
+          (client) => deps.interruptible((signal) => checkCluster(client, { ...options, signal })),
+          { connectUntilMs: endMs },
+        );
+      },
+    );
 }
 
 function watchCommand(deps: ShellDeps): Command {
@@ -174,12 +121,14 @@ function watchCommand(deps: ShellDeps): Command {
     name: "watch",
     summary: "Monitor nodes, topics and message rates.",
     note: "Press q or Ctrl-C to quit. Without a terminal, each update is one line.",
-    examples: ["watch", "watch --interval 10 --json"],
-  }).option(
-    "-i, --interval <seconds>",
-    "time between updates",
-    secondsBetween(1, INTERVAL_SECONDS_MAX),
-    1,
+    examples: ["watch", "watch --interval 10s --json"],
+  }).addOption(
+    durationOption("-i, --interval", {
+      description: "time between updates",
+      initial: "1s",
+      min: "1s",
+      max: "1h",
+    }),
   )
     .option("-n, --count <n>", "stop after n updates", positiveInteger)
     .option("--json", "print each update as a JSON object on one line")
@@ -189,66 +138,6 @@ function watchCommand(deps: ShellDeps): Command {
         { key: "q" },
       )
     );
-}
-
-function deleteCommand(deps: ShellDeps): Command {
-  return shellCommand(deps, {
-    name: "delete",
-    summary: "Delete a topic and all its messages.",
-    note: "Prompts for confirmation if standard input is a terminal.",
-    examples: ["delete logs", "delete logs --yes"],
-  }).argument("<topic>", "", topicName)
-    .option("-y, --yes", "don't prompt for confirmation")
-    .clientAction(async (client, topic: string, { yes }: YesFlag) => {
-      const { id, isCompacted, messages } = await client.http<TopicDetails>(
-        `GET /v1/topics/${topic}`,
-      );
-      // The message count is unknown if a partition has no leader, but the topic can still be deleted.
-      const count = messageCountText({ count: messages, isUpperBound: isCompacted });
-      const question = `Delete ${topic} with ${count}?`;
-      await requireConfirmation(deps, { question, cancelMessage: "Nothing was deleted.", yes });
-      // Pass the topic id, so that a re-created topic with the same name isn't deleted.
-      await client.http(`DELETE /v1/topics/${topic}?id=${id}`);
-      printOk(deps.output);
-    });
-}
-
-function trimCommand(deps: ShellDeps): Command {
-  return shellCommand(deps, {
-    name: "trim",
-    summary: "Delete the messages before an offset.",
-    note: "Disk space is freed only when a complete segment is deleted (see state).\n" +
-      "Prompts for confirmation if standard input is a terminal.",
-    examples: ["trim logs 1000000", "trim logs/3 1200"],
-  }).argument("<topic>", "topic, or partition such as logs/3", partitionOrTopic)
-    .argument(
-      "<offset>",
-      "offset of the first message to retain",
-      integerBetween(0, Number.MAX_SAFE_INTEGER),
-    )
-    .option("-y, --yes", "don't prompt for confirmation")
-    .clientAction(async (client, name: string, offset: number, { yes }: YesFlag) => {
-      const { partition, topic } = splitPartition(name)!;
-      const path = `/v1/topics/${topic}` as const;
-      const startOffsetOf = ({ partitions }: TopicDetails) =>
-        partitions[partition ?? 0]!.firstOffset;
-      const details = await client.http<TopicDetails>(`GET ${path}`);
-      const before = startOffsetOf(details);
-      // The node rejects a request that names none of several partitions.
-      if (offset > before && (partition !== null || details.partitionCount === 1)) {
-        const end = details.partitions[partition ?? 0]!.nextOffset ?? 0;
-        const isUpperBound = details.isCompacted || offset > end;
-        const count = messageCountText({ count: offset - before, isUpperBound });
-        const question = `Delete ${count} of ${name}?`;
-        await requireConfirmation(deps, { question, cancelMessage: "Nothing was deleted.", yes });
-      }
-      const query = `before=${offset}${partition === null ? "" : `&partition=${partition}`}`;
-      const first = startOffsetOf(await client.http(`DELETE ${path}/messages?${query}`));
-      printOk(
-        deps.output,
-        ` ${first - before} messages deleted: ${name} now starts at offset ${first}`,
-      );
-    });
 }
 
 function expectNodesCommand(deps: ShellDeps): Command {
@@ -265,15 +154,24 @@ function expectNodesCommand(deps: ShellDeps): Command {
     });
 }
 
+function backupCommand(deps: ShellDeps): Command {
+  return shellCommand(deps, {
+    name: "backup",
+    summary: "Manage the backup.",
+    note: "Run check to see the status of the backup.",
+    examples: ["backup new-prefix", "check"],
+  }).addCommand(newBackupPrefixCommand(deps));
+}
+
 function newBackupPrefixCommand(deps: ShellDeps): Command {
   return shellCommand(deps, {
-    name: "new-backup-prefix",
+    name: "new-prefix",
     summary: "Continue the backup under a new prefix.",
     note: "Run this on the original cluster if a clone of it has blocked the backup, if the\n" +
       "bucket was permanently emptied, or after restoring all data directories from\n" +
       "snapshots. It deletes nothing.\n" +
       "Prompts for confirmation if standard input is a terminal.",
-    examples: ["new-backup-prefix", "check --within 600"],
+    examples: ["backup new-prefix", "check --within 600s"],
   }).option("-y, --yes", "don't prompt for confirmation")
     .clientAction(async (client, { yes }: YesFlag) => {
       const question =
@@ -290,10 +188,10 @@ function newBackupPrefixCommand(deps: ShellDeps): Command {
 
 function removeNodeCommand(deps: ShellDeps): Command {
   return shellCommand(deps, {
-    name: "remove-node",
+    name: "remove",
     summary: "Drain a node and remove it from the cluster.",
     note: "Draining runs in the background. Run nodes to see the remaining replicas.",
-    examples: ["remove-node 3", "nodes"],
+    examples: ["nodes remove 3", "nodes"],
   }).argument("<id>", "", positiveInteger)
     .option("--accept-loss", "declare the node lost, even if it has the only copy of some messages")
     .option("-y, --yes", "don't prompt for confirmation")
@@ -318,7 +216,7 @@ function rotateSecretCommand(deps: ShellDeps): Command {
     name: "rotate-secret",
     summary: "Rotate the cluster secret that authenticates nodes.",
     note: "Existing join tokens become invalid. Clients are not interrupted.\n" +
-      "remove-node does this automatically. The --password-file is not affected.",
+      "nodes remove does this automatically. The cluster password is not affected.",
     examples: ["nodes rotate-secret", "check"],
   }).clientAction(async (client) => {
     const { generation, unreachableNodes } = await client.http<SecretRotation>(

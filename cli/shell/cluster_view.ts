@@ -8,6 +8,7 @@ import type { Cluster, Node, Topic } from "../../server/protocols/http/api.ts";
 import { printableText } from "../../world/mod.ts";
 import { type Paint, painterFor, timeText } from "../common/mod.ts";
 import { counted, grouped } from "../../world/units.ts";
+import { alignedTable, maxLength } from "./table.ts";
 
 /** The cluster status at one point in time. */
 export interface ClusterSnapshot {
@@ -38,7 +39,7 @@ const PLACEMENT_KEYS = ["zone", "machine"] as const;
 /** Returns the table of nodes. Includes rates if `change` is set. */
 export function nodesTable(
   nodes: readonly Node[],
-  paint: Paint,
+  { columns, paint }: { columns?: number; paint: Paint },
   change: ClusterChange | null = null,
 ): string[] {
   // `watch` omits the placement columns, because it needs the width for its rate columns.
@@ -58,29 +59,34 @@ export function nodesTable(
     ...change === null ? [] : countsOf(node, change),
   ]);
   const counts = change === null ? [] : ["appends/s", "p99 ms", "lag"];
-  const lines = alignedTable([...head, ...counts], rows, {
+  return alignedTable([...head, ...counts], rows, {
+    columns,
     right: ["leaders", "replicas", ...counts],
+    style: (line, row) => nodes[row]!.isLive ? line : paint("red", line),
   });
-  return lines.map((line, i) => nodes[i - 1]?.isLive === false ? paint("red", line) : line);
 }
 
 /** Minimum length of a shortened name, even if the table then exceeds the width. */
 const NAME_CHARS_MIN = 20;
 
-/** Returns the table of topics. Shortens long names to fit into `columns`, so that the numbers stay visible. */
-export function topicsTable(topics: readonly Topic[], columns = Infinity): string[] {
-  const lines = topicsTableWith(topics, Infinity);
+/** Returns one line per topic. Shortens long names to fit into `columns`, so that the numbers stay visible. */
+function screenTopicsTable(topics: readonly Topic[], columns: number): string[] {
+  const lines = topicsTable(topics);
   const excess = maxLength(lines) - columns;
   if (excess <= 0) return lines;
   const longest = maxLength(topics.map(({ name }) => name));
-  return topicsTableWith(topics, Math.max(NAME_CHARS_MIN, longest - excess));
+  const charsMax = Math.max(NAME_CHARS_MIN, longest - excess);
+  return topicsTable(
+    topics.map((topic) => ({ ...topic, name: elideMiddle(topic.name, charsMax) })),
+  );
 }
 
-function topicsTableWith(topics: readonly Topic[], nameCharsMax: number): string[] {
+/** Returns the table of topics. */
+export function topicsTable(topics: readonly Topic[], columns?: number): string[] {
   const counts = ["partitions", "segments", "messages", "unread", "MB", "replicas"];
   const head = ["topic", "leader", ...counts, "fsync"];
   const rows = topics.map((topic) => [
-    elideMiddle(topic.name, nameCharsMax),
+    topic.name,
     topic.leaders.length > 1 ? `${topic.leaders.length} nodes` : `node ${topic.leaders[0]}`,
     String(topic.partitionCount),
     String(topic.segments),
@@ -91,7 +97,7 @@ function topicsTableWith(topics: readonly Topic[], nameCharsMax: number): string
     String(topic.replicationFactor),
     topic.fsync ?? "default",
   ]);
-  return alignedTable(head, rows, { right: counts });
+  return alignedTable(head, rows, { columns, right: counts });
 }
 
 /** Elides the middle of a name, because generated names often differ only in their suffix. */
@@ -113,11 +119,11 @@ export function clusterScreen(
   const lines = [
     paint("bold", truncate(clusterLine(change), columns)),
     "",
-    ...nodesTable(nodes, painterFor(false), change).map((line, i) =>
+    ...nodesTable(nodes, { paint: painterFor(false) }, change).map((line, i) =>
       styleRow(truncate(line, columns), { i, paint, isDown: nodes[i - 1]?.isLive === false })
     ),
     "",
-    ...topicsTable(visibleTopics, columns).map((line, i) =>
+    ...screenTopicsTable(visibleTopics, columns).map((line, i) =>
       styleRow(truncate(line, columns), { i, paint, isDown: false })
     ),
   ];
@@ -163,26 +169,6 @@ function rateOf({ appended, id }: Node, { now, before }: ClusterChange): number 
   const to = appended?.messages;
   if (from === undefined || to === undefined || to < from || !(seconds > 0)) return null;
   return (to - from) / seconds;
-}
-
-/** Formats a table. Each column is as wide as its longest cell, with two spaces between columns. */
-export function alignedTable(
-  head: readonly string[],
-  rows: readonly (readonly string[])[],
-  { right = [] }: { right?: readonly string[] } = {},
-): string[] {
-  const all = [head, ...rows.map((row) => row.map(printableText))];
-  const widths = head.map((_, i) => maxLength(all.map((row) => row[i]!)));
-  return all.map((row) =>
-    row.map((cell, i) =>
-      right.includes(head[i]!) ? cell.padStart(widths[i]!) : cell.padEnd(widths[i]!)
-    ).join("  ").trimEnd()
-  );
-}
-
-/** Returns the longest string's length. `Math.max(...)` would exceed the argument limit if there are many topics. */
-function maxLength(texts: readonly string[]): number {
-  return texts.reduce((longest, { length }) => Math.max(longest, length), 0);
 }
 
 /** Formats a count with thousands separators, or returns a placeholder if it is unknown. */

@@ -2,7 +2,6 @@ import { deepStrictEqual, match, ok, strictEqual } from "node:assert/strict";
 import type { Node, Topic } from "../../server/protocols/http/api.ts";
 import { painterFor } from "../common/mod.ts";
 import {
-  alignedTable,
   clusterLine,
   clusterScreen,
   type ClusterSnapshot,
@@ -77,19 +76,19 @@ function snapshot(atMs: number, appended: Record<number, number>): ClusterSnapsh
 }
 
 Deno.test("nodesTable() and topicsTable() align their columns", () => {
-  deepStrictEqual(nodesTable([node(1), node(12, { isLive: false, isDraining: true })], paint), [
+  deepStrictEqual(nodesTable([node(1), node(12, { isLive: false, isDraining: true })], { paint }), [
     "node  role             live  address         raft            leaders  replicas",
     "1     leader           yes   10.0.0.1:8080   10.0.0.1:6000         1        12",
     "12    voter, draining  NO    10.0.0.12:8080  10.0.0.12:6000        1        12",
   ]);
-  const placed = nodesTable([node(1, { zone: "a", machine: "m1" }), node(2)], paint);
+  const placed = nodesTable([node(1, { zone: "a", machine: "m1" }), node(2)], { paint });
   deepStrictEqual(placed.map((line) => line.split(/ +/).slice(-2).join()), [
     "zone,machine",
     "a,m1",
     "-,-",
   ]);
   const lost = node(3, { isLive: false, isDraining: true, isDeclaredLost: true });
-  match(nodesTable([lost], paint)[1]!, /^3 +voter, draining, lost +NO /);
+  match(nodesTable([lost], { paint })[1]!, /^3 +voter, draining, lost +NO /);
   const led = { messages: 1500, unread: 10 };
   deepStrictEqual(
     topicsTable([
@@ -144,11 +143,6 @@ Deno.test("clusterScreen() truncates long topic names, so that the numbers stay 
     topicsTable(now.topics).at(-1)!.startsWith(`${names[1]} `),
     "a list is for other programs, too",
   );
-});
-
-Deno.test("alignedTable() accepts more rows than the engine's argument limit", () => {
-  const rows = Array.from({ length: 150_000 }, () => ["logs"]);
-  strictEqual(alignedTable(["topic"], rows, { right: [] }).length, rows.length + 1);
 });
 
 Deno.test("topicsTable() shows the count of a compacted topic as offsets", () => {

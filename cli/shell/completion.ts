@@ -54,7 +54,7 @@ function candidatesFor(
     previous !== undefined && (previous === short || previous === long)
   );
   if (option !== undefined && (option.required || option.optional)) {
-    if (option.long === "--file") return available.paths(last);
+    if (option.flags.endsWith("<path>")) return available.paths(last);
     return (option.argChoices ?? []).map(completeWord);
   }
   if (last.startsWith("-")) {

@@ -34,18 +34,18 @@ function candidates(line: string): string[] {
 }
 
 Deno.test("complete() offers commands, then topics or nodes, and then nothing", () => {
-  ok(candidates("").includes("remove-node "));
+  ok(candidates("").includes("nodes "));
   deepStrictEqual(complete("re", COMMANDS, KNOWN), [
-    ["register ", "remove-node ", "revoke "],
+    ["register ", "revoke "],
     "re",
   ]);
-  deepStrictEqual(candidates("users "), ["add ", "remove ", "password ", "quota "]);
-  deepStrictEqual(candidates("users quota --o"), ["--out "]);
+  deepStrictEqual(candidates("users "), ["add ", "delete ", "password ", "quota "]);
+  deepStrictEqual(candidates("users quota --pr"), ["--producer-byte-rate "]);
   deepStrictEqual(complete("GE", COMMANDS, KNOWN), [["get "], "GE"]);
   deepStrictEqual(candidates("get lo"), ["logs ", "lost "]);
   deepStrictEqual(candidates("get "), ["logs ", "lost ", "web "]);
   deepStrictEqual(candidates("get --all lo"), ["logs ", "lost "]);
-  deepStrictEqual(candidates("remove-node "), ["1 ", "3 ", "12 "]);
+  deepStrictEqual(candidates("nodes remove "), ["1 ", "3 ", "12 "]);
   deepStrictEqual(candidates("put logs l"), []);
   deepStrictEqual(candidates("metrics l"), []);
   deepStrictEqual(candidates("nothing l"), []);

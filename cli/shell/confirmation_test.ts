@@ -38,20 +38,21 @@ Deno.test("walrus cli says how many messages a command would delete, and asks fi
   assert.equal(await ask("queues purge t q"), "");
   await client.produce("t", ["a", "b", "c"]);
   assert.equal(await ask("register t --partitions 1 --config retention.ms=1d"), "");
-  assert.equal(await ask("trim t 0"), "");
+  assert.equal(await ask("topics trim t 0"), "");
 
   assert.match(await ask("register t --config retention.ms=7"), /delete up to 3 messages/);
   assert.match(await ask("register t --config cleanup.policy=compact"), /up to 3 messages/);
+  assert.match(await ask("topics alter t --config retention.ms=7"), /delete up to 3 messages/);
   assert.match(await ask("register t --partitions 2"), /increases to 2/);
-  assert.equal(await ask("trim t 2"), "Delete 2 messages of t?");
+  assert.equal(await ask("topics trim t 2"), "Delete 2 messages of t?");
   assert.match(await ask("queues purge t q"), /Discard 3 available/);
   assert.match(await ask("queues seek t q --to 2"), /skips up to 2 messages/);
   assert.match(await ask("queues delete t q"), /with 3 unacknowledged/);
-  assert.match(await ask("remove-node 9 --accept-loss"), /unknown number/);
+  assert.match(await ask("nodes remove 9 --accept-loss"), /unknown number/);
   const { messages, partitionCount, retention } = await client.http<Topic>("GET /v1/topics/t");
   assert.deepEqual([messages, partitionCount, retention.ms], [3, 1, 86_400_000]);
 
-  assert.equal(await ask("trim t 1 --yes"), "");
+  assert.equal(await ask("topics trim t 1 --yes"), "");
   assert.equal(await ask("register t --partitions 2 --yes"), "");
-  assert.match(await ask("trim t/0 2"), /Delete 1 message /);
+  assert.match(await ask("topics trim t/0 2"), /Delete 1 message /);
 });

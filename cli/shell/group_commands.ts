@@ -8,7 +8,8 @@ import type { Command } from "commander";
 import { splitPartition } from "../../client/wire/mod.ts";
 import type { Group, GroupChanges, GroupDetails } from "../../server/protocols/http/api.ts";
 import { printableText } from "../../world/mod.ts";
-import { alignedTable, countText, isoTimeText, NONE } from "./cluster_view.ts";
+import { countText, isoTimeText, NONE } from "./cluster_view.ts";
+import { alignedTable } from "./table.ts";
 import { listOf } from "./lists.ts";
 import {
   type JsonFlag,
@@ -39,7 +40,10 @@ export function groupsCommand(deps: ShellDeps): Command {
     .clientAction(async (client, group: string | undefined, { json }: JsonFlag) => {
       if (group === undefined) {
         const groups = await listOf(client, "groups");
-        return printTable(deps, { groups }, { json, table: () => groupsTable(groups) });
+        return printTable(deps, { groups }, {
+          json,
+          table: (_, columns) => groupsTable(groups, columns),
+        });
       }
       const details = await client.http<GroupDetails>(`GET ${pathOf(group)}`);
       printTable(deps, details, { json, table: offsetsTable });
@@ -49,7 +53,7 @@ export function groupsCommand(deps: ShellDeps): Command {
 }
 
 /** Returns the table of groups. */
-function groupsTable(groups: readonly Group[]): string[] {
+function groupsTable(groups: readonly Group[], columns?: number): string[] {
   const counts = ["members", "partitions", "lag"];
   const rows = groups.map(({ lag, memberCount, name, partitionCount, state, topics }) => [
     name,
@@ -59,12 +63,13 @@ function groupsTable(groups: readonly Group[]): string[] {
     countText(lag),
     topics.join(", "),
   ]);
-  return alignedTable(["group", "state", ...counts, "topics"], rows, { right: counts });
+  return alignedTable(["group", "state", ...counts, "topics"], rows, { columns, right: counts });
 }
 
 /** Returns the table of a group's committed offsets. */
 export function offsetsTable(
   { members, offsets }: Pick<GroupDetails, "members" | "offsets">,
+  columns?: number,
 ): string[] {
   const byId = new Map(members.map((member) => [member.id, member]));
   const counts = ["committed", "end", "lag"];
@@ -79,7 +84,10 @@ export function offsetsTable(
       ];
     },
   );
-  return alignedTable(["partition", ...counts, "last commit", "member"], rows, { right: counts });
+  return alignedTable(["partition", ...counts, "last commit", "member"], rows, {
+    columns,
+    right: counts,
+  });
 }
 
 function resetCommand(deps: ShellDeps): Command {
@@ -105,7 +113,10 @@ function resetCommand(deps: ShellDeps): Command {
         const { partition, topic } = splitPartition(name)!;
         const body = { ...to, topic, partition: partition ?? undefined, dryRun };
         const { changes } = await client.http<GroupChanges>(`POST ${pathOf(group)}/reset`, body);
-        printTable(deps, { changes }, { json, table: () => changesTable(changes, dryRun) });
+        printTable(deps, { changes }, {
+          json,
+          table: (_, columns) => changesTable(changes, { columns, isDryRun: dryRun }),
+        });
         if (changes.every(({ from }) => from === null)) {
           deps.warn(
             `${group} had no committed offsets in ${name}. Check the group name with ${deps.prefix}groups`,

@@ -1,11 +1,21 @@
 /**
- * Reads complete lists from the paginated HTTP API.
+ * Reads complete lists from the paginated HTTP API, and prints them.
  *
  * @module
  */
 
+import { ForbiddenError } from "../../client/errors.ts";
 import type { WalrusClient } from "../../client/mod.ts";
-import type { Group, Node, Queue, Topic, User } from "../../server/protocols/http/api.ts";
+import type {
+  Group,
+  LocalNode,
+  Node,
+  Queue,
+  Topic,
+  User,
+} from "../../server/protocols/http/api.ts";
+import { problemLine, storageFailureOf } from "../../server/reports/problem.ts";
+import { type JsonFlag, printTable, type ShellDeps } from "./parts.ts";
 
 interface Lists {
   groups: Group;
@@ -33,4 +43,30 @@ export async function listOf<Name extends keyof Lists>(
     after = page.next;
   }
   return items;
+}
+
+/** Prints a list. Warns if the queried node's storage has failed, because the list may then be stale. */
+export function printList<Name extends "nodes" | "topics">(
+  deps: ShellDeps,
+  { json }: JsonFlag,
+  name: Name,
+  table: (items: Lists[Name][], columns?: number) => string[],
+): Promise<void> {
+  return deps.withClient(async (client) => {
+    const [items, nodeMetrics] = await Promise.all([
+      listOf(client, name),
+      ifAuthorized(client.http<LocalNode>("GET /v1/node")),
+    ]);
+    const failure = nodeMetrics && storageFailureOf(nodeMetrics);
+    if (failure !== null) deps.warn(problemLine(failure));
+    printTable(deps, { [name]: items }, { json, table: (_, columns) => table(items, columns) });
+  });
+}
+
+/** Returns the response, or `null` if the user isn't authorized. */
+function ifAuthorized<T>(response: Promise<T>): Promise<T | null> {
+  return response.catch((error) => {
+    if (error instanceof ForbiddenError) return null;
+    throw error;
+  });
 }

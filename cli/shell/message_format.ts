@@ -8,6 +8,7 @@
  * | null | the value and a NUL byte; the input format of `put --null` |
  * | json | an object with all available fields, and a newline; the input format of `put --json` |
  * | hex | a hex dump with 16 bytes per line |
+ * | template | the text of `--format` with its placeholders replaced; escaped on a terminal, like text |
  *
  * JSON objects have the following keys. For invalid UTF-8, `base64` replaces `text` and `key_base64` replaces `key`.
  *
@@ -22,22 +23,28 @@
  * @module
  */
 
-import { type Command, Option } from "commander";
+import { type Command, InvalidArgumentError, Option } from "commander";
 import type { Message, NewMessage } from "../../client/mod.ts";
-import { printableJson } from "../../world/mod.ts";
+import { concatBytes, printableJson } from "../../world/mod.ts";
 import { FailureError, type Output } from "../common/mod.ts";
 import { printable } from "./show.ts";
 
-/** The flags `--raw`, `--null`, `--json` and `--hex`. At most one is set. */
+/** The flags `--raw`, `--null`, `--json`, `--hex` and `--format`. At most one is set. */
 export interface FormatFlags {
   raw?: boolean;
   json?: boolean;
   hex?: boolean;
   null?: boolean;
+  format?: Template;
 }
 
 /** A message value, with any other fields that are available. */
 export type PrintedMessage = Pick<Message, "value"> & Partial<Message>;
+
+/** Returns one field of a message. A missing field is printed as empty text. */
+type Field = (message: PrintedMessage) => Uint8Array | string | number | null | undefined;
+/** A parsed `--format`: literal text and fields. */
+type Template = readonly (string | Field)[];
 
 /** The destination of printed messages. */
 export type MessageOutput = Pick<Output, "isTerminal" | "out" | "outBytes">;
@@ -48,6 +55,54 @@ const NO_BYTES = new Uint8Array(0);
 const HEX_ROW_BYTES = 16;
 /** Maximum length of an unparsable line when it is quoted in an error. */
 const EXCERPT_LENGTH_MAX = 60;
+
+/** The placeholders and escapes of `--format`. The letters are those of kcat. */
+const PLACEHOLDERS: Readonly<Record<string, string | Field>> = {
+  "%s": ({ value }) => value,
+  "%k": ({ key }) => key,
+  "%p": ({ partition }) => partition,
+  "%o": ({ offset }) => offset,
+  "%T": ({ timestampMs }) => timestampMs,
+  "%h": ({ headers }) =>
+    headers?.map(({ name, value }) => `${name}=${printable(value ?? NO_BYTES)}`).join(),
+  "%%": "%",
+  "\\n": "\n",
+  "\\t": "\t",
+  "\\\\": "\\",
+};
+const PLACEHOLDER_HELP =
+  "%s value, %k key, %p partition, %o offset, %T timestamp, %h headers, %% percent sign, \\t tab, \\n newline";
+
+/** Creates the `--format` option, for commands whose messages have all fields. */
+export function templateOption(): Option {
+  return new Option("--format <template>", `print ${PLACEHOLDER_HELP}`)
+    .argParser(parseTemplate).conflicts(["raw", "json", "hex", "null"]);
+}
+
+function parseTemplate(text: string): Template {
+  return (text.match(/[%\\].?|[^%\\]+/g) ?? []).map((token) => {
+    const part = /^[%\\]/.test(token) ? PLACEHOLDERS[token] : token;
+    if (part !== undefined) return part;
+    throw new InvalidArgumentError(`Unknown placeholder ${token}. Expected ${PLACEHOLDER_HELP}.`);
+  });
+}
+
+function templatePrinter(
+  output: MessageOutput,
+  template: Template,
+): (message: PrintedMessage) => void {
+  const encoder = new TextEncoder();
+  const encodeField = (field: ReturnType<Field>) => {
+    const bytes = field instanceof Uint8Array ? field : encoder.encode(`${field ?? ""}`);
+    return output.isTerminal ? encoder.encode(printable(bytes)) : bytes;
+  };
+  return (message) => {
+    const parts = template.map((part) =>
+      typeof part === "string" ? encoder.encode(part) : encodeField(part(message))
+    );
+    output.outBytes(concatBytes(parts));
+  };
+}
 
 /** Adds the format flags to a command. */
 export function addFormatFlags<Target extends Command>(command: Target): Target {
@@ -64,8 +119,9 @@ export function addFormatFlags<Target extends Command>(command: Target): Target 
 /** Returns a function that prints messages to `output` in the selected format. */
 export function messagePrinter(
   output: MessageOutput,
-  { raw, json, hex, null: isNulTerminated }: FormatFlags,
+  { format, raw, json, hex, null: isNulTerminated }: FormatFlags,
 ): (message: PrintedMessage) => void {
+  if (format) return templatePrinter(output, format);
   if (json) return (message) => output.out(`${jsonOf(message)}\n`);
   if (hex) return ({ value }) => output.out(hexOf(value ?? NO_BYTES));
   if (output.isTerminal && !raw && !isNulTerminated) {

@@ -7,7 +7,8 @@
 import { InvalidArgumentError } from "commander";
 import type { GroupChanges } from "../../server/protocols/http/api.ts";
 import { parseTime, TIME_FORMS } from "../common/mod.ts";
-import { alignedTable, countText } from "./cluster_view.ts";
+import { countText } from "./cluster_view.ts";
+import { alignedTable } from "./table.ts";
 import type { JsonFlag } from "./parts.ts";
 
 /** The first paragraph of both commands' help. */
@@ -26,9 +27,8 @@ export interface ResetFlags extends JsonFlag {
 /** Returns the parser of `--to`. `earliest` and `latest` are the API's names for these two targets. */
 export function targetParser(earliest: string, latest: string): (text: string) => Target {
   return (text) => {
-    // `beginning` and `end` match `tail --from`.
-    if (["earliest", "beginning", earliest].includes(text)) return { to: earliest };
-    if (["latest", "end"].includes(text)) return { to: latest };
+    if (text === "earliest") return { to: earliest };
+    if (text === "latest") return { to: latest };
     if (/^\d{1,15}$/.test(text)) return { offset: Number(text) };
     const time = parseTime(text, Date.now());
     if (time !== null) return { time: new Date(time).toISOString() };
@@ -39,10 +39,13 @@ export function targetParser(earliest: string, latest: string): (text: string) =
 }
 
 /** Returns a table of each partition's offset before and after the reset. */
-export function changesTable(changes: GroupChanges["changes"], isDryRun: boolean): string[] {
+export function changesTable(
+  changes: GroupChanges["changes"],
+  { columns, isDryRun }: { columns: number | undefined; isDryRun: boolean },
+): string[] {
   const counts = isDryRun ? ["current", "new"] : ["before", "after"];
   const rows = changes.map((
     { from, partition, to, topic },
   ) => [`${topic}/${partition}`, countText(from), countText(to)]);
-  return alignedTable(["partition", ...counts], rows, { right: counts });
+  return alignedTable(["partition", ...counts], rows, { columns, right: counts });
 }

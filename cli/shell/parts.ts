@@ -4,11 +4,11 @@
  * @module
  */
 
-import { Command } from "commander";
 import type { WalrusClient } from "../../client/mod.ts";
 import { isTopicName, splitPartition, TOPIC_NAME_RULE } from "../../client/wire/mod.ts";
 import { printableJson } from "../../world/mod.ts";
-import { addExamples, FailureError, nearest, type Output, UsageError } from "../common/mod.ts";
+import { addExamples, FailureError, type Output, UsageError } from "../common/mod.ts";
+import { SuggestingCommand } from "./unknown_command.ts";
 
 /** An operation that finishes promptly after the signal aborts. */
 export type Interruptible<T> = (signal: AbortSignal) => Promise<T>;
@@ -52,12 +52,17 @@ export interface CommandTexts {
 }
 
 /** A `walrus cli` command. */
-export class ShellCommand extends Command {
+export class ShellCommand extends SuggestingCommand {
   readonly #deps: ShellDeps;
 
   constructor(name: string, deps: ShellDeps) {
     super(name);
     this.#deps = deps;
+    // A command with --json also consumes the --json that follows its subcommand, so pass it on.
+    this.hook("preSubcommand", (_, subcommand) => {
+      const hasJson = subcommand.options.some(({ long }) => long === "--json");
+      if (hasJson && this.opts<JsonFlag>().json) subcommand.setOptionValue("json", true);
+    });
   }
 
   /** Like `action()`, but connects first, and passes the client before the arguments and flags. */
@@ -83,40 +88,16 @@ export function shellCommand(deps: ShellDeps, options: CommandTexts): ShellComma
   return command.alias(options.name.toUpperCase());
 }
 
-/** Maps command names from other tools to their equivalents here, including subcommands of `users` and `groups`. */
-const SYNONYMS: Readonly<Record<string, readonly string[]>> = {
-  append: ["put"],
-  consume: ["get"],
-  create: ["register", "add"],
-  list: ["topics"],
-  ls: ["topics"],
-  produce: ["put"],
-  publish: ["put"],
-  read: ["get"],
-  rm: ["delete", "remove"],
-  send: ["put"],
-  status: ["check"],
-};
-
-/** Creates the error for an unknown command, with a suggestion if there is a similar one. */
-export function unknownCommandError(
-  word: string,
-  { commands, helpHint }: { commands: readonly Command[]; helpHint: string },
-): UsageError {
-  const names = commands.map((command) => command.name());
-  const synonyms = Object.hasOwn(SYNONYMS, word) ? SYNONYMS[word]! : [];
-  const suggestion = synonyms.find((name) => names.includes(name)) ?? nearest(word, names);
-  const hint = suggestion === undefined ? `See ${helpHint}.` : `Did you mean ${suggestion}?`;
-  return new UsageError(`Unknown command ${JSON.stringify(word)}. ${hint}`);
-}
-
-/** Prints JSON on one line, or a table. */
+/** Prints JSON on one line, or a table. `columns` is the terminal's width. */
 export function printTable<T>(
   { output }: Pick<ShellDeps, "output">,
   response: T,
-  { json, table }: { json: boolean | undefined; table: (response: T) => readonly string[] },
+  { json, table }: {
+    json: boolean | undefined;
+    table: (response: T, columns?: number) => readonly string[];
+  },
 ): void {
-  const lines = json ? [printableJson(response)] : table(response);
+  const lines = json ? [printableJson(response)] : table(response, output.columns);
   output.out(lines.map((line) => `${line}\n`).join(""));
 }
 

@@ -6,7 +6,8 @@
 
 import type { Command } from "commander";
 import { formatArgument, type Output } from "../common/mod.ts";
-import { shellCommand, type ShellDeps, unknownCommandError } from "./parts.ts";
+import { shellCommand, type ShellDeps } from "./parts.ts";
+import { unknownCommandError } from "./unknown_command.ts";
 import { shellCommands } from "./shell_commands.ts";
 
 /** Creates the commands. `exit` and `quit` call `onExit`. */

@@ -22,7 +22,9 @@ import type {
 } from "../../server/protocols/http/api.ts";
 import { printableText } from "../../world/mod.ts";
 import { configOption } from "../common/mod.ts";
-import { alignedTable, isoTimeText } from "./cluster_view.ts";
+import { isoTimeText } from "./cluster_view.ts";
+import { alignedTable } from "./table.ts";
+import { jobCommands, queuePath } from "./job_commands.ts";
 import { listOf } from "./lists.ts";
 import {
   type JsonFlag,
@@ -40,13 +42,9 @@ import { changesTable, type ResetFlags, TARGET_NOTE, targetParser } from "./offs
 const COUNTS = ["available", "in flight", "delayed", "retried", "dead letters", "lost"];
 const ONE_REDRIVEN: RedriveResult = { redriven: 1, deleted: 0, remaining: 0 };
 
-function pathOf(topic: string, queue: string): `/v1/topics/${string}` {
-  return `/v1/topics/${encodeURIComponent(topic)}/queues/${encodeURIComponent(queue)}`;
-}
-
 /** Creates the `queues` command and its subcommands. */
 export function queuesCommand(deps: ShellDeps): Command {
-  return shellCommand(deps, {
+  const command = shellCommand(deps, {
     name: "queues",
     summary: "Show queues, their backlog and their workers.",
     note: '"retried" and "lost" are totals since the queue was created. "lost" counts\n' +
@@ -58,12 +56,12 @@ export function queuesCommand(deps: ShellDeps): Command {
     .clientAction(
       async (client, topic: string | undefined, queue: string | undefined, { json }: JsonFlag) => {
         if (queue !== undefined) {
-          const details = await client.http<QueueDetails>(`GET ${pathOf(topic!, queue)}`);
+          const details = await client.http<QueueDetails>(`GET ${queuePath(topic!, queue)}`);
           return printTable(deps, details, { json, table: detailsTables });
         }
         const all = await listOf(client, "queues");
         const queues = all.filter((each) => each.topic === (topic ?? each.topic));
-        printTable(deps, { queues }, { json, table: () => queuesTable(queues) });
+        printTable(deps, { queues }, { json, table: (_, columns) => queuesTable(queues, columns) });
       },
     )
     .addCommand(setCommand(deps))
@@ -72,9 +70,11 @@ export function queuesCommand(deps: ShellDeps): Command {
     .addCommand(deadLettersCommand(deps))
     .addCommand(redriveCommand(deps))
     .addCommand(deleteCommand(deps));
+  for (const subcommand of jobCommands(deps)) command.addCommand(subcommand);
+  return command;
 }
 
-function queuesTable(queues: readonly Queue[]): string[] {
+function queuesTable(queues: readonly Queue[], columns?: number): string[] {
   const rows = queues.map((queue) => {
     const { deadLetters, delayed, archiving, lost, oldestTime, retried, acquired, waiting } = queue;
     const unavailableCount = queue.unavailablePartitions;
@@ -90,21 +90,25 @@ function queuesTable(queues: readonly Queue[]): string[] {
         : queue.problem ?? "",
     ];
   });
-  return alignedTable(["topic", "queue", ...COUNTS, "oldest", "note"], rows, { right: COUNTS });
+  return alignedTable(["topic", "queue", ...COUNTS, "oldest", "note"], rows, {
+    columns,
+    right: COUNTS,
+    keyCount: 2,
+  });
 }
 
-function detailsTables(details: QueueDetails): string[] {
+function detailsTables(details: QueueDetails, columns?: number): string[] {
   const workers = details.workers.map(({ acquired, worker }) => [worker || "-", grouped(acquired)]);
   const settings = details.settings.map((
     { description, name, value },
   ) => [name, value, description]);
   return [
-    ...queuesTable([details]),
+    ...queuesTable([details], columns),
     ...workers.length === 0
       ? []
-      : ["", ...alignedTable(["worker", "in flight"], workers, { right: ["in flight"] })],
+      : ["", ...alignedTable(["worker", "in flight"], workers, { columns, right: ["in flight"] })],
     "",
-    ...alignedTable(["setting", "value", "description"], settings),
+    ...alignedTable(["setting", "value", "description"], settings, { columns }),
   ];
 }
 
@@ -121,7 +125,7 @@ function setCommand(deps: ShellDeps): Command {
     .addOption(configOption("set a queue setting; can be repeated"))
     .clientAction(
       async (client, topic: string, queue: string, { config = {} }: { config?: object }) => {
-        await client.http(`PUT ${pathOf(topic, queue)}`, { settings: config });
+        await client.http(`PUT ${queuePath(topic, queue)}`, { settings: config });
         printOk(deps.output);
       },
     );
@@ -138,12 +142,12 @@ function purgeCommand(deps: ShellDeps): Command {
     .option("-y, --yes", "don't prompt for confirmation")
     .clientAction(async (client, topic: string, queue: string, { yes }: YesFlag) => {
       const question = async () => {
-        const purged = purgedCountOf(await client.http(`GET ${pathOf(topic, queue)}`));
+        const purged = purgedCountOf(await client.http(`GET ${queuePath(topic, queue)}`));
         const count = messageCountText(purged, "available or delayed message");
         return purged.count === 0 ? null : `Discard ${count} of ${printableText(queue)}?`;
       };
       await requireConfirmation(deps, { question, cancelMessage: "Nothing was purged.", yes });
-      const { purged } = await client.http<QueuePurge>(`POST ${pathOf(topic, queue)}/purge`);
+      const { purged } = await client.http<QueuePurge>(`POST ${queuePath(topic, queue)}/purge`);
       printOk(deps.output, ` ${counted(purged, "message")} purged`);
     });
 }
@@ -172,7 +176,7 @@ function seekCommand(deps: ShellDeps): Command {
     .clientAction(async (client, name: string, queue: string, flags: ResetFlags & YesFlag) => {
       const { dryRun = false, json, to, yes } = flags;
       const { partition, topic } = splitPartition(name)!;
-      const path = pathOf(topic, queue),
+      const path = queuePath(topic, queue),
         body = { ...to, partition: partition ?? undefined, dryRun };
       const question = async () => {
         const preview = await client.http<QueueChanges>(`POST ${path}/seek`, {
@@ -186,7 +190,10 @@ function seekCommand(deps: ShellDeps): Command {
       await requireConfirmation(deps, { question, yes: yes || dryRun });
       const { changes } = await client.http<QueueChanges>(`POST ${path}/seek`, body);
       const rows = changes.map((change) => ({ ...change, topic }));
-      printTable(deps, { changes }, { json, table: () => changesTable(rows, dryRun) });
+      printTable(deps, { changes }, {
+        json,
+        table: (_, columns) => changesTable(rows, { columns, isDryRun: dryRun }),
+      });
       if (!json && !dryRun) printOk(deps.output);
     });
 }
@@ -213,7 +220,7 @@ function deadLettersCommand(deps: ShellDeps): Command {
         { from = 0, json }: { from?: number; json?: boolean },
       ) => {
         const page = await client.http<DeadLetterPage>(
-          `GET ${pathOf(topic, queue)}/dead-letters?from=${from}`,
+          `GET ${queuePath(topic, queue)}/dead-letters?from=${from}`,
         );
         const rows = page.deadLetters.map((
           { attempts, deadLetterOffset, offset, partition, reason, time },
@@ -223,7 +230,8 @@ function deadLettersCommand(deps: ShellDeps): Command {
           reason,
         ]);
         const counts = ["id", "partition", "offset", "attempts"];
-        const table = () => alignedTable([...counts, "time", "reason"], rows, { right: counts });
+        const table = (_: unknown, columns?: number) =>
+          alignedTable([...counts, "time", "reason"], rows, { columns, right: counts });
         printTable(deps, page, { json, table });
         if (page.next !== null) deps.warn(`For the next page, add --from ${Number(page.next)}`);
       },
@@ -241,7 +249,7 @@ function redriveCommand(deps: ShellDeps): Command {
     .option("--json", "print JSON")
     .clientAction(
       async (client, topic: string, queue: string, id: number | undefined, { json }: JsonFlag) => {
-        const path = pathOf(topic, queue);
+        const path = queuePath(topic, queue);
         const result = id === undefined
           ? await client.http<RedriveResult>(`POST ${path}/redrive`)
           : await client.http(`POST ${path}/dead-letters/${id}/redrive`).then(() => ONE_REDRIVEN);
@@ -249,7 +257,7 @@ function redriveCommand(deps: ShellDeps): Command {
         const row = [result.redriven, result.deleted, result.remaining].map(grouped);
         printTable(deps, result, {
           json,
-          table: () => alignedTable(names, [row], { right: names }),
+          table: (_, columns) => alignedTable(names, [row], { columns, right: names }),
         });
         if (result.remaining > 0) {
           deps.warn("Run the command again after workers have reduced the backlog.");
@@ -270,14 +278,14 @@ function deleteCommand(deps: ShellDeps): Command {
     .clientAction(async (client, topic: string, queue: string, { yes }: YesFlag) => {
       const question = async () => {
         // The deletion can succeed without a report: it also removes the settings of a queue that no longer exists.
-        const count = await client.http<QueueDetails>(`GET ${pathOf(topic, queue)}`).then(
+        const count = await client.http<QueueDetails>(`GET ${queuePath(topic, queue)}`).then(
           (details) => messageCountText(unacknowledgedCountOf(details), "unacknowledged message"),
           () => "an unknown number of unacknowledged messages",
         );
         return `Delete ${printableText(queue)} and its delivery state, with ${count}?`;
       };
       await requireConfirmation(deps, { question, cancelMessage: "Nothing was deleted.", yes });
-      await client.http(`DELETE ${pathOf(topic, queue)}`);
+      await client.http(`DELETE ${queuePath(topic, queue)}`);
       printOk(deps.output);
     });
 }

@@ -21,29 +21,35 @@ async function queues(address: string, command: string): Promise<string> {
     paint,
     paintError: paint,
   };
-  await runProgram(["cli", "--wait", "60", "--addr", address, "queues", ...command.split(" ")], {
+  await runProgram(["cli", "--wait", "60s", "--addr", address, "queues", ...command.split(" ")], {
     output,
   });
   return text;
 }
 
-Deno.test("walrus cli queues lists and redrives dead letters, purges and seeks", async () => {
+Deno.test("walrus cli queues acquires jobs, lists and redrives dead letters, purges and seeks", async () => {
   await using node = await startTestNode();
   await using client = await WalrusClient.connect(node.address, LONG_TIMEOUT);
   const run = (command: string) => queues(node.address, command);
   await client.register("t");
   await client.produce("t", ["a", "b", "c"]);
-  const { jobs } = await client.http<Jobs>(`POST ${PATH}/take?waitMs=50000&leaseMs=3600000`);
-  await client.http(`POST ${PATH}/reject`, { receipts: [jobs[0]!.receipt], reason: "no address" });
+  const { jobs }: Jobs = JSON.parse(await run("acquire t q --within 50s --lease 1h --json"));
+  assert.equal(await run(`reject t q ${jobs[0]!.receipt} --reason unroutable`), "OK\n");
   await until(
     "it has its letter",
     async () => (await client.http<QueueDetails>(`GET ${PATH}`)).deadLetters === 1,
   );
-  assert.match(await run("dead-letters t q"), /^id .* reason\n +0 +0 +0 +1 .* no address\n$/);
+  assert.match(await run("dead-letters t q"), /^id .* reason\n +0 +0 +0 +1 .* unroutable\n$/);
   assert.match(await run("redrive t q 0"), /^redriven .*\n +1 +0 +0\n$/);
   assert.match(await run("redrive t q 0"), /already redriven/);
   assert.equal(await run("purge t q --yes"), "OK 3 messages purged\n");
   assert.match(await run("seek t q --to earliest --dry-run"), /new\nt\/0 +3 +0\n$/);
   assert.match(await run("seek t/0 q --to 1 --yes"), /after\nt\/0 +3 +1\nOK\n$/);
+  const table = await run("acquire t q -n 2 --within 50s --lease 1h");
+  assert.match(table, /^receipt .* value\n\S+ +0 +1 +1 +b\n\S+ +0 +2 +1 +c\n$/);
+  const [, first, second] = table.match(/^\S+/gm)!;
+  assert.equal(await run(`accept t q ${first}`), "OK\n");
+  assert.match(await run("seek t q --to 2 --yes --json"), /^\{"changes":.*"from":2/);
+  assert.match(await run(`release t q ${second}`), /Can't release the job/);
   assert.match(await run("seek t q --to tomorrow"), /Expected earliest, latest/);
 });

@@ -11,7 +11,7 @@ const MAIN = fileURLToPath(new URL("../../main.ts", import.meta.url));
 const CONFIG = fileURLToPath(new URL("../../deno.json", import.meta.url));
 const RESPONSE_TIMEOUT_MS = 60_000;
 /** On a busy host, the fake node may be slow to accept a connection. */
-const WAITING = "--wait 60";
+const WAITING = "--wait 60s";
 /** `script` runs its command with the user's shell, which may be `/usr/sbin/nologin` or have other exit behaviour. */
 const SHELL = "/bin/sh";
 /** Switches back from the terminal's alternate screen. */
@@ -113,7 +113,7 @@ test("walrus cli on a terminal has completion, help, error messages and history"
     await first.type("sttae x\r");
     await first.shows("Did you mean state?");
     await first.shows("walrus> ");
-    await first.type("tail web-logs --from beginning\r");
+    await first.type("tail web-logs --from earliest\r");
     await first.shows("two  words");
     await client.put("web-logs", "and more");
     await first.shows("and more");
@@ -128,12 +128,12 @@ test("walrus cli on a terminal has completion, help, error messages and history"
     await first.type("q");
     await first.shows(LEFT_SCREEN);
     await first.shows("walrus> ");
-    await first.type("remove-node ");
+    await first.type("nodes remove ");
     await first.type("\t");
     await first.shows("1 ");
     await first.type("\x15");
     await first.type("help tail\r");
-    await first.shows("tail logs --from beginning");
+    await first.shows("tail logs --from earliest");
     await first.shows("walrus> ");
     await first.type("\x04"); // Ctrl-D
     strictEqual(await first.exitCode(), 0);
@@ -180,7 +180,7 @@ test("walrus cli on a terminal returns to the prompt on Ctrl-C", async () => {
     standIn.node.behaviour = "unable";
     standIn.node.httpResponse = () => "HTTP/1.1 503 .\r\n\r\n{}";
     await Deno.writeTextFile(`${home}/lines`, "a\nb\n");
-    for (const command of ["check --within 3600", `put t --file ${home}/lines`]) {
+    for (const command of ["check --within 3600s", `put t --file ${home}/lines`]) {
       const before = standIn.node.requests.length;
       await terminal.type(`${command}\r`);
       while (standIn.node.requests.length === before) {
@@ -225,7 +225,7 @@ test("walrus cli prompts for a password without echoing or saving it", async () 
   });
 });
 
-test("walrus cli delete prompts for confirmation on a terminal", async () => {
+test("walrus cli topics delete prompts for confirmation on a terminal", async () => {
   await using node = await startTestNode();
   await using client = await WalrusClient.connect(node.address, LONG_TIMEOUT);
   const register = async () => {
@@ -238,7 +238,7 @@ test("walrus cli delete prompts for confirmation on a terminal", async () => {
     await register();
     for (const [keys, code] of [["\r", 1], ["\x04", 1], ["y\r", 0]] as const) {
       ok(await isThere());
-      const terminal = new Terminal("delete t", environment);
+      const terminal = new Terminal("topics delete t", environment);
       await terminal.shows("Delete t with 1,200 messages? [y/N] ");
       await terminal.type(keys);
       strictEqual(await terminal.exitCode(), code);
@@ -249,13 +249,13 @@ test("walrus cli delete prompts for confirmation on a terminal", async () => {
     const prompt = new Terminal("", environment);
     await prompt.shows("walrus> ");
     for (const keys of ["n\r", "\x03"]) {
-      await prompt.type("delete t\r");
+      await prompt.type("topics delete t\r");
       await prompt.shows("[y/N] ");
       await prompt.type(keys);
       await prompt.shows("walrus> ");
       ok(await isThere());
     }
-    await prompt.type("delete t\r");
+    await prompt.type("topics delete t\r");
     await prompt.shows("[y/N] ");
     await prompt.type("yes\r");
     await prompt.shows("OK");

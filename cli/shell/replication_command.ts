@@ -9,7 +9,15 @@ import { REPLICATION_FACTOR_MAX } from "../../server/common/config.ts";
 import type { Replication } from "../../server/protocols/http/api.ts";
 import { printableJson } from "../../world/mod.ts";
 import { integerBetween } from "../common/mod.ts";
-import { printOk, requireConfirmation, shellCommand, type ShellDeps, topicName } from "./parts.ts";
+import {
+  type JsonFlag,
+  printOk,
+  requireConfirmation,
+  shellCommand,
+  type ShellDeps,
+  topicName,
+  type YesFlag,
+} from "./parts.ts";
 
 /** Creates the `replication` subcommand. */
 export function replicationCommand(deps: ShellDeps): Command {
@@ -24,9 +32,7 @@ export function replicationCommand(deps: ShellDeps): Command {
     .option("--json", "print JSON")
     .option("-y, --yes", "don't prompt before lowering the factor")
     .clientAction(
-      async (client, topic: string, factor: number | undefined, _: unknown, command: Command) => {
-        // The parent command `topics` also has --json, and parses it first.
-        const flags = command.optsWithGlobals<{ json?: boolean; yes?: boolean }>();
+      async (client, topic: string, factor: number | undefined, flags: JsonFlag & YesFlag) => {
         const path = `/v1/topics/${encodeURIComponent(topic)}/replication` as const;
         let status = await client.http<Replication>(`GET ${path}`);
         if (factor !== undefined) {

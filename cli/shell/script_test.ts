@@ -9,7 +9,7 @@ const CONFIG = fileURLToPath(new URL("../../deno.json", import.meta.url));
 /** Runs `walrus cli` with lines from a pipe. */
 function startScript(address: string): Deno.ChildProcess {
   return new Deno.Command(Deno.execPath(), {
-    args: ["run", "-q", "-A", "--config", CONFIG, MAIN, "cli", "--wait", "60", "--addr", address],
+    args: ["run", "-q", "-A", "--config", CONFIG, MAIN, "cli", "--wait", "60s", "--addr", address],
     env: { DENO_NO_UPDATE_CHECK: "1", NO_COLOR: "1" },
     stdin: "piped",
     stdout: "piped",
@@ -27,7 +27,7 @@ Deno.test("walrus cli finishes a script's last command after the end of its inpu
   await using node = await startTestNode();
   await using _client = await clientWithTopic(node.address, "t", ["a", "b", "c"]);
   const child = startScript(node.address);
-  await type(child, "tail t --from beginning -n 3\n");
+  await type(child, "tail t --from earliest -n 3\n");
   const { code, stdout } = await child.output();
   deepStrictEqual([code, new TextDecoder().decode(stdout)], [0, "a\nb\nc\n"]);
 });

@@ -6,11 +6,20 @@
 
 import { defaultTextOf, type Setting } from "../../server/common/setting.ts";
 import { TOPIC_SETTINGS } from "../../server/metadata/topic_settings.ts";
-import { alignedTable } from "./cluster_view.ts";
+import { alignedTable } from "./table.ts";
+import { type JsonFlag, printTable, type ShellDeps } from "./parts.ts";
 
-/** Returns the table of setting names, defaults and descriptions. */
-export function settingsTable(): string[] {
-  const rows = Object.values<Setting>(TOPIC_SETTINGS)
-    .map((setting) => [setting.name, defaultTextOf(setting) ?? "-", setting.description]);
-  return alignedTable(["setting", "default", "description"], rows);
+/** Prints the names, defaults and descriptions of the settings. */
+export function printSettings(deps: ShellDeps, { json }: JsonFlag): void {
+  const settings = Object.values<Setting>(TOPIC_SETTINGS).map((setting) => ({
+    name: setting.name,
+    default: defaultTextOf(setting) ?? null,
+    description: setting.description,
+  }));
+  const head = ["setting", "default", "description"];
+  const rows = settings.map((each) => [each.name, each.default ?? "-", each.description]);
+  printTable(deps, { settings }, {
+    json,
+    table: (_, columns) => alignedTable(head, rows, { columns }),
+  });
 }

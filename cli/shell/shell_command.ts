@@ -4,7 +4,7 @@
  * @module
  */
 
-import { Command } from "commander";
+import type { Command } from "commander";
 import { ConnectError, ForbiddenError } from "../../client/errors.ts";
 import type { WalrusClient } from "../../client/mod.ts";
 import { type Address, printableText } from "../../world/mod.ts";
@@ -15,24 +15,21 @@ import {
   addAccessOptions,
   addressOption,
   confirmAtTerminal,
+  durationOption,
   EXIT,
   FailureError,
-  millisecondsBetween,
   type Output,
   OWNER_SOCKET_ADDRESS,
   passwordPrompt,
   promptSecretAtTerminal,
-  secondsBetween,
 } from "../common/mod.ts";
 import type { LocalNode } from "../../server/protocols/http/api.ts";
-import { type ShellDeps, unknownCommandError } from "./parts.ts";
+import type { ShellDeps } from "./parts.ts";
+import { SuggestingCommand } from "./unknown_command.ts";
 import { shellCommands } from "./shell_commands.ts";
 import { interruptibleBySignals } from "./signals.ts";
 import { withTopicHint } from "./topic_hint.ts";
 
-const TIMEOUT_MS_DEFAULT = 10_000;
-const TIMEOUT_MS_MAX = 3_600_000;
-const WAIT_SECONDS_MAX = 3_600;
 /** Backoff between passes over the addresses while no node accepts connections. */
 const CONNECT_POLL_MS = 100;
 
@@ -40,29 +37,32 @@ const NO_RETRY = { connectUntilMs: 0 };
 
 interface ShellFlags extends AccessFlags {
   addr: Address[];
+  /** In milliseconds. */
   timeout: number;
+  /** In milliseconds. */
   wait: number;
 }
 
 /** Creates the `cli` command. `onExitCode` receives the exit code of a subcommand. */
 export function makeShellCommand(output: Output, onExitCode: (code: number) => void): Command {
-  const shell = new Command("cli")
+  const shell = new SuggestingCommand("cli")
     .addOption(addressOption("nodes to connect to"))
-    .option(
-      "--timeout <ms>",
-      "request timeout",
-      millisecondsBetween(1, TIMEOUT_MS_MAX),
-      TIMEOUT_MS_DEFAULT,
+    .addOption(
+      durationOption("--timeout", {
+        description: "request timeout",
+        initial: "10s",
+        min: "1ms",
+        max: "1h",
+      }),
     )
-    .option(
-      "--wait <seconds>",
-      "wait for a node to become ready",
-      secondsBetween(0, WAIT_SECONDS_MAX),
-      0,
+    .addOption(
+      durationOption("--wait", {
+        description: "wait for a node to become ready",
+        initial: "0s",
+        min: "0s",
+        max: "1h",
+      }),
     )
-    .usage("[options] [command]")
-    .argument("[command]")
-    .argument("[words...]") // so that the error reports the unknown command, not excess arguments
     .helpCommand(true)
     .addHelpText("after", SHELL_HELP);
   addAccessOptions(shell)
@@ -94,11 +94,7 @@ export function makeShellCommand(output: Output, onExitCode: (code: number) => v
       : null,
     warn: (line) => output.error(`walrus: ${printableText(line)}\n`),
   };
-  const commands = shellCommands(deps);
-  shell.action(async (word: string | undefined) => {
-    if (word !== undefined) {
-      throw unknownCommandError(word, { commands, helpHint: "walrus cli --help" });
-    }
+  shell.action(async () => {
     await withClient(async (client) => {
       const { runRepl } = await import("./repl.ts");
       const isInteractive = Deno.stdin.isTerminal() && Deno.stdout.isTerminal();
@@ -107,7 +103,7 @@ export function makeShellCommand(output: Output, onExitCode: (code: number) => v
       return await runRepl({ client, output, isInteractive, targetName });
     });
   });
-  for (const command of commands) shell.addCommand(command);
+  for (const command of shellCommands(deps)) shell.addCommand(command);
   return shell;
 }
 
@@ -121,7 +117,7 @@ async function connect(
   { access, connectUntilMs }: { access: () => Access; connectUntilMs: number },
 ): Promise<WalrusClient> {
   const { WalrusClient } = await import("../../client/mod.ts");
-  const readyUntilMs = performance.now() + wait * 1000;
+  const readyUntilMs = performance.now() + wait;
   const endMs = Math.max(readyUntilMs, connectUntilMs);
   // Rotate the addresses on each pass, because the first node to respond may not be the first to become ready.
   for (

@@ -10,13 +10,16 @@ import { groupsCommand } from "./group_commands.ts";
 import { messageCommands } from "./message_commands.ts";
 import type { ShellDeps } from "./parts.ts";
 import { queuesCommand } from "./queue_commands.ts";
+import { registerCommand, topicsCommand } from "./topic_commands.ts";
 import { transactionsCommand } from "./transaction_commands.ts";
 import { userCommands } from "./user_commands.ts";
 
 /** Creates new command objects on each call, because a command retains the values that it has parsed. */
 export function shellCommands(deps: ShellDeps): Command[] {
   return [
+    registerCommand(deps),
     ...messageCommands(deps),
+    topicsCommand(deps),
     groupsCommand(deps),
     queuesCommand(deps),
     transactionsCommand(deps),

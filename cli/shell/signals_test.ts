@@ -19,7 +19,7 @@ function startCli(address: string, ...words: string[]): Deno.ChildProcess {
       MAIN,
       "cli",
       "--wait",
-      "60",
+      "60s",
       "--addr",
       address,
       ...words,
@@ -37,7 +37,7 @@ Deno.test({
   fn: async () => {
     await using node = await startTestNode();
     await using _client = await clientWithTopic(node.address, "t", ["one", "two"]);
-    const child = startCli(node.address, "tail", "t", "--from", "beginning");
+    const child = startCli(node.address, "tail", "t", "--from", "earliest");
     const lines: string[] = [];
     for await (const line of readLines(child.stdout)) {
       if (lines.push(new TextDecoder().decode(line)) === 2) child.kill("SIGINT");

@@ -2,7 +2,7 @@ import { deepStrictEqual, throws } from "node:assert/strict";
 import { outageWarner, tailStart } from "./tail.ts";
 
 Deno.test("tailStart() parses the start position", () => {
-  const starts = ["beginning", "end", "42", "-5", "0", "-0"].map(tailStart);
+  const starts = ["earliest", "latest", "42", "-5", "0", "-0"].map(tailStart);
   deepStrictEqual(starts, ["beginning", "end", 42, -5, "beginning", "end"]);
   for (const text of ["", "start", "1.5", "--1", "1e3"]) throws(() => tailStart(text));
 });

@@ -8,7 +8,8 @@ import type { Command } from "commander";
 import type { TransactionList } from "../../server/protocols/http/api.ts";
 import { printableText } from "../../world/mod.ts";
 import { FailureError } from "../common/mod.ts";
-import { alignedTable, NONE } from "./cluster_view.ts";
+import { NONE } from "./cluster_view.ts";
+import { alignedTable } from "./table.ts";
 import {
   type JsonFlag,
   printOk,
@@ -36,7 +37,7 @@ export function transactionsCommand(deps: ShellDeps): Command {
     .addCommand(abortCommand(deps));
 }
 
-function transactionsTable({ transactions }: TransactionList): string[] {
+function transactionsTable({ transactions }: TransactionList, columns?: number): string[] {
   const counts = ["age s", "timeout s", "unstable"];
   const seconds = (ms: number | null) => ms === null ? NONE : grouped(Math.round(ms / 1000));
   const rows = transactions.map(({ id, openMs, owner, state, timeoutMs, waiting, ...more }) => [
@@ -51,7 +52,7 @@ function transactionsTable({ transactions }: TransactionList): string[] {
     [...new Set(waiting.flatMap(({ groups }) => groups ?? []))].join(", ") || NONE,
   ]);
   const head = ["id", "producer", "user", "state", ...counts, "partitions", "blocked groups"];
-  return alignedTable(head, rows, { right: counts });
+  return alignedTable(head, rows, { columns, right: counts });
 }
 
 function abortCommand(deps: ShellDeps): Command {

@@ -8,7 +8,8 @@ import { type Command, InvalidArgumentError, Option } from "commander";
 import type { AclBinding, Quota, Session, User } from "../../server/protocols/http/api.ts";
 import { readLines } from "../../world/mod.ts";
 import { bytesBetween, FailureError, nearest, positiveInteger, UsageError } from "../common/mod.ts";
-import { alignedTable, NONE } from "./cluster_view.ts";
+import { NONE } from "./cluster_view.ts";
+import { alignedTable } from "./table.ts";
 import { listOf } from "./lists.ts";
 import {
   type JsonFlag,
@@ -18,7 +19,6 @@ import {
   type ShellCommand,
   shellCommand,
   type ShellDeps,
-  unknownCommandError,
   type YesFlag,
 } from "./parts.ts";
 import {
@@ -39,7 +39,7 @@ const ACL_WORDS_MAX = 3;
 const PASSWORD_BYTES_MAX = 1024;
 
 interface PasswordFlags {
-  file?: string;
+  newPasswordFile?: string;
 }
 
 interface RotationFlags {
@@ -51,8 +51,8 @@ interface RotationFlags {
 type Limit = number | typeof NO_LIMIT;
 
 interface QuotaFlags {
-  in?: Limit;
-  out?: Limit;
+  producerByteRate?: Limit;
+  consumerByteRate?: Limit;
   connections?: Limit;
   partitions?: Limit;
   groupBytes?: Limit;
@@ -66,37 +66,29 @@ export function userCommands(deps: ShellDeps): Command[] {
 function usersCommand(deps: ShellDeps): Command {
   const users = shellCommand(deps, {
     name: "users",
-    summary: "List, add and remove users.",
+    summary: "List, add and delete users.",
     note: `Without a command, lists all users. "${ANONYMOUS}" represents unauthenticated\n` +
       "clients. Its ACLs also apply to all other users.",
     examples: ["users", "users add alice"],
-  }).option("--json", "print the list as JSON")
-    .usage("[options] [command]")
-    .argument("[command]")
-    .argument("[words...]"); // so that the error reports the unknown command, not excess arguments
+  }).option("--json", "print the list as JSON");
   const commands = [
     addCommand(deps),
-    removeCommand(deps),
+    deleteCommand(deps),
     passwordCommand(deps),
     quotaCommand(deps),
   ];
   for (const command of commands) users.addCommand(command);
-  return users.action(async (word: string | undefined, _words, { json }: JsonFlag) => {
-    if (word !== undefined && word !== "list") {
-      throw unknownCommandError(word, { commands, helpHint: `${deps.prefix}users --help` });
+  return users.clientAction(async (client, { json }: JsonFlag) => {
+    const list = await listOf(client, "users");
+    if (list.length === 0) {
+      deps.warn("No users exist, so all clients that can connect have the same access.");
     }
-    await deps.withClient(async (client) => {
-      const list = await listOf(client, "users");
-      if (list.length === 0) {
-        deps.warn("No users exist, so all clients that can connect have the same access.");
-      }
-      printTable(deps, { users: list }, { json, table: () => usersTable(list) });
-    });
+    printTable(deps, { users: list }, { json, table: (_, columns) => usersTable(list, columns) });
   });
 }
 
 /** Returns the table of users, with one row per resource on which a user has ACLs. */
-function usersTable(users: readonly User[]): string[] {
+function usersTable(users: readonly User[], columns?: number): string[] {
   const hasQuotas = users.some(({ quota }) => limitsOf(quota) !== NONE);
   const rows = users.flatMap(({ canLogIn, hasOldPassword, name, quota, acls }) => {
     const login = hasOldPassword ? "yes, 2 passwords" : canLogIn ? "yes" : "no";
@@ -108,7 +100,7 @@ function usersTable(users: readonly User[]): string[] {
     ) => [...i === 0 ? userCells : userCells.map(() => ""), text]);
   });
   const head = ["user", "can log in", ...hasQuotas ? ["quota"] : [], "ACLs"];
-  return alignedTable(head, rows);
+  return alignedTable(head, rows, { columns });
 }
 
 /** Formats ACLs in the syntax of `grant`: `read,write topic logs*`. */
@@ -122,8 +114,8 @@ function aclsByResource(acls: readonly AclBinding[]): string[] {
 function limitsOf(quota: Quota): string {
   const { connections, groupBytes, inBytesPerSecond, outBytesPerSecond, partitions } = quota;
   const limits = [
-    inBytesPerSecond !== null && `in ${inBytesPerSecond} B/s`,
-    outBytesPerSecond !== null && `out ${outBytesPerSecond} B/s`,
+    inBytesPerSecond !== null && `producer ${inBytesPerSecond} B/s`,
+    outBytesPerSecond !== null && `consumer ${outBytesPerSecond} B/s`,
     connections !== null && counted(connections, "connection"),
     partitions !== null && counted(partitions, "partition"),
     groupBytes !== null && `${groupBytes} B of group state`,
@@ -136,7 +128,7 @@ function addCommand(deps: ShellDeps): Command {
     name: "add",
     summary: "Add a user. A new user has no ACLs.",
     note: PASSWORD_NOTE,
-    examples: ["users add alice", "users add billing --file billing.password"],
+    examples: ["users add alice", "users add billing --new-password-file billing.password"],
   })).option("-y, --yes", "don't prompt for confirmation")
     .clientAction(async (client, name: string, flags: PasswordFlags & YesFlag) => {
       const users = await listOf(client, "users");
@@ -185,11 +177,11 @@ function firstUserWarning(
       : `be limited to the ACLs of ${ANONYMOUS}: ${remaining.join("; ")}`);
 }
 
-function removeCommand(deps: ShellDeps): Command {
+function deleteCommand(deps: ShellDeps): Command {
   return shellCommand(deps, {
-    name: "remove",
-    summary: "Remove a user and its ACLs, and close its sessions.",
-    examples: ["users remove alice", "users"],
+    name: "delete",
+    summary: "Delete a user and its ACLs, and close its sessions.",
+    examples: ["users delete alice", "users"],
   }).argument("<user>", "", userName)
     .clientAction(async (client, name: string) => {
       const users = await listOf(client, "users");
@@ -207,10 +199,16 @@ function passwordCommand(deps: ShellDeps): Command {
     note: `${PASSWORD_NOTE}\n` +
       "By default, the user's sessions are closed. To keep clients running, use\n" +
       "--keep-old, give them the new password, and then use --discard-old.",
-    examples: ["users password alice", "users password billing --keep-old --file new.password"],
+    examples: [
+      "users password alice",
+      "users password billing --keep-old --new-password-file new.password",
+    ],
   })).option("--keep-old", "keep the current password and its sessions valid")
     .addOption(
-      new Option("--discard-old", "only revoke the old password").conflicts(["keepOld", "file"]),
+      new Option("--discard-old", "only revoke the old password").conflicts([
+        "keepOld",
+        "newPasswordFile",
+      ]),
     ).clientAction(async (client, name: string, flags: PasswordFlags & RotationFlags) => {
       requireUser(name, await listOf(client, "users"));
       const rotation = `${pathOf(name)}/password-rotation` as const;
@@ -238,23 +236,30 @@ function quotaCommand(deps: ShellDeps): Command {
       "is throttled. Without a partition or group quota, a user gets a fair share of\n" +
       "the cluster's free capacity.\n" +
       "Quotas that you don't specify are unchanged. The value none removes a quota.",
-    examples: ["users quota alice --in 10MB --connections 100", "users quota alice --in none"],
+    examples: [
+      "users quota alice --producer-byte-rate 10MB --connections 100",
+      "users quota alice --producer-byte-rate none",
+    ],
   }).argument("<user>", "", userName)
-    .option("--in <bytes>", "inbound bytes per second, including state writes", size)
-    .option("--out <bytes>", "outbound bytes per second", size)
+    .option(
+      "--producer-byte-rate <bytes>",
+      "inbound bytes per second, including state writes",
+      size,
+    )
+    .option("--consumer-byte-rate <bytes>", "outbound bytes per second", size)
     .option("--connections <n>", "concurrent connections", limit)
     .option("--partitions <n>", "total partitions in topics that the user creates", limit)
     .option("--group-bytes <bytes>", "memory for the user's groups and offsets", size)
     .clientAction(async (client, name: string, flags: QuotaFlags) => {
       if (Object.keys(flags).length === 0) {
         throw new UsageError(
-          "Specify at least one of --in, --out, --connections, --partitions and --group-bytes.",
+          "Specify at least one of --producer-byte-rate, --consumer-byte-rate, --connections, --partitions and --group-bytes.",
         );
       }
       const { quota: current } = requireUser(name, await listOf(client, "users"));
       const quota: Quota = {
-        inBytesPerSecond: applyFlag(current.inBytesPerSecond, flags.in),
-        outBytesPerSecond: applyFlag(current.outBytesPerSecond, flags.out),
+        inBytesPerSecond: applyFlag(current.inBytesPerSecond, flags.producerByteRate),
+        outBytesPerSecond: applyFlag(current.outBytesPerSecond, flags.consumerByteRate),
         connections: applyFlag(current.connections, flags.connections),
         partitions: applyFlag(current.partitions, flags.partitions),
         groupBytes: applyFlag(current.groupBytes, flags.groupBytes),
@@ -382,13 +387,13 @@ const PASSWORD_NOTE =
 
 function withPassword(command: ShellCommand): ShellCommand {
   return command.argument("<user>", "", userName)
-    .option("--file <path>", "read the password from the first line of a file");
+    .option("--new-password-file <path>", "read the password from the first line of a file");
 }
 
 /** Reads a new password. @throws {FailureError} if it is empty or too long, or the confirmation doesn't match. */
 async function newPassword(
   name: string,
-  { file }: PasswordFlags,
+  { newPasswordFile: file }: PasswordFlags,
   { promptSecret, standardInput }: ShellDeps,
 ): Promise<string> {
   if (file !== undefined) return await firstLineOf(await openFile(file), file);
@@ -398,7 +403,9 @@ async function newPassword(
     if (await promptSecret("Confirm password: ") === password) return password;
     throw new FailureError("The passwords don't match. Nothing was changed.");
   }
-  if (standardInput === null) throw new UsageError("Specify the password with --file <path>.");
+  if (standardInput === null) {
+    throw new UsageError("Specify the password with --new-password-file <path>.");
+  }
   return await firstLineOf(standardInput(), "standard input");
 }
 

@@ -29,7 +29,7 @@ async function withCli(
         paintError: paint,
       };
       // Connecting may be slow on a busy host.
-      const owner = ["cli", "--wait", "60", "--addr", node.address, "--data-dir", folder];
+      const owner = ["cli", "--wait", "60s", "--addr", node.address, "--data-dir", folder];
       const code = await runProgram([...owner, ...args], { output });
       return [code, said.out, said.error];
     }, password);
@@ -43,40 +43,49 @@ async function userOf(cli: Cli, name: string): Promise<User> {
 
 Deno.test("walrus cli users adds, changes and removes users", async () => {
   await withCli(async (cli, password) => {
-    const [code, out, error] = await cli("users", "add", "alice", "--file", password);
+    const [code, out, error] = await cli("users", "add", "alice", "--new-password-file", password);
     strictEqual(code, 0);
     match(error, /alice will be the first user/);
     match(out, /^OK alice has no ACLs yet\. .*--data-dir <path> grant alice alter cluster\n$/);
     strictEqual((await userOf(cli, "alice")).canLogIn, true);
-    match((await cli("users", "add", "alice", "--file", password))[2], /users password alice/);
-    strictEqual((await cli("users", "password", "alice", "--file", password))[1], "OK\n");
-    match((await cli("users", "password", "alcie", "--file", password))[2], /Did you mean alice/);
     match(
-      (await cli("users", "add", "bob", "--file", "/dev/null"))[2],
+      (await cli("users", "add", "alice", "--new-password-file", password))[2],
+      /users password alice/,
+    );
+    strictEqual(
+      (await cli("users", "password", "alice", "--new-password-file", password))[1],
+      "OK\n",
+    );
+    match(
+      (await cli("users", "password", "alcie", "--new-password-file", password))[2],
+      /Did you mean alice/,
+    );
+    match(
+      (await cli("users", "add", "bob", "--new-password-file", "/dev/null"))[2],
       /No password found in the first line/,
     );
     match((await cli("users", "ad", "bob"))[2], /Unknown command "ad". Did you mean add\?/);
-    match((await cli("users", "remove", "bob"))[2], /Unknown user bob/);
-    match((await cli("users", "remove", "alice"))[2], /the last/);
-    await cli("users", "add", "bob", "--file", password);
-    strictEqual((await cli("users", "remove", "alice"))[1], "OK\n");
+    match((await cli("users", "delete", "bob"))[2], /Unknown user bob/);
+    match((await cli("users", "delete", "alice"))[2], /the last/);
+    await cli("users", "add", "bob", "--new-password-file", password);
+    strictEqual((await cli("users", "delete", "alice"))[1], "OK\n");
   });
 });
 
 Deno.test("walrus cli users add warns that the first user enables authentication", async () => {
   await withCli(async (cli, password) => {
-    const [, , nothing] = await cli("users", "add", "alice", "--file", password);
+    const [, , nothing] = await cli("users", "add", "alice", "--new-password-file", password);
     match(
       nothing,
       /alice will be the first user.* denied all access\. .*grant anonymous read,write/,
     );
-    const [, out, error] = await cli("users", "add", "bob", "--file", password);
+    const [, out, error] = await cli("users", "add", "bob", "--new-password-file", password);
     match(out, /^OK bob has no ACLs yet\. .*grant bob read,write topic <name>\n$/);
     strictEqual(error, "");
   });
   await withCli(async (cli, password) => {
     await cli("grant", "anonymous", "read,write", "topic", "*");
-    const [, , some] = await cli("users", "add", "alice", "--file", password);
+    const [, , some] = await cli("users", "add", "alice", "--new-password-file", password);
     match(some, /limited to the ACLs of anonymous: read,write topic \*\n$/);
   });
 });
@@ -120,11 +129,11 @@ Deno.test("walrus cli grant and revoke change ACLs, and detect typos", async () 
 Deno.test("walrus cli warns when the last superuser is removed", async () => {
   await withCli(async (cli, password) => {
     for (const name of ["carol", "dave"]) {
-      await cli("users", "add", name, "--file", password);
+      await cli("users", "add", name, "--new-password-file", password);
       await cli("grant", name, "alter", "cluster");
     }
     strictEqual((await cli("revoke", "dave", "alter", "cluster"))[2], "");
-    match((await cli("users", "remove", "carol"))[2], /No superuser remains.*--data-dir/);
+    match((await cli("users", "delete", "carol"))[2], /No superuser remains.*--data-dir/);
     await cli("grant", "dave", "alter", "cluster");
     match((await cli("revoke", "dave", "alter", "cluster"))[2], /No superuser remains/);
   });
@@ -132,10 +141,18 @@ Deno.test("walrus cli warns when the last superuser is removed", async () => {
 
 Deno.test("walrus cli users quota changes only the specified quotas", async () => {
   await withCli(async (cli, password) => {
-    await cli("users", "add", "alice", "--file", password);
+    await cli("users", "add", "alice", "--new-password-file", password);
     strictEqual((await cli("users", "quota", "alice"))[0], 2);
-    await cli("users", "quota", "alice", "--in", "1000", "--connections", "5");
-    await cli("users", "quota", "alice", "--in", "none", "--out", "2000");
+    await cli("users", "quota", "alice", "--producer-byte-rate", "1000", "--connections", "5");
+    await cli(
+      "users",
+      "quota",
+      "alice",
+      "--producer-byte-rate",
+      "none",
+      "--consumer-byte-rate",
+      "2000",
+    );
     deepStrictEqual((await userOf(cli, "alice")).quota, {
       inBytesPerSecond: null,
       partitions: null,
@@ -143,13 +160,13 @@ Deno.test("walrus cli users quota changes only the specified quotas", async () =
       outBytesPerSecond: 2000,
       connections: 5,
     });
-    match((await cli("users"))[1], /alice +yes +out 2000 B\/s, 5 connections +-\n/);
+    match((await cli("users"))[1], /alice +yes +consumer 2000 B\/s, 5 connections +-\n/);
   });
 });
 
 Deno.test("walrus cli users add doesn't advise opening a cluster that has a password", async () => {
   await withCli(async (cli, password) => {
-    const [code, out, error] = await cli("users", "add", "alice", "--file", password);
+    const [code, out, error] = await cli("users", "add", "alice", "--new-password-file", password);
     deepStrictEqual([code, error], [0, ""]);
     match(out, /run: walrus cli grant alice alter cluster\n$/);
   }, { passwords: new Passwords(["the password of the cluster"]) });

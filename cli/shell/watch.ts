@@ -14,6 +14,7 @@ import { listOf } from "./lists.ts";
 
 /** Flags of `watch`. */
 export interface WatchFlags {
+  /** In milliseconds. */
   interval: number;
   count?: number;
   json?: boolean;
@@ -55,7 +56,7 @@ export async function watchCluster(
         if (before === null || isOutputClosed) throw error;
         printError(error, { output, isFullScreen });
       }
-      if (remaining > 1) await pause(flags.interval * 1000, signal);
+      if (remaining > 1) await pause(flags.interval, signal);
     }
   } finally {
     if (isScreenActive) output.out(LEAVE_SCREEN);

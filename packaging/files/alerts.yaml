@@ -139,7 +139,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The backup has stopped: a clone of the cluster writes to the same backup prefix"
-          description: "Stop the clone. Then run `walrus cli new-backup-prefix` on the original cluster."
+          description: "Stop the clone. Then run `walrus cli backup new-prefix` on the original cluster."
           runbook: docs/operating/runbooks/backup-conflict.md
 
       - alert: WalrusRestorePointCorrupt
@@ -168,7 +168,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The backup has not been verified for more than 36 hours"
-          description: "`walrus cli check` shows the cause. `walrus verify --from` verifies the complete backup."
+          description: "`walrus cli check` shows the cause. `walrus verify --bucket` verifies the complete backup."
           runbook: docs/operating/runbooks/backup-unverified.md
 
       - alert: WalrusBackupIncomplete

@@ -25,7 +25,7 @@ x-ready: &ready
 services:
   walrus-1:
     image: localhost/walrus
-    command: serve --node-id 1 --data-dir /var/lib/walrus --raft-host 0.0.0.0 --raft-advertise-host walrus-1 --client-host 0.0.0.0 --client-listener localhost:9091 --join walrus-1:6000,walrus-2:6000,walrus-3:6000 --password-file /run/secrets/password
+    command: serve --node-id 1 --data-dir /var/lib/walrus --raft-host 0.0.0.0 --raft-advertise-host walrus-1 --client-host 0.0.0.0 --client-listener localhost:9091 --join walrus-1:6000,walrus-2:6000,walrus-3:6000 --cluster-password-file /run/secrets/password
     secrets: [password]
     ports: ["127.0.0.1:9091:9091"]
     volumes: ["walrus-1:/var/lib/walrus"]
@@ -37,7 +37,7 @@ services:
 
   walrus-2:
     image: localhost/walrus
-    command: serve --node-id 2 --data-dir /var/lib/walrus --raft-host 0.0.0.0 --raft-advertise-host walrus-2 --client-host 0.0.0.0 --client-listener localhost:9092 --join walrus-1:6000,walrus-2:6000,walrus-3:6000 --password-file /run/secrets/password
+    command: serve --node-id 2 --data-dir /var/lib/walrus --raft-host 0.0.0.0 --raft-advertise-host walrus-2 --client-host 0.0.0.0 --client-listener localhost:9092 --join walrus-1:6000,walrus-2:6000,walrus-3:6000 --cluster-password-file /run/secrets/password
     secrets: [password]
     ports: ["127.0.0.1:9092:9092"]
     volumes: ["walrus-2:/var/lib/walrus"]
@@ -49,7 +49,7 @@ services:
 
   walrus-3:
     image: localhost/walrus
-    command: serve --node-id 3 --data-dir /var/lib/walrus --raft-host 0.0.0.0 --raft-advertise-host walrus-3 --client-host 0.0.0.0 --client-listener localhost:9093 --join walrus-1:6000,walrus-2:6000,walrus-3:6000 --password-file /run/secrets/password
+    command: serve --node-id 3 --data-dir /var/lib/walrus --raft-host 0.0.0.0 --raft-advertise-host walrus-3 --client-host 0.0.0.0 --client-listener localhost:9093 --join walrus-1:6000,walrus-2:6000,walrus-3:6000 --cluster-password-file /run/secrets/password
     secrets: [password]
     ports: ["127.0.0.1:9093:9093"]
     volumes: ["walrus-3:/var/lib/walrus"]

@@ -113,6 +113,8 @@ spec:
             - { name: WALRUS_RAFT_HOST, value: 0.0.0.0 }
             - { name: WALRUS_CLIENT_HOST, value: 0.0.0.0 }
             - { name: WALRUS_DATA_DIR, value: /var/lib/walrus }
+            - { name: WALRUS_CLUSTER_PASSWORD_FILE, value: /etc/walrus/password }
+            # For `walrus cli` in the pod.
             - { name: WALRUS_PASSWORD_FILE, value: /etc/walrus/password }
           ports:
             - { name: clients, containerPort: 8080 }

@@ -10,7 +10,7 @@ import type { NodeInfo } from "./command.ts";
 export function otherDiskText(registered: NodeInfo, incarnation: string): string {
   return `node id ${registered.id} is registered with a different data directory (incarnation ${registered.incarnation}, ` +
     `not ${incarnation}): if the disk was wiped, remove the old node first ` +
-    `(walrus cli remove-node ${registered.id}), or start this node with a new --node-id`;
+    `(walrus cli nodes remove ${registered.id}), or start this node with a new --node-id`;
 }
 
 /** Returns the error message for a removed node. Both that node and its peers report it. */

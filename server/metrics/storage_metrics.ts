@@ -56,7 +56,7 @@ export function storageMetrics(
       limit: "log_ids",
       what: "log ids in its data directory",
       advice: "At the limit, the node stores no new segments. Replace it: add a node with an " +
-        "empty data directory, then run walrus cli remove-node",
+        "empty data directory, then run walrus cli nodes remove",
       severity: "warning",
       max: WRITABLE_LOG_ID_MAX,
       use: () => ({ used: store.stats.nextLogId }),

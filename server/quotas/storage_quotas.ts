@@ -156,7 +156,7 @@ export class StorageQuotas {
       throw new ThrottledError(
         `user ${user} has exceeded its quota of ${this.#deps.rateOf(user)} bytes per second ` +
           `for stored state: retry in ${Math.ceil(account.delayMs(cost.priority) / 1000)} s, ` +
-          `or raise the quota with walrus cli users quota ${user} --in <bytes>`,
+          `or raise the quota with walrus cli users quota ${user} --producer-byte-rate <bytes>`,
       );
     });
   }

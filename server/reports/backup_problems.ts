@@ -20,7 +20,7 @@ const RESTART_PAUSE_MS_MAX = 3_600_000;
 const RUNBOOKS = "docs/operating/runbooks";
 const MANIFEST_ADVICE =
   "Any copy of a manifest works, because the name includes the manifest's SHA-256. The segments that it lists are retained meanwhile. " +
-  "If no copy exists, delete the affected and all older messages: walrus cli trim <partition> <last offset + 1>. ";
+  "If no copy exists, delete the affected and all older messages: walrus cli topics trim <partition> <last offset + 1>. ";
 
 /** Formats the backup lag: `s3://backups/prod: 42 s behind`. Returns `null` if no node has a bucket. */
 export function backupLine(statuses: readonly BucketStatus[]): string | null {
@@ -113,7 +113,7 @@ function progressProblems(report: BucketReport | null): ClusterProblem[] {
     problems.push({
       severity: "error",
       text: `the backup has stopped: ${error}`,
-      advice: "On the original cluster, run: walrus cli new-backup-prefix. " +
+      advice: "On the original cluster, run: walrus cli backup new-prefix. " +
         `Start clones of its hosts without --bucket. See ${RUNBOOKS}/backup-conflict.md`,
     });
   } else if (!report.isLagKnown) {
@@ -122,7 +122,7 @@ function progressProblems(report: BucketReport | null): ClusterProblem[] {
       isPending: error === null,
       text: `the backup lag is unknown since the restart${error === null ? "" : `: ${error}`}`,
       advice: error === null
-        ? "Wait for the next backup cycle: walrus cli check --within 600"
+        ? "Wait for the next backup cycle: walrus cli check --within 600s"
         : `See ${RUNBOOKS}/backup-lag.md`,
     });
   } else if (report.backupLagMs > report.lagThresholdMs) {
@@ -135,7 +135,7 @@ function progressProblems(report: BucketReport | null): ClusterProblem[] {
     problems.push({
       severity: "warning",
       text: `the backup has no known restore point yet${error === null ? "" : `: ${error}`}`,
-      advice: "Wait for the first backup cycle: walrus cli check --within 600",
+      advice: "Wait for the first backup cycle: walrus cli check --within 600s",
     });
   }
   if (damage !== null) {
@@ -151,7 +151,7 @@ function progressProblems(report: BucketReport | null): ClusterProblem[] {
       severity: "warning",
       text: `the backup has not been verified for ${spanText(report.unverifiedMs)}`,
       advice:
-        `Verify it now: walrus verify --from ${report.url}. See ${RUNBOOKS}/backup-unverified.md`,
+        `Verify it now: walrus verify --bucket ${report.url}. See ${RUNBOOKS}/backup-unverified.md`,
     });
   }
   if (missing.length > 0) {

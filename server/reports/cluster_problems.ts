@@ -88,7 +88,7 @@ export function nodeProblems(nodes: readonly NodeReport[], queriedId: number): C
         severity: "error",
         text: `node ${queriedId} can't reach node ${id}`,
         advice: `Start it. If it is running, see the log of node ${queriedId} for the cause. ` +
-          `If it is permanently lost, remove it: walrus cli remove-node ${id}`,
+          `If it is permanently lost, remove it: walrus cli nodes remove ${id}`,
       });
     }
     if (isDraining) {

@@ -20,7 +20,7 @@ import {
 export const ClaimKind = {
   /** No credential. The node can only request to join a cluster without authentication. */
   nothing: 0,
-  /** The password in `--password-file`. */
+  /** The password in `--cluster-password-file`. */
   password: 1,
   /** The cluster secret, which every member receives. */
   secret: 2,

@@ -32,7 +32,7 @@ const LOST_FILES_ADVICE = "Stop the process, restore the files, and start it aga
  * because it may be the last copy of the data.
  */
 export function preserveDirectoryAdvice(nodeId?: number): string {
-  const remove = nodeId === undefined ? "remove-node" : `remove-node ${nodeId}`;
+  const remove = nodeId === undefined ? "nodes remove" : `nodes remove ${nodeId}`;
   return "Move the data directory aside and keep it: walrus dump can print the messages that remain in it. " +
     `If other nodes have replicas, remove this node (walrus cli ${remove}) and start it with a new directory and ` +
     "--join to replicate the data again.";

@@ -161,7 +161,7 @@ Deno.test("Recovery fails on a corrupt journal frame if a later frame shows that
       assert(error instanceof CorruptionError);
       assert.match(
         error.message,
-        /journal is corrupt in data-\d+ at byte \d+.*keep it.*remove-node.*backup/,
+        /journal is corrupt in data-\d+ at byte \d+.*keep it.*nodes remove.*backup/,
       );
       return true;
     });

@@ -34,7 +34,7 @@ async function withGuardedCluster(
       WALRUS_TLS_CERT: certificate,
       WALRUS_TLS_KEY: key,
       WALRUS_TLS_CA: authority,
-      WALRUS_PASSWORD_FILE: password,
+      WALRUS_CLUSTER_PASSWORD_FILE: password,
     };
     const access = { tls, password: "first" };
     await withCluster(environment, (running) => test(running, { password, tls }), { access });
@@ -103,8 +103,8 @@ test("Clients and nodes without the password or TLS are rejected with a reason",
 
     const strangers = [
       {
-        WALRUS_PASSWORD_FILE: "",
-        why: /node 4 has none: give both nodes the same --password-file/,
+        WALRUS_CLUSTER_PASSWORD_FILE: "",
+        why: /node 4 has none: give both nodes the same --cluster-password-file/,
       },
       { WALRUS_TLS_CERT: "", WALRUS_TLS_KEY: "", WALRUS_TLS_CA: "", why: /The peer uses TLS/ },
     ];
@@ -120,7 +120,7 @@ test("Clients and nodes without the password or TLS are rejected with a reason",
     await withExtraNode(running, empty, async ({ node, lines }) => {
       node.start();
       assert.equal((await node.exit).code, 1);
-      assert.match(lines.at(-1)!, /--password-file .* is empty/);
+      assert.match(lines.at(-1)!, /--cluster-password-file .* is empty/);
     });
   });
 });

@@ -231,7 +231,7 @@ Deno.test({
 
 Deno.test("walrus restore suggests the last complete restore point if the newest one is missing an object", () =>
   inFolder(async (folder) => {
-    const bucket = `${folder}/bucket`, from = ["--from", `file://${bucket}`];
+    const bucket = `${folder}/bucket`, from = ["--bucket", `file://${bucket}`];
     await Deno.mkdir(bucket);
     let before: string[] = [];
     await withCluster(

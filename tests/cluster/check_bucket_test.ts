@@ -22,7 +22,7 @@ Deno.test("walrus check-bucket accepts a directory, and leaves it unchanged", ()
 
 Deno.test("walrus check-bucket and verify print the advice for an object store error", async () => {
   await using server = new FakeS3(() => s3ErrorResponse(403, "SecondLevelDomainForbidden"));
-  for (const command of [["check-bucket"], ["verify", "--from"]]) {
+  for (const command of [["check-bucket"], ["verify", "--bucket"]]) {
     const { code, text } = await walrus([...command, "s3://backups/prod"], server.environment);
     assert.match(text, /Set WALRUS_S3_ADDRESSING_STYLE=virtual\./);
     assert.equal(code, 1);

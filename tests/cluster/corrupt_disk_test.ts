@@ -206,7 +206,7 @@ Deno.test("A node with a corrupt journal refuses to start, and the steps in its 
     const last = running.logOf(3).at(-1)!;
     assert.match(
       last,
-      /journal is corrupt in data-\d+ at byte \d+.*keep it.*remove-node.*new directory/,
+      /journal is corrupt in data-\d+ at byte \d+.*keep it.*nodes remove.*new directory/,
     );
 
     await removeNode(3, port);

@@ -39,7 +39,7 @@ export async function loseAllDisks({ nodes }: RunningCluster): Promise<number> {
 export async function restoreFirstNode({ nodes }: RunningCluster): Promise<number> {
   const { dataDir, environment = {} } = nodes[0]!.options;
   const from = environment["WALRUS_BUCKET"]!;
-  const ran = await walrus(["restore", "--from", from, "--data-dir", dataDir], environment);
+  const ran = await walrus(["restore", "--bucket", from, "--data-dir", dataDir], environment);
   assert.equal(ran.code, 0, ran.out + ran.error);
   return Date.parse(/ as of (\S+)/.exec(ran.out)![1]!);
 }

@@ -71,7 +71,7 @@ Deno.test({
     inFolder(async (folder) => {
       await Deno.writeTextFile(`${folder}/password`, "secret\n");
       await Deno.writeTextFile(`${folder}/schemathesis.toml`, CONFIG);
-      const environment = { WALRUS_PASSWORD_FILE: `${folder}/password` };
+      const environment = { WALRUS_CLUSTER_PASSWORD_FILE: `${folder}/password` };
       await withCluster(environment, async ({ clientPorts: [port] }) => {
         const { isDone, text } = await run(`${FOLDER}/bin/schemathesis`, [
           "--config-file",

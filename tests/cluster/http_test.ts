@@ -157,7 +157,7 @@ Deno.test("Every node serves the HTTP API for the whole cluster", async (t) => {
 Deno.test("HTTP clients authenticate with Basic credentials or a session cookie", async () => {
   await inFolder(async (folder) => {
     await Deno.writeTextFile(`${folder}/password`, "secret\n");
-    const environment = { WALRUS_PASSWORD_FILE: `${folder}/password` };
+    const environment = { WALRUS_CLUSTER_PASSWORD_FILE: `${folder}/password` };
     await withCluster(environment, async ({ clientPorts }) => {
       const [port, ...others] = clientPorts as [number, number, number];
       const topics = "/v1/topics";

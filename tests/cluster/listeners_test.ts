@@ -112,7 +112,7 @@ Deno.test("Kafka clients that skip required authentication receive a specific er
       raftPort,
       clientPort,
       access: { password: "sesame" },
-      environment: { WALRUS_PASSWORD_FILE: password },
+      environment: { WALRUS_CLUSTER_PASSWORD_FILE: password },
     });
     node.start();
     try {

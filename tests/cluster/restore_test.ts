@@ -138,7 +138,7 @@ async function loseAndRestore(
   store: ObjectStore,
   environment: Record<string, string> = {},
 ): Promise<void> {
-  const step = stepsOf(t), from = ["--from", store.url];
+  const step = stepsOf(t), from = ["--bucket", store.url];
   const bucket = { ...environment, WALRUS_BUCKET: store.url };
   const run = (...args: string[]) => walrus([...args, ...from], bucket);
   const newest = async () => {
@@ -274,7 +274,7 @@ async function loseAndRestore(
     await step("The new cluster is fully replicated, and has its own backup", async () => {
       const { clientAddress, options: { dataDir } } = running.nodes[0]!;
       const asked = ["cli", "--addr", clientAddress, "--data-dir", dataDir];
-      const check = await walrus([...asked, "check", "--within", "120"]);
+      const check = await walrus([...asked, "check", "--within", "120s"]);
       assert.equal(check.code, 0, check.out + check.error);
       assert.match(check.out, /NOTE the cluster was restored, and lacks /);
       assert.doesNotMatch(check.out, /may have lost|more partitions/);

@@ -62,7 +62,7 @@ async function assertRejected(
     assert.equal(await exitCodeOf(node), 1, `start ${attempt}`);
     const line = running.logOf(nodeId).at(-1)!;
     assert.match(line, why);
-    assert.match(line, new RegExp(`keep it: .*remove-node ${nodeId}\\) and start it with a new`));
+    assert.match(line, new RegExp(`keep it: .*nodes remove ${nodeId}\\) and start it with a new`));
   }
   await untilAcknowledged(history, ACKNOWLEDGED);
 }

@@ -95,7 +95,7 @@ async function tryWithCluster(
     folder,
     raftPorts: ports.slice(0, count),
     clientPorts,
-    environment: { WALRUS_LOG: "info", ...LONG_FAILURE_TIMEOUT, ...environment },
+    environment: { WALRUS_LOG_LEVEL: "info", ...LONG_FAILURE_TIMEOUT, ...environment },
     ...(options.environmentOf && { environmentOf: options.environmentOf }),
     ...(options.namespaceOf && { namespaceOf: options.namespaceOf }),
     ...(options.dataDirOf && { dataDirOf: options.dataDirOf }),

@@ -9,7 +9,7 @@ Deno.test("After a node is removed, check warns about the password that it had u
   await using _cleanup = { [Symbol.asyncDispose]: () => Deno.remove(folder, { recursive: true }) };
   const path = `${folder}/password`, access = { password: "kept by clients" };
   await Deno.writeTextFile(path, `${access.password}\n`);
-  await withCluster({ WALRUS_PASSWORD_FILE: path }, async ({ nodes }) => {
+  await withCluster({ WALRUS_CLUSTER_PASSWORD_FILE: path }, async ({ nodes }) => {
     const [first, second] = nodes;
     const ask = async <T>(request: Parameters<WalrusClient["http"]>[0]) => {
       await using client = await WalrusClient.connect(first!.clientAddress, {

@@ -22,7 +22,7 @@ interface Ended {
 async function serve(args: string[], environment: Record<string, string> = {}): Promise<Ended> {
   const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
     args: ["run", "-q", "-A", "--config", CONFIG, MAIN, "serve", ...args],
-    env: { WALRUS_LOG: "error", ...environment },
+    env: { WALRUS_LOG_LEVEL: "error", ...environment },
     stdin: "null",
   }).output();
   assert.equal(new TextDecoder().decode(stdout), "", "nothing on stdout");
@@ -182,11 +182,11 @@ function startGuardedNode(folder: string) {
 
 function environmentOf(folder: string): Record<string, string> {
   return {
-    WALRUS_LOG: "info",
+    WALRUS_LOG_LEVEL: "info",
     WALRUS_TLS_CERT: `${folder}/node.crt`,
     WALRUS_TLS_KEY: `${folder}/node.key`,
     WALRUS_TLS_CA: `${folder}/ca.crt`,
-    WALRUS_PASSWORD_FILE: `${folder}/password`,
+    WALRUS_CLUSTER_PASSWORD_FILE: `${folder}/password`,
   };
 }
 

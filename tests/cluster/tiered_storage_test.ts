@@ -81,7 +81,7 @@ async function thereAndBack(
   await step("a restore serves without a download, and the old prefix can be deleted", async () => {
     const { dataDir, environment = {} } = running.nodes[0]!.options;
     const restore = (...flags: string[]) =>
-      walrus(["restore", "--from", environment["WALRUS_BUCKET"]!, ...flags], environment);
+      walrus(["restore", "--bucket", environment["WALRUS_BUCKET"]!, ...flags], environment);
     await until("the backup has all", async () => /21,000/.test((await restore("--dry-run")).out));
     const { id } = await requestHttp<Cluster>(port, "GET /v1/cluster");
     await loseAllDisks(running);

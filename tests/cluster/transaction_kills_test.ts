@@ -313,7 +313,7 @@ async function injectFaults(
 async function assertAtomicInBackup({ nodes }: RunningCluster): Promise<void> {
   const from = nodes[0]!.options.environment!["WALRUS_BUCKET"]!;
   const [left, right] = await Promise.all(OUTPUTS.kafka.map(async (topic) => {
-    return (await walrus(["dump", topic, "--from", from])).out.split("\n").slice(0, -1).sort();
+    return (await walrus(["dump", topic, "--bucket", from])).out.split("\n").slice(0, -1).sort();
   }));
   assert.deepEqual(left, right);
   assert.deepEqual(left!.filter((copy) => !copy.endsWith(" commit")), []);

@@ -52,7 +52,7 @@ export function scriptOf(blocks: readonly DocBlock[]): string {
 
 /** `--wait` and `--within` end as soon as their condition holds. A document's limits suit people, not a busy test machine. */
 function withLongerWaits(block: DocBlock): DocBlock {
-  const text = block.text.replaceAll(/(--wait|--within) \d+/g, `$1 ${TERMINAL_WAIT_TENTHS / 10}`);
+  const text = block.text.replaceAll(/(--wait|--within) \d+s/g, `$1 ${TERMINAL_WAIT_TENTHS / 10}s`);
   return { ...block, text };
 }
 

@@ -41,7 +41,9 @@ async function withNode(
   const folder = await Deno.makeTempDir();
   const [raftPort, clientPort] = findFreePorts(2) as [number, number];
   const access = password === null ? {} : { password };
-  const environment = { WALRUS_PASSWORD_FILE: password === null ? "" : `${folder}/password` };
+  const environment = {
+    WALRUS_CLUSTER_PASSWORD_FILE: password === null ? "" : `${folder}/password`,
+  };
   await Deno.writeTextFile(`${folder}/password`, password ?? "");
   const options = { dataDir: `${folder}/data`, raftPort, clientPort, access, environment };
   const node = new LocalNode({ nodeId: 1, ...options });

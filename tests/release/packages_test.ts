@@ -8,7 +8,7 @@ const CAPABILITIES = [
   ...["CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "KILL", "MKNOD", "SETFCAP", "SETGID", "SETPCAP"],
   ...["SETUID", "SYS_ADMIN", "SYS_CHROOT", "SYS_PTRACE", "AUDIT_WRITE"],
 ].map((name) => `CAP_${name}`);
-const CLI = "walrus cli --password-file /etc/walrus/password --wait 60";
+const CLI = "walrus cli --password-file /etc/walrus/password --wait 60s";
 const SHARED_FILES =
   "/usr/bin/walrus /usr/share/man/man1/walrus.1.gz /usr/share/bash-completion/completions/walrus";
 

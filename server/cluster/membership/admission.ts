@@ -165,7 +165,7 @@ function rejectionOfUnknownNode(view: AdmissionView, hello: Hello): Admission | 
 }
 
 function passwordText({ needsPassword }: AdmissionView, { claim, nodeId }: Hello): string {
-  const advice = "give both nodes the same --password-file";
+  const advice = "give both nodes the same --cluster-password-file";
   if (!needsPassword) return `node ${nodeId} has a password, but its peer has none: ${advice}`;
   const actual = claim.kind === ClaimKind.password ? "a different one" : "none";
   return `the cluster has a password, and node ${nodeId} has ${actual}: ${advice}`;

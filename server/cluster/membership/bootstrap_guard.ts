@@ -96,6 +96,6 @@ function claimText(nodeId: number, { nodeId: caller, clusterId, raftAddress }: H
     formatAddress(raftAddress)
   } reports that its cluster ${clusterId} has node ${nodeId} as a ` +
     `member, but the data directory is empty. Check that the correct volume is mounted. If the data is lost, run walrus cli ` +
-    `remove-node ${nodeId} in that cluster, and start this node with --join. If you don't recognize node ${caller}, block its access to ` +
-    `this port, or give all nodes a --password-file`;
+    `nodes remove ${nodeId} in that cluster, and start this node with --join. If you don't recognize node ${caller}, block its access to ` +
+    `this port, or give all nodes a --cluster-password-file`;
 }

@@ -46,7 +46,7 @@ Deno.test("BootstrapGuard waits and logs advice while another cluster claims thi
   const madeMs = await madeAfterMs([{ nodeId: 2, clusterId: "a" }], logged);
   assert.ok(madeMs >= CALL_MS + CALLER_TTL_MS && madeMs < CALL_MS + 2 * CALLER_TTL_MS);
   assert.equal(logged.length, 1);
-  assert.match(logged[0]!, /node 2 at db2:6000 .* remove-node 1 .* --join/);
+  assert.match(logged[0]!, /node 2 at db2:6000 .* nodes remove 1 .* --join/);
 });
 
 Deno.test("BootstrapGuard ignores a cluster whose own node with this id has also connected", async () => {

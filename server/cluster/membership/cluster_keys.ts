@@ -1,7 +1,7 @@
 /**
  * The keys with which members and joining nodes authenticate to each other (rpc/proof.ts).
  *
- * With `--password-file`, the password is the only accepted key. Otherwise members use the cluster secret. The
+ * With `--cluster-password-file`, the password is the only accepted key. Otherwise members use the cluster secret. The
  * bootstrap node generates it, and every other node receives it when it joins. While the cluster has no users, any node
  * may join. After that, joining requires a token, which every member can issue and verify:
  *

@@ -74,6 +74,6 @@ Deno.test("openIdentity() rejects an unusable directory with advice", async () =
   await disk.remove("node.json");
   await assert.rejects(
     openIdentity(disk, 3, new SeededRandom("node")),
-    /it has forgotten a vote\. Move the data directory aside and keep it.*remove-node 3\)/,
+    /it has forgotten a vote\. Move the data directory aside and keep it.*nodes remove 3\)/,
   );
 });

@@ -104,7 +104,7 @@ export class SecretRotation {
     });
     this.#passwordJob = deps.jobs.register({
       name: "password-rotation",
-      impact: "anyone with the removed node's --password-file has full access",
+      impact: "anyone with the removed node's --cluster-password-file has full access",
       advice:
         "Change the cluster password: see docs/operating/security.md#change-the-cluster-password",
       severity: "note",

@@ -42,7 +42,7 @@ const ADVICE: Readonly<Partial<Record<ObjectStoreErrorKind, string>>> = {
   denied: "Check the credentials, and their permissions to write, read and list objects",
   noBucket:
     "Check the name in --bucket, or the mount. Walrus does not create the bucket or directory. " +
-    "If the bucket was emptied permanently, run: walrus cli new-backup-prefix",
+    "If the bucket was emptied permanently, run: walrus cli backup new-prefix",
 };
 const FULL_ADVICE =
   "If the bucket is full, raise its quota, or lower backup.retention.ms to delete older restore points";
@@ -82,7 +82,7 @@ class WrongBucketError extends ObjectStoreError {
     const text = `${url} is missing the prefix ${prefix}, under which this cluster has stored data`;
     const advice = "Check the name in --bucket, or the mount. If that data is permanently lost, " +
       `create the empty object ${clusterObjectName(prefix)} there. ` +
-      "To start a new backup instead, run: walrus cli new-backup-prefix";
+      "To start a new backup instead, run: walrus cli backup new-prefix";
     super("noBucket", text, { advice });
   }
 }

@@ -107,7 +107,7 @@ export class BackedUpSite extends Site {
     this.changes.push({ name, object, isVanished: false });
   }
 
-  /** Equivalent to `walrus cli new-backup-prefix`. */
+  /** Equivalent to `walrus cli backup new-prefix`. */
   async moveBackup(): Promise<void> {
     const moved = this.insist(this.random, (broker) => broker.moveBackup());
     this.#prefix = (await this.settle("the backup moves", moved)).prefix;

@@ -130,7 +130,7 @@ class Cluster extends Site {
     this.bucket.objects.set(name, { ...object, bytes });
   }
 
-  /** Equivalent to `walrus dump t --from`. */
+  /** Equivalent to `walrus dump t --bucket`. */
   async dump(options: { prefix?: string; atMs?: number } = {}): Promise<string[]> {
     const plan = await planRestore(await this.#open(options.prefix), { atMs: options.atMs });
     const values: string[] = [], planned = plan.partitions.find(({ info }) => info.name === "t");
@@ -175,7 +175,7 @@ function test(name: string, setting: Setting, play: (site: Cluster) => Promise<v
   });
 }
 
-const STOPPED = /the backup has stopped: another cluster .*new-backup-prefix/;
+const STOPPED = /the backup has stopped: another cluster .*backup new-prefix/;
 
 test(
   "Rule 12: a clone that starts first and the original both stop their backups, even after restarts",

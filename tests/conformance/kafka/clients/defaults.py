@@ -66,7 +66,7 @@ def copied():
 
     def read_backup():
         main = Path(__file__).parents[4] / "main.ts"
-        command = [os.environ["DENO"], "run", "-A", main, "dump", test, "--from", os.environ["BUCKET"]]
+        command = [os.environ["DENO"], "run", "-A", main, "dump", test, "--bucket", os.environ["BUCKET"]]
         dump = subprocess.run(command, capture_output=True)
         assert all(value in dump.stdout for value in values), f"not in the backup: {dump.stderr}"
 

@@ -1,0 +1,62 @@
+/**
+ * `lookup`: prints the latest message of a key in a compacted topic.
+ *
+ * @module
+ */
+
+import type { Command } from "commander";
+import { ServerError } from "../../client/errors.ts";
+import { decodeJsonBytes } from "../../client/json_bytes.ts";
+import type { KeyPage, Message } from "../../server/protocols/http/api.ts";
+import { EXIT, UsageError } from "../common/mod.ts";
+import {
+  addFormatFlags,
+  type FormatFlags,
+  messagePrinter,
+  type PrintedMessage,
+  templateOption,
+} from "./message_format.ts";
+import { shellCommand, type ShellDeps, topicName } from "./parts.ts";
+
+/** Creates the `lookup` command. */
+export function lookupCommand(deps: ShellDeps): Command {
+  const command = shellCommand(deps, {
+    name: "lookup",
+    summary: "Print the latest value of a key.",
+    note: "Requires a compacted topic. Exits with 3 if the key has no value.",
+    examples: ["lookup prices tea", "lookup prices tea --json"],
+  }).argument("<topic>", "", topicName).argument("<key>").addOption(templateOption());
+  return addFormatFlags(command).clientAction(
+    async (client, topic: string, key: string, flags: FormatFlags) => {
+      try {
+        const found = await client.http<Message & Pick<KeyPage, "losses">>(
+          `GET /v1/topics/${topic}/keys/${encodeKey(key)}`,
+        );
+        if (found.losses) deps.warn("The value may be stale, because a restore lost messages.");
+        messagePrinter(deps.output, flags)(decodeMessage(found));
+        return EXIT.ok;
+      } catch (error) {
+        if (!(error instanceof ServerError) || error.code !== "unknownKey") throw error;
+        deps.warn(error.message);
+        return EXIT.empty;
+      }
+    },
+  );
+}
+
+function encodeKey(key: string): string {
+  if (key === "") throw new UsageError("The key must not be empty.");
+  // URL normalization removes the path segments `.` and `..`.
+  return /^\.\.?$/.test(key) ? `${btoa(key)}?encoding=base64url` : encodeURIComponent(key);
+}
+
+function decodeMessage({ headers, key, offset, partition, time, value }: Message): PrintedMessage {
+  return {
+    partition,
+    offset,
+    timestampMs: time === null ? null : Date.parse(time),
+    key: decodeJsonBytes(key),
+    value: decodeJsonBytes(value),
+    headers: headers.map(({ name, value }) => ({ name, value: decodeJsonBytes(value) })),
+  };
+}

@@ -1,0 +1,270 @@
+/**
+ * Commands that list, create, change and delete topics: `topics` and `register`.
+ *
+ * @module
+ */
+
+import type { Command } from "commander";
+import { ForbiddenError, UnknownTopicError } from "../../client/errors.ts";
+import type { TopicOptions, WalrusClient } from "../../client/mod.ts";
+import { splitPartition } from "../../client/wire/mod.ts";
+import { PARTITIONS_MAX, REPLICATION_FACTOR_MAX } from "../../server/common/config.ts";
+import { messageCountText } from "../../server/common/message_count.ts";
+import type { TopicChangePreview, TopicDetails } from "../../server/protocols/http/api.ts";
+import { configOption, integerBetween, UsageError } from "../common/mod.ts";
+import { countText, NONE, topicsTable } from "./cluster_view.ts";
+import { alignedTable } from "./table.ts";
+import { printList } from "./lists.ts";
+import {
+  type JsonFlag,
+  partitionOrTopic,
+  printOk,
+  printTable,
+  requireConfirmation,
+  type ShellCommand,
+  shellCommand,
+  type ShellDeps,
+  topicName,
+  type YesFlag,
+} from "./parts.ts";
+import { replicationCommand } from "./replication_command.ts";
+
+interface CreateFlags extends TopicOptions {
+  config?: Record<string, string>;
+}
+
+interface AlterFlags extends Pick<CreateFlags, "config" | "partitions">, YesFlag {
+  deleteConfig?: Record<string, null>;
+}
+
+const partitionCount = integerBetween(1, PARTITIONS_MAX);
+
+/** Creates the `topics` command and its subcommands. */
+export function topicsCommand(deps: ShellDeps): Command {
+  return shellCommand(deps, {
+    name: "topics",
+    summary: "List, create, describe, alter and delete topics.",
+    note: '"unread" is the number of messages that get has not returned yet. For consumer\n' +
+      "group lag, see groups.",
+    examples: ["topics", "topics describe orders"],
+  }).option("--json", "print JSON with more details")
+    .option("--settings", "list the topic settings, with defaults and descriptions")
+    .action(async (flags: JsonFlag & { settings?: boolean }) => {
+      if (!flags.settings) return await printList(deps, flags, "topics", topicsTable);
+      const { printSettings } = await import("./settings_table.ts");
+      printSettings(deps, flags);
+    })
+    .addCommand(createCommand(deps))
+    .addCommand(describeCommand(deps))
+    .addCommand(alterCommand(deps))
+    .addCommand(replicationCommand(deps))
+    .addCommand(trimCommand(deps))
+    .addCommand(deleteCommand(deps));
+}
+
+/** Creates the `register` command of the original Walrus. */
+export function registerCommand(deps: ShellDeps): Command {
+  return withCreateFlags(shellCommand(deps, {
+    name: "register",
+    summary: "Create a topic, or update it if it exists.",
+    note: "A topic retains all messages unless you configure retention.\n" +
+      "On a terminal, prompts before a change deletes messages or adds partitions.\n" +
+      "Run topics --settings to list all settings.",
+    examples: ["register logs", "register orders --config retention.ms=7d"],
+  })).option("-y, --yes", "don't prompt for confirmation")
+    .clientAction(async (client, topic: string, flags: CreateFlags & YesFlag) => {
+      const { config = {}, yes, ...options } = flags;
+      const question = () => registerQuestion(client, { ...flags, topic });
+      await requireConfirmation(deps, { question, yes });
+      await client.register(topic, { ...options, settings: config });
+      printOk(deps.output);
+    });
+}
+
+function withCreateFlags(command: ShellCommand): ShellCommand {
+  return command.argument("<topic>", "", topicName)
+    .option("--partitions <n>", "number of partitions", partitionCount)
+    .option(
+      "--replication-factor <n>",
+      "number of replicas",
+      integerBetween(1, REPLICATION_FACTOR_MAX),
+    )
+    .addOption(configOption("set a topic setting; can be repeated"));
+}
+
+async function registerQuestion(
+  client: WalrusClient,
+  { topic, ...flags }: CreateFlags & { topic: string },
+): Promise<string | null> {
+  // `REGISTER` accepts `partitions` and `rf` among the settings. It never changes the replication factor.
+  const { partitions = flags.partitions, rf: _, ...settings } = flags.config ?? {};
+  if (partitions === undefined && flags.config === undefined) return null;
+  try {
+    const change = { partitions: partitions && Number(partitions), settings };
+    return await changeQuestion(client, { change, topic });
+  } catch (error) {
+    // A user who can't alter the topic may still be authorized to create it.
+    if (error instanceof UnknownTopicError || error instanceof ForbiddenError) return null;
+    throw error;
+  }
+}
+
+/** Returns the question for an irreversible change to a topic, or `null` if the change is reversible. */
+async function changeQuestion(
+  client: WalrusClient,
+  { change, topic }: { change: object; topic: string },
+): Promise<string | null> {
+  const { warnings } = await client.http<TopicChangePreview>(
+    `PATCH /v1/topics/${topic}?dryRun=true`,
+    change,
+  );
+  return warnings.length === 0 ? null : `${warnings.join(" ")} Change ${topic}?`;
+}
+
+function createCommand(deps: ShellDeps): Command {
+  return withCreateFlags(shellCommand(deps, {
+    name: "create",
+    summary: "Create a topic. Fails if it exists.",
+    note: "A topic retains all messages unless you configure retention.\n" +
+      "Run topics --settings to list all settings.",
+    examples: [
+      "topics create orders --partitions 6",
+      "topics create prices --config cleanup.policy=compact",
+    ],
+  })).clientAction(async (client, name: string, flags: CreateFlags) => {
+    const settings = { "replication.factor": flags.replicationFactor, ...flags.config };
+    await client.http("POST /v1/topics", { name, partitions: flags.partitions, settings });
+    printOk(deps.output);
+  });
+}
+
+function describeCommand(deps: ShellDeps): Command {
+  return shellCommand(deps, {
+    name: "describe",
+    summary: "Show a topic's partitions and settings.",
+    note: "Lists only the settings that differ from their defaults.",
+    examples: ["topics describe orders", "topics describe orders --json"],
+  }).argument("<topic>", "", topicName)
+    .option("--json", "print JSON with all settings")
+    .clientAction(async (client, topic: string, { json }: JsonFlag) => {
+      const details = await client.http<TopicDetails>(`GET /v1/topics/${topic}`);
+      printTable(deps, details, { json, table: detailsTables });
+    });
+}
+
+function detailsTables(details: TopicDetails, columns?: number): string[] {
+  const right = ["log start offset", "end offset"];
+  const head = ["partition", "leader", "replicas", "live replicas", ...right];
+  const partitions = details.partitions.map((each) => [
+    String(each.partition),
+    String(each.leader ?? NONE),
+    each.replicas.join() || NONE,
+    each.liveReplicas.join() || NONE,
+    countText(each.firstOffset),
+    countText(each.nextOffset),
+  ]);
+  const settings = details.settings.filter((each) => each.value !== each.default)
+    .map((each) => [each.name, each.value, each.default]);
+  return [
+    ...topicsTable([details], columns),
+    "",
+    ...alignedTable(head, partitions, { columns, right }),
+    ...settings.length === 0
+      ? []
+      : ["", ...alignedTable(["setting", "value", "default"], settings, { columns })],
+  ];
+}
+
+function alterCommand(deps: ShellDeps): Command {
+  return shellCommand(deps, {
+    name: "alter",
+    summary: "Change a topic's settings or add partitions.",
+    note: "On a terminal, prompts before a change deletes messages or adds partitions.\n" +
+      "To change the replication factor, use topics replication.",
+    examples: [
+      "topics alter orders --config retention.ms=7d",
+      "topics alter orders --partitions 12 --delete-config retention.ms",
+    ],
+  }).argument("<topic>", "", topicName)
+    .option("--partitions <n>", "new number of partitions; can't be decreased", partitionCount)
+    .addOption(configOption("set a topic setting; can be repeated"))
+    .option(
+      "--delete-config <name>",
+      "reset a setting to its default; can be repeated",
+      (name: string, previous?: object) => ({ ...previous, [name]: null }),
+    )
+    .option("-y, --yes", "don't prompt for confirmation")
+    .action((topic: string, { config, deleteConfig, partitions, yes }: AlterFlags) => {
+      const settings = (config ?? deleteConfig) && { ...deleteConfig, ...config };
+      if (partitions === undefined && settings === undefined) {
+        throw new UsageError("Specify at least one of --partitions, --config and --delete-config.");
+      }
+      const change = { partitions, settings };
+      return deps.withClient(async (client) => {
+        const question = () => changeQuestion(client, { change, topic });
+        await requireConfirmation(deps, { question, yes });
+        await client.http(`PATCH /v1/topics/${topic}`, change);
+        printOk(deps.output);
+      });
+    });
+}
+
+function deleteCommand(deps: ShellDeps): Command {
+  return shellCommand(deps, {
+    name: "delete",
+    summary: "Delete a topic and all its messages.",
+    note: "Prompts for confirmation if standard input is a terminal.",
+    examples: ["topics delete logs", "topics delete logs --yes"],
+  }).argument("<topic>", "", topicName)
+    .option("-y, --yes", "don't prompt for confirmation")
+    .clientAction(async (client, topic: string, { yes }: YesFlag) => {
+      const { id, isCompacted, messages } = await client.http<TopicDetails>(
+        `GET /v1/topics/${topic}`,
+      );
+      // The message count is unknown if a partition has no leader, but the topic can still be deleted.
+      const count = messageCountText({ count: messages, isUpperBound: isCompacted });
+      const question = `Delete ${topic} with ${count}?`;
+      await requireConfirmation(deps, { question, cancelMessage: "Nothing was deleted.", yes });
+      // Pass the topic id, so that a re-created topic with the same name isn't deleted.
+      await client.http(`DELETE /v1/topics/${topic}?id=${id}`);
+      printOk(deps.output);
+    });
+}
+
+function trimCommand(deps: ShellDeps): Command {
+  return shellCommand(deps, {
+    name: "trim",
+    summary: "Delete the messages before an offset.",
+    note: "Disk space is freed only when a complete segment is deleted (see state).\n" +
+      "Prompts for confirmation if standard input is a terminal.",
+    examples: ["topics trim logs 1000000", "topics trim logs/3 1200"],
+  }).argument("<topic>", "topic, or partition such as logs/3", partitionOrTopic)
+    .argument(
+      "<offset>",
+      "offset of the first message to retain",
+      integerBetween(0, Number.MAX_SAFE_INTEGER),
+    )
+    .option("-y, --yes", "don't prompt for confirmation")
+    .clientAction(async (client, name: string, offset: number, { yes }: YesFlag) => {
+      const { partition, topic } = splitPartition(name)!;
+      const path = `/v1/topics/${topic}` as const;
+      const startOffsetOf = ({ partitions }: TopicDetails) =>
+        partitions[partition ?? 0]!.firstOffset;
+      const details = await client.http<TopicDetails>(`GET ${path}`);
+      const before = startOffsetOf(details);
+      // The node rejects a request that names none of several partitions.
+      if (offset > before && (partition !== null || details.partitionCount === 1)) {
+        const end = details.partitions[partition ?? 0]!.nextOffset ?? 0;
+        const isUpperBound = details.isCompacted || offset > end;
+        const count = messageCountText({ count: offset - before, isUpperBound });
+        const question = `Delete ${count} of ${name}?`;
+        await requireConfirmation(deps, { question, cancelMessage: "Nothing was deleted.", yes });
+      }
+      const query = `before=${offset}${partition === null ? "" : `&partition=${partition}`}`;
+      const first = startOffsetOf(await client.http(`DELETE ${path}/messages?${query}`));
+      printOk(
+        deps.output,
+        ` ${first - before} messages deleted: ${name} now starts at offset ${first}`,
+      );
+    });
+}
