@@ -1,5 +1,5 @@
 /**
- * The fallback disk backend, based on positional reads and writes. Used if the native shim is unavailable.
+ * The fallback disk backend, based on positional reads and writes. Used if native I/O is unavailable or disabled.
  *
  * @module
  */

@@ -23,6 +23,8 @@ export interface OpenDiskOptions {
   directory: string;
   /** Use the fallback backend even if io_uring is available (`WALRUS_DISABLE_IO_URING`). */
   disableUring?: boolean;
+  /** Read and write only through the runtime, so that no native commit can outlive a terminated Worker. */
+  disableNativeIo?: boolean;
   /** Never write or create anything, so that the directory can be mounted read-only. */
   isReadOnly?: boolean;
   /** Write commits that do not sync through the page cache, even large ones. They then do not wait for the device. */
@@ -62,6 +64,7 @@ export async function openDisk(options: OpenDiskOptions): Promise<RealDisk> {
       });
     }
     const { shim } = opened, { prefersPageCache = false } = options;
+    if (options.disableNativeIo) return new FileDisk({ ...diskOptions, shim, reason: disabled });
     const native = { ...diskOptions, prefersPageCache, shim, watcher };
     const rings = disableUring
       ? { ok: false as const, reason: disabled }

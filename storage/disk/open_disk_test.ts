@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { DiskError } from "../../world/mod.ts";
 import { crc32cByTables } from "../common/mod.ts";
+import { FileDisk } from "./file_disk.ts";
 import { openDisk } from "./mod.ts";
 
 async function inTemporaryDirectory(check: (directory: string) => Promise<void>): Promise<void> {
@@ -279,4 +280,11 @@ Deno.test("openDisk() creates a directory that only its owner can access", () =>
     assert.equal(await modeOf(`${outer}/parent/data`), 0o700);
     const usual = await modeOf(`${outer}/usual`); // depends on the umask
     assert.equal(await modeOf(`${outer}/parent`), usual, "others may have something there, too");
+  }));
+
+Deno.test("openDisk() commits through the runtime if native I/O is disabled", () =>
+  inTemporaryDirectory(async (directory) => {
+    const disk = await openDisk({ directory, disableNativeIo: true });
+    await disk.close();
+    assert.ok(disk instanceof FileDisk);
   }));

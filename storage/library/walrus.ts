@@ -45,7 +45,7 @@ export interface WalrusOptions {
    * `{ ms }`: after the write, with an fsync at that interval. `none`: after the write.
    */
   fsync?: Durability;
-  /** Use ordinary file I/O even if io_uring is available. */
+  /** Use the runtime's file I/O even if io_uring or the native shim is available. */
   disableUring?: boolean;
   /** Receives each warning as a line of text. Default: write to stderr. */
   log?: (line: string) => void;
@@ -58,7 +58,7 @@ export interface WalrusOptions {
  * `batchReadForTopic` advance. The space before that position is freed. Reads by offset (`readFrom`, `entries`) do not
  * advance it.
  *
- * ⚠ In a Worker, await `close()` before calling `terminate()`. With io_uring, an in-flight commit outlives the Worker
+ * ⚠ In a Worker, await `close()` before calling `terminate()`. With native I/O, a running commit outlives the Worker
  * and accesses memory and descriptors that may have been reused, which usually crashes the process. `disableUring`
  * avoids this problem.
  *
@@ -135,7 +135,11 @@ export class Walrus implements AsyncDisposable {
     checkOptions(options);
     const { dataDir = "./walrus-data", disableUring = false, log = stderrSink() } = options;
     const prefersPageCache = options.fsync === "none";
-    const disk = await openDisk({ directory: dataDir, disableUring, prefersPageCache });
+    const disk = await openDisk({
+      directory: dataDir,
+      disableNativeIo: disableUring,
+      prefersPageCache,
+    });
     const clock = new RealClock();
     const logger = new LineLogger({ threshold: "warn", sink: log, clock });
     const world = { disk, clock, random: new RealRandom(), logger, crc: disk.crc32c };
