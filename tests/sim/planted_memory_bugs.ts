@@ -72,8 +72,8 @@ export const PLANTED_MEMORY_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   staleBytesSent: tested("Y8: a response sends only bytes that it wrote", REUSE_TEST, {
     file: "server/common/buffer_pool.ts",
-    from: "leased.subarray(0, lengthBytes)",
-    to: "leased",
+    from: "return lease;",
+    to: "return { ...lease, bytes: new Uint8Array(lease.bytes.buffer) };",
   }),
   noHeadroomForGroups: tested("Y4: existing groups continue when new ones are rejected", [
     GROUP_TEST,
