@@ -44,6 +44,7 @@ const BACKENDS = [
   { backend: "file", whyNot: null },
   { backend: "no shim", whyNot: null },
 ] as const;
+const SHIM_BACKENDS = BACKENDS.filter(({ backend }) => backend !== "no shim");
 
 type Backend = (typeof BACKENDS)[number]["backend"];
 
@@ -516,6 +517,7 @@ testBackends(
       assert(ok, text);
       assert.deepEqual(JSON.parse(text).outcomes, [0, 1, 2, 3].map((i) => `write NoSpace f${i}`));
     }),
+  SHIM_BACKENDS,
 );
 
 // Full file systems.
@@ -614,8 +616,7 @@ const shim = await buildShim();
 
 /** Without the shim, a disk zero-fills the space that it allocates, so later writes need no new blocks. */
 function testNewBlocks(what: string, check: (backend: Backend) => Promise<void>): void {
-  const backends = BACKENDS.filter(({ backend }) => backend !== "no shim");
-  testBackends(what, whyNoVolume ?? (shim.ok ? null : shim.reason), check, backends);
+  testBackends(what, whyNoVolume ?? (shim.ok ? null : shim.reason), check, SHIM_BACKENDS);
 }
 
 /** Calls `check` with a new disk on a {@link FaultyVolume} that has an unwritten 8 MiB file. */
