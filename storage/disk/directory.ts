@@ -33,7 +33,7 @@ import {
 import { DescriptorPool } from "./descriptor_pool.ts";
 import { type DirectoryLock, LOCK_FILE } from "./directory_lock.ts";
 import { diskError, diskErrorFrom } from "./disk_errors.ts";
-import { allocateRange, dropPageCache, punchHole } from "./libc_calls.ts";
+import { allocateRange, dropPageCache, ignoreSizeLimitSignal, punchHole } from "./libc_calls.ts";
 import { fileIdOf, NameWatch } from "./name_watch.ts";
 import { acquire, type Descriptors, markWritten, OpenFile, release } from "./open_file.ts";
 import { SmallFiles, TEMPORARY_SUFFIX } from "./small_files.ts";
@@ -84,9 +84,9 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
   #closed = false;
   /**
    * SIGXFSZ handler that makes writes beyond `ulimit -f` fail instead of killing the process. Used only without the
-   * shim, because Deno installs it with a delay. Node ignores the signal by default.
+   * shim and libc, because Deno installs it with a delay. Node ignores the signal by default.
    */
-  readonly #onSizeLimit = () => {};
+  readonly #onSizeLimit: (() => void) | null = null;
 
   constructor(options: DirectoryDiskOptions) {
     this.directory = options.directory;
@@ -106,7 +106,10 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
     const restore = () => this.#smallFiles.restore();
     this.#watch = options.isReadOnly ? null : new NameWatch(directory, this.#files, restore);
     if (this.#shim !== null) this.#shim.surviveSizeLimit();
-    else if (!IS_NODE) Deno.addSignalListener("SIGXFSZ", this.#onSizeLimit);
+    else if (!IS_NODE && !ignoreSizeLimitSignal()) {
+      this.#onSizeLimit = () => {};
+      Deno.addSignalListener("SIGXFSZ", this.#onSizeLimit);
+    }
   }
 
   get lost(): Promise<DiskError> {
@@ -386,7 +389,7 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
     for (const file of [...this.#files]) await this.closeFile(file);
     this.closeBackend();
     if (this.#shim !== null) this.#shim.close();
-    else if (!IS_NODE) Deno.removeSignalListener("SIGXFSZ", this.#onSizeLimit);
+    if (this.#onSizeLimit !== null) Deno.removeSignalListener("SIGXFSZ", this.#onSizeLimit);
     this.#lock.release();
   }
 

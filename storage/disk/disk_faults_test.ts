@@ -44,7 +44,6 @@ const BACKENDS = [
   { backend: "file", whyNot: null },
   { backend: "no shim", whyNot: null },
 ] as const;
-const SHIM_BACKENDS = BACKENDS.filter(({ backend }) => backend !== "no shim");
 
 type Backend = (typeof BACKENDS)[number]["backend"];
 
@@ -383,7 +382,6 @@ for (const [error, reason] of Object.entries(REJECTIONS)) {
 }
 
 const prlimit = await run("prlimit", "--version");
-// Without the shim, this relies on Deno's signal listener, which may be installed too late for this child.
 const whyNoPrlimit = prlimit.ok ? null : "there is no prlimit here";
 const whyNoLimit = whyNoPrlimit ?? BACKENDS[0].whyNot;
 /** Larger than any file that Deno itself writes when it starts. */
@@ -517,7 +515,6 @@ testBackends(
       assert(ok, text);
       assert.deepEqual(JSON.parse(text).outcomes, [0, 1, 2, 3].map((i) => `write NoSpace f${i}`));
     }),
-  SHIM_BACKENDS,
 );
 
 // Full file systems.
@@ -616,7 +613,8 @@ const shim = await buildShim();
 
 /** Without the shim, a disk zero-fills the space that it allocates, so later writes need no new blocks. */
 function testNewBlocks(what: string, check: (backend: Backend) => Promise<void>): void {
-  testBackends(what, whyNoVolume ?? (shim.ok ? null : shim.reason), check, SHIM_BACKENDS);
+  const backends = BACKENDS.filter(({ backend }) => backend !== "no shim");
+  testBackends(what, whyNoVolume ?? (shim.ok ? null : shim.reason), check, backends);
 }
 
 /** Calls `check` with a new disk on a {@link FaultyVolume} that has an unwritten 8 MiB file. */

@@ -12,6 +12,8 @@ import type { DiskRange } from "../../world/mod.ts";
 const FALLOC_FL_KEEP_SIZE = 1;
 const FALLOC_FL_PUNCH_HOLE = 2;
 const POSIX_FADV_DONTNEED = 4;
+const SIGXFSZ = 25;
+const SIG_IGN = 1n;
 
 const SYMBOLS = {
   fallocate: { parameters: ["i32", "i32", "i64", "i64"], result: "i32", nonblocking: true },
@@ -53,6 +55,14 @@ export async function dropPageCache(descriptors: readonly number[]): Promise<voi
   await withLibc(async ({ posix_fadvise: advise }) => {
     for (const fd of descriptors) await advise(fd, 0n, 0n, POSIX_FADV_DONTNEED);
   });
+}
+
+/** Makes writes beyond `ulimit -f` fail with EFBIG instead of killing the process. Returns false without libc. */
+export function ignoreSizeLimitSignal(): boolean {
+  const libc = openLibc({ signal: { parameters: ["i32", "i64"], result: "i64" } });
+  libc?.symbols.signal(SIGXFSZ, SIG_IGN);
+  libc?.close();
+  return libc !== null;
 }
 
 /** Returns the result of `work`, or false if libc is unavailable. */
