@@ -17,7 +17,7 @@
  */
 
 export { type TopicEntry, Walrus, type WalrusOptions } from "./storage/library/mod.ts";
-export type { Durability } from "./storage/common/types.ts";
+export type { FsyncPolicy } from "./storage/common/types.ts";
 export {
   CorruptionError,
   DiskFullError,

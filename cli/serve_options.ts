@@ -28,6 +28,7 @@ import {
 } from "../server/common/mod.ts";
 import { CLUSTER_SETTINGS, topicDefaultsIn } from "../server/metadata/cluster_settings.ts";
 import {
+  SEGMENT_BYTES_DEFAULT,
   validateMessageSize,
   validateSettingsConsistency,
 } from "../server/metadata/topic_settings.ts";
@@ -329,6 +330,7 @@ export function planServe(flags: ServeFlags, environment: Environment): ServePla
       ...(flags.joinToken !== undefined && { joinToken: flags.joinToken }),
       bootstrapWaitMs: bootstrapWaitMs(flags, raftAdvertiseHost),
       ...(!hasEntryLimit && { maxTextSegmentEntries: TEXT_SEGMENT_ENTRIES_DEFAULT }),
+      maxSegmentBytes: SEGMENT_BYTES_DEFAULT,
       clusterSettings: clusterSettingsIn(configured),
       hasPublicMetrics: flags.publicMetrics === true,
       version: VERSION,

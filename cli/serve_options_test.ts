@@ -61,7 +61,7 @@ Deno.test("planServe() reads every flag and environment variable", () => {
     "--config default.replication.factor=1 --fsync 25ms --log-file /l --log-format json --audit-log /u --config socket.request.max.bytes=2048";
   const { config, proxies, ...rest } = plan(args.split(" "), {
     WALRUS_MAX_SEGMENT_ENTRIES: "10",
-    WALRUS_MAX_SEGMENT_BYTES: "4096",
+    WALRUS_LOG_SEGMENT_BYTES: "2097152",
     WALRUS_MONITOR_CHECK_MS: "50",
     WALRUS_SEGMENT_MOVE_BYTES_PER_SECOND: "2000000",
     WALRUS_SCRUB_BYTES_PER_SECOND: "500000",
@@ -105,7 +105,7 @@ Deno.test("planServe() reads every flag and environment variable", () => {
     replicationFactor: 1,
     durability: { ms: 25 },
     maxSegmentEntries: 10,
-    maxSegmentBytes: 4096,
+    clusterSettings: { "log.segment.bytes": "2097152" },
     monitorCheckMs: 50,
     moveBytesPerSecond: 2_000_000,
     scrubBytesPerSecond: 500_000,

@@ -25,9 +25,9 @@ import {
   CLIENT_DRAIN_TIMEOUT_MS,
   DirectoryRejectedError,
   DRAIN_TIMEOUT_MS,
-  DURABILITY,
   type FailureTimeouts,
   failureTimeoutsOf,
+  FSYNC_POLICY,
   HANDOVER_TIMEOUT_MS,
   LAST_HANDOVER_TIMEOUT_MS,
   LoginThrottle,
@@ -434,7 +434,7 @@ class RunningNode implements Node {
       ...(config.machine !== undefined && { machine: config.machine }),
       nodeEpoch: this.#epochs.current,
       publicKey: this.#secret.publicKey,
-      settings: { ...config.clusterSettings, fsync: DURABILITY.encode(config.durability) },
+      settings: { ...config.clusterSettings, fsync: FSYNC_POLICY.encode(config.durability) },
     };
     const mayBootstrap = this.#identity.clusterId === null && config.join === null;
     this.#clients.startGate.close(mayBootstrap ? config.bootstrapWaitMs ?? 0 : 0);

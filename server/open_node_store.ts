@@ -7,7 +7,7 @@
 import { RAFT_LOG_NAME } from "../raft/mod.ts";
 import { DEFAULT_LIMITS, type LogStore, openLogStore, type StorageLimits } from "../storage/mod.ts";
 import type { Logger, World } from "../world/mod.ts";
-import { DURABILITY, type NodeConfig, shareBytes } from "./common/mod.ts";
+import { FSYNC_POLICY, type NodeConfig, shareBytes } from "./common/mod.ts";
 import { isFenceLogName, powerLossLogName } from "./replication/mod.ts";
 
 const MIB = 1024 * 1024;
@@ -77,7 +77,7 @@ export async function openNodeStore(
   logger.log("info", "opened the log store", {
     backend: disk.backend,
     why: disk.reason,
-    durability: DURABILITY.encode(config.durability),
+    fsync: FSYNC_POLICY.encode(config.durability),
     logs: recovery.logs,
     bytes: recovery.bytes,
     ms: Math.round(recovery.durationMs),

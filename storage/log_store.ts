@@ -54,7 +54,7 @@ import {
   type CorruptRange,
   type Crc32c,
   DiskFullError,
-  type Durability,
+  type FsyncPolicy,
   type LocatedFrames,
   type Log,
   LogClosedError,
@@ -78,7 +78,7 @@ import type { FoundCheckpoint, Recovered } from "./recovery/mod.ts";
 interface WalStoreOptions
   extends Omit<StoreDeps, "epoch" | "indexes" | "journaled" | "key" | "mark" | "pool" | "tails"> {
   crc: Crc32c;
-  durability: Durability;
+  durability: FsyncPolicy;
   bootId: string;
   recovered: Recovered;
   /** Space occupied by the cold logs that recovery found. */
@@ -674,7 +674,7 @@ class WalLog extends LogState implements Log {
 
   constructor(
     image: LogImage,
-    deps: { durability: Durability; files: DataFiles; isCriticalLog: boolean; store: WalStore },
+    deps: { durability: FsyncPolicy; files: DataFiles; isCriticalLog: boolean; store: WalStore },
   ) {
     super(image, deps);
     this.isCriticalLog = deps.isCriticalLog;

@@ -8,7 +8,7 @@ import { type Clock, type Disk, type Logger, type Random, silentLogger } from ".
 import {
   type Crc32c,
   crc32cByTables,
-  type Durability,
+  type FsyncPolicy,
   type LogStore,
   MissingFileError,
   UnstableDiskError,
@@ -52,7 +52,7 @@ export interface LogStoreWorld {
 /** Options of {@link openLogStore}. */
 export interface LogStoreOptions {
   /** The default durability of logs. Default: `each`. */
-  durability?: Durability;
+  durability?: FsyncPolicy;
   /** The host's boot id; see `Log.certain`. Default: unknown. */
   bootId?: string;
   /**
@@ -60,7 +60,7 @@ export interface LogStoreOptions {
    * argument is the previous process's durability. Only one recovery reports the power loss, so the marker carries it
    * across restarts. The caller deletes the marker once it has determined which data is missing.
    */
-  powerLossMarker?: (durability: Durability) => string;
+  powerLossMarker?: (durability: FsyncPolicy) => string;
   /** Fail instead of creating a new store if the files are missing, because their disk may not be mounted yet. */
   mustExist?: boolean;
   /** Disk space to reserve for use when the disk is full. Default: none. */
@@ -206,7 +206,7 @@ function addEmptyLog(image: StoreImage, name: string): void {
   image.nextLogId = id + 1;
 }
 
-function newStoreImage(random: Random, durability: Durability): StoreImage {
+function newStoreImage(random: Random, durability: FsyncPolicy): StoreImage {
   return {
     sequence: 0,
     storeId: random.uuid(),

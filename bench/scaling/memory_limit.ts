@@ -51,7 +51,7 @@ async function main(): Promise<void> {
     environment: {
       WALRUS_BUCKET: `file://${folder}/bucket`,
       WALRUS_BACKUP_INTERVAL_MS: "5000",
-      WALRUS_MAX_SEGMENT_BYTES: `${64 * MIB}`,
+      WALRUS_LOG_SEGMENT_BYTES: `${64 * MIB}`,
       WALRUS_MONITOR_CHECK_MS: "2000",
       WALRUS_GROUP_INITIAL_REBALANCE_DELAY_MS: "0",
     },

@@ -6,7 +6,7 @@
 
 import { RealClock, RealRandom } from "../../world/real/mod.ts";
 import { openDisk, type RealDisk } from "../../storage/disk/mod.ts";
-import { type Durability, type Log, type LogStore, openLogStore } from "../../storage/mod.ts";
+import { type FsyncPolicy, type Log, type LogStore, openLogStore } from "../../storage/mod.ts";
 import { type RecordBatch, RecordBatchBuilder } from "../../storage/common/mod.ts";
 
 /** Options of a measurement. */
@@ -50,15 +50,15 @@ export class Workbench {
   readonly directory: string;
   store!: LogStore;
   #disk!: RealDisk;
-  readonly #durability: Durability;
+  readonly #durability: FsyncPolicy;
 
-  private constructor(options: WorkbenchOptions, directory: string, durability: Durability) {
+  private constructor(options: WorkbenchOptions, directory: string, durability: FsyncPolicy) {
     this.options = options;
     this.directory = directory;
     this.#durability = durability;
   }
 
-  static async open(options: WorkbenchOptions, durability: Durability): Promise<Workbench> {
+  static async open(options: WorkbenchOptions, durability: FsyncPolicy): Promise<Workbench> {
     await Deno.mkdir(options.directory, { recursive: true });
     const directory = await Deno.makeTempDir({ dir: options.directory });
     const bench = new Workbench(options, directory, durability);

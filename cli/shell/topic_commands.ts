@@ -96,8 +96,9 @@ async function registerQuestion(
   client: WalrusClient,
   { topic, ...flags }: CreateFlags & { topic: string },
 ): Promise<string | null> {
-  // `REGISTER` accepts `partitions` and `rf` among the settings. It never changes the replication factor.
-  const { partitions = flags.partitions, rf: _, ...settings } = flags.config ?? {};
+  // `REGISTER` accepts `partitions` among the settings. It never changes the replication factor.
+  const { partitions = flags.partitions, "replication.factor": _, ...settings } = flags.config ??
+    {};
   if (partitions === undefined && flags.config === undefined) return null;
   try {
     const change = { partitions: partitions && Number(partitions), settings };

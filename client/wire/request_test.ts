@@ -62,10 +62,10 @@ Deno.test("parseRequest() parses a topic's settings", () => {
     const got = parse(text);
     return [got.kind, got.topic, decoder.decode(got.payload)];
   };
-  deepStrictEqual(argumentOf("REGISTER t rf=1 fsync=none \n"), [
+  deepStrictEqual(argumentOf("REGISTER t replication.factor=1 fsync=none \n"), [
     "REGISTER",
     "t",
-    "rf=1 fsync=none",
+    "replication.factor=1 fsync=none",
   ]);
   deepStrictEqual(argumentOf("REGISTER t "), ["REGISTER", "t", ""]);
   match(parse("METRICS all").error, /METRICS takes no argument/);
@@ -112,7 +112,7 @@ Deno.test("parseRequest() reports the error and the expected syntax", () => {
 });
 
 Deno.test("parseRequest() rejects an overlong argument list", () => {
-  const { error } = parse(`REGISTER logs${" rf=1".repeat(20_000)}`);
+  const { error } = parse(`REGISTER logs${" a=10".repeat(20_000)}`);
   match(error, /^arguments of \d+ bytes exceed the limit of \d+ bytes: REGISTER </);
 });
 

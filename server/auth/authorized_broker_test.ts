@@ -445,7 +445,7 @@ Deno.test("authorizedBroker().register() doesn't let the create ACL alter an exi
       name === "describeTopic" ? () => Promise.resolve(existing) : target[name],
   });
   const broker = authorizedBroker(inner, callerWith([aclFor("create", "", "cluster")]));
-  const settings = { "retention.entries": "1" };
+  const settings = { "retention.messages": "1" };
   await assert.rejects(broker.register("secret", { partitions: null, settings }), ForbiddenError);
   assert.deepEqual(reached, []);
   await broker.register("secret");

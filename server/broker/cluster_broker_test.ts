@@ -139,13 +139,13 @@ Deno.test("ClusterBroker.register() re-creates a topic that is deleted while its
   const node = new StaleNode();
   const register = node.broker.register("t", {
     partitions: null,
-    settings: { "retention.entries": "7" },
+    settings: { "retention.messages": "7" },
   });
   // After the refresh.
   await Promise.resolve().then(() => node.news = [DELETE]);
   await register;
   assert.deepEqual(node.proposed, ["changeSettings", "createTopic"]);
-  assert.equal(node.state.topics.get("t")?.settings["retention.entries"], "7");
+  assert.equal(node.state.topics.get("t")?.settings["retention.messages"], "7");
 });
 
 Deno.test("ClusterBroker.register() proposes nothing for an existing topic, and fails without a refresh", async () => {

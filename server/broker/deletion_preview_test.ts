@@ -29,12 +29,12 @@ Deno.test("deletedCountOf() counts the messages beyond any one limit", () => {
   assert.equal(deleted({ "retention.ms": "9001", "retention.bytes": "150" }), "20 messages");
   const topic = topicWith();
   topic.partitions[0]!.deleteRecordsOffset = 4;
-  assert.equal(deleted({ "retention.entries": "5" }, { topic }), "26 messages");
+  assert.equal(deleted({ "retention.messages": "5" }, { topic }), "26 messages");
 });
 
 Deno.test("deletedCountOf() follows the cleanup policy in both directions", () => {
   assert.equal(deleted({ "cleanup.policy": "compact" }), "up to 35 messages");
-  const topic = topicWith({ "cleanup.policy": "compact", "retention.entries": "15" });
+  const topic = topicWith({ "cleanup.policy": "compact", "retention.messages": "15" });
   assert.equal(deleted({ "retention.ms": "1" }, { topic }), "0 messages");
   assert.equal(deleted({ "cleanup.policy": "delete" }, { topic }), "up to 20 messages");
   assert.equal(deleted({ "delete.retention.ms": "1" }, { topic }), "up to 35 messages");

@@ -13,8 +13,8 @@ import {
   defineSettings,
   type DescribedSetting,
   describeSettings,
-  DURABILITY,
   explicitValueOf,
+  FSYNC_POLICY,
   integer,
   InvalidSettingError,
   NODE_ID_MAX,
@@ -106,7 +106,7 @@ export class NodeSettings {
 
   /** A topic without its own `fsync` can have replicas on any node, so the weakest node counts. */
   #flushLimits({ fsync }: SettingChanges): SettingValues {
-    if (fsync) return flushLimitsOf([DURABILITY.decode(fsync)]);
+    if (fsync) return flushLimitsOf([FSYNC_POLICY.decode(fsync)]);
     const others = [...this.#metadata.state.nodes.values()]
       .map(({ settings = {} }) => valueOf(NODE_SETTINGS.durability, settings));
     return flushLimitsOf([this.get("durability"), ...others]);
@@ -140,10 +140,10 @@ export class NodeSettings {
 
   /** Returns the topic defaults that depend on the node, and are therefore not in the settings table. */
   #topicDefaults({ "segment.bytes": _, ...settings }: SettingValues): SettingValues {
-    const segmentBytes = segmentBytesOf({ settings }, this.get("maxSegmentBytes"));
+    const segmentBytes = segmentBytesOf({ settings }, this.#config.maxSegmentBytes);
     return {
       "replication.factor": `${this.get("replicationFactor")}`,
-      "fsync": DURABILITY.encode(this.get("durability")),
+      "fsync": FSYNC_POLICY.encode(this.get("durability")),
       "segment.bytes": `${Math.max(segmentBytes, SEGMENT_BYTES_MIN)}`,
       "max.message.bytes": `${this.get("maxFrameBytes")}`,
     };

@@ -16,7 +16,7 @@ import { capacityIn } from "../quotas/mod.ts";
 import { type Clock, type Logger, sleep } from "../../world/mod.ts";
 import {
   defaultTextOf,
-  DURABILITY,
+  FSYNC_POLICY,
   InvalidPartitionsError,
   InvalidReplicationFactorError,
   InvalidSettingError,
@@ -390,7 +390,7 @@ export class TopicAdmin {
       kind: "createTopic",
       topic,
       replicationFactor,
-      durability: settings["fsync"] ? DURABILITY.decode(settings["fsync"]) : null,
+      durability: settings["fsync"] ? FSYNC_POLICY.decode(settings["fsync"]) : null,
       partitions: placer.placeFirst({ assigned, name: topic, partitions, replicationFactor }),
       firstSegment: metadata.state.firstSegmentOf(topic),
       settings: ownSettings,

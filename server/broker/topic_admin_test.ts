@@ -193,7 +193,7 @@ Deno.test("TopicAdmin.changeSettings() preserves a concurrent change", async () 
     state.apply({ kind: "changeSettings", topic: "t", topicEpoch: 1, before, settings }, []);
   };
   await admin.changeSettings("t", {
-    "retention.entries": "9",
+    "retention.messages": "9",
     "cleanup.policy": "compact",
     b: null,
   });
@@ -202,7 +202,7 @@ Deno.test("TopicAdmin.changeSettings() preserves a concurrent change", async () 
     c: "2",
     "cleanup.policy": "compact",
     "segment.bytes": "1048576",
-    "retention.entries": "9",
+    "retention.messages": "9",
     "retention.ms": "7",
   });
 });

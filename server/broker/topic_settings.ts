@@ -8,9 +8,9 @@
  */
 
 import { majorityOf } from "../../raft/mod.ts";
-import type { Durability } from "../../storage/mod.ts";
+import type { FsyncPolicy } from "../../storage/mod.ts";
 import {
-  DURABILITY,
+  FSYNC_POLICY,
   InvalidSettingError,
   LONG_MAX,
   type SettingChanges,
@@ -30,7 +30,7 @@ export function validateMinInSyncReplicas(requested: SettingChanges, replicas: n
 }
 
 /** Returns the lowest `flush.messages` and `flush.ms` that all of these `fsync` policies satisfy. */
-export function flushLimitsOf(policies: readonly Durability[]): SettingValues {
+export function flushLimitsOf(policies: readonly FsyncPolicy[]): SettingValues {
   const ms = Math.max(
     ...policies.map((each) => each === "each" ? 0 : each === "none" ? Infinity : each.ms),
   );
@@ -61,7 +61,7 @@ export function settingsOf(
   settings: SettingValues = topic.settings,
 ): SettingValues {
   const { durability, replicationFactor } = topic;
-  const fsync = durability !== null && { fsync: DURABILITY.encode(durability) };
+  const fsync = durability !== null && { fsync: FSYNC_POLICY.encode(durability) };
   return { ...settings, "replication.factor": `${replicationFactor}`, ...fsync };
 }
 

@@ -13,7 +13,7 @@ import {
   BOOLEAN,
   byteCount,
   defineSettings,
-  DURABILITY,
+  FSYNC_POLICY,
   integer,
   milliseconds,
   RATE,
@@ -31,7 +31,6 @@ type RequiredSetting =
   | "durability"
   | "failureTimeoutMs"
   | "maxFrameBytes"
-  | "maxSegmentBytes"
   | "maxSegmentEntries"
   | "monitorCheckMs"
   | "repairAfterMs"
@@ -68,6 +67,8 @@ export interface NodeConfig
   otherMembers?: readonly Address[];
   /** Time to wait for an existing cluster to connect before bootstrapping a new one, in milliseconds. Default: 0. */
   bootstrapWaitMs?: number;
+  /** Segment size if neither `segment.bytes` nor `log.segment.bytes` is set. Not a setting: only tests lower it. */
+  maxSegmentBytes: number;
   /** A smaller message limit for segments that `PUT` appends to, as in the original Walrus. Default: none. */
   maxTextSegmentEntries?: number;
   /** The cluster settings given at startup. ⛔ The values in effect are in metadata (cluster_settings.ts). */
@@ -281,7 +282,7 @@ export const NODE_SETTINGS = defineSettings("node", {
   },
   durability: {
     name: "fsync",
-    type: DURABILITY,
+    type: FSYNC_POLICY,
     default: "each",
     description: "When to fsync: each (every append), none (never) or <n>ms (at an interval).",
     isReadOnly: true,
@@ -295,15 +296,6 @@ export const NODE_SETTINGS = defineSettings("node", {
     description: "Maximum size of a client request.",
     isReadOnly: true,
     kafka: { default: "104857600", difference: "Can only be lowered." },
-  },
-  maxSegmentBytes: {
-    name: "max.segment.bytes",
-    type: byteCount(1),
-    default: 1024 ** 3,
-    description:
-      "Size at which a segment is sealed, unless segment.bytes or log.segment.bytes is set.",
-    isReadOnly: true,
-    kafka: null,
   },
   maxSegmentEntries: {
     name: "max.segment.entries",

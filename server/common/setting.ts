@@ -16,7 +16,7 @@
  * @module
  */
 
-import type { Durability } from "../../storage/mod.ts";
+import type { FsyncPolicy } from "../../storage/mod.ts";
 
 /** Java's `Long.MAX_VALUE`. Kafka clients use it to mean "never", and it decodes to `Infinity`. */
 export const LONG_MAX = "9223372036854775807";
@@ -213,7 +213,7 @@ export const BOOLEAN: SettingType<boolean> = {
 };
 
 /** The type of `fsync`. */
-export const DURABILITY: SettingType<Durability> = {
+export const FSYNC_POLICY: SettingType<FsyncPolicy> = {
   name: "string",
   validValues: `each, none, or an interval from 1ms to ${FSYNC_MS_MAX}ms`,
   isValid: (text) => /^(each|none|[1-9]\d*ms)$/.test(text) && !(parseInt(text) > FSYNC_MS_MAX),

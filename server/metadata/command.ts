@@ -22,7 +22,7 @@ import {
   type ScramMechanism,
   type SettingValues,
 } from "../common/mod.ts";
-import type { Durability } from "../../storage/common/mod.ts";
+import type { FsyncPolicy } from "../../storage/common/mod.ts";
 import {
   type Address,
   bool,
@@ -137,8 +137,8 @@ export const nodeInfo: Field<NodeInfo> = mapped(
 );
 
 /** Codec for a topic's durability. `null` selects the node's default. */
-export const durability: Field<Durability | null> = orNull(
-  mapped<Durability, { kind: "each" | "none" | "ms"; ms: number }>(
+export const durability: Field<FsyncPolicy | null> = orNull(
+  mapped<FsyncPolicy, { kind: "each" | "none" | "ms"; ms: number }>(
     struct({ kind: oneOf(["each", "none", "ms"]), ms: u32 }),
     {
       from: (value) =>

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Durability } from "../../storage/common/mod.ts";
+import type { FsyncPolicy } from "../../storage/common/mod.ts";
 import type { Counts, SettingValues } from "../common/mod.ts";
 import type { SegmentSize } from "./folded_fields.ts";
 
@@ -73,7 +73,7 @@ export interface TopicInfo {
   replicationFactor: number;
   /** Number of `reassignTopic` commands applied to the topic. */
   reassignments: number;
-  readonly durability: Durability | null;
+  readonly durability: FsyncPolicy | null;
   /**
    * Number of the first segment of each partition, including partitions that are added later. It distinguishes the
    * topic from a deleted topic of the same name.

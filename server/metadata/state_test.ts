@@ -392,7 +392,7 @@ Deno.test("decodeSnapshot() returns an equal state, which applies later commands
             kind: "changeSettings",
             ...place,
             before: {},
-            settings: { "retention.entries": `${count + 1}` },
+            settings: { "retention.messages": `${count + 1}` },
           };
         }
         const sealed = seal(segment, count, { by: "epoch-1", next: leader });

@@ -13,8 +13,8 @@ import {
   byteCount,
   choice,
   defineSettings,
-  DURABILITY,
   explicitValueOf,
+  FSYNC_POLICY,
   integer,
   InvalidSettingError,
   largerLimit,
@@ -33,6 +33,8 @@ import type { Retention } from "./command.ts";
 
 /** Minimum `segment.bytes`. Each segment costs a metadata entry and a segment roll. */
 export const SEGMENT_BYTES_MIN = 1024 * 1024;
+/** Default `segment.bytes` of a topic that is not compacted. */
+export const SEGMENT_BYTES_DEFAULT = 1024 ** 3;
 /** Default segment size of a compacted topic. Small, because key lookups scan the uncompacted open segment. */
 const COMPACTED_SEGMENT_BYTES = 32 * 1024 * 1024;
 const HOUR_MS = 3_600_000;
@@ -115,7 +117,7 @@ export const TOPIC_SETTINGS = defineSettings("topic", {
   },
   fsync: {
     name: "fsync",
-    type: DURABILITY,
+    type: FSYNC_POLICY,
     description: "When a replica syncs an append to disk. Default: the node's fsync.",
     isReadOnly: true,
     kafka: null,
@@ -154,8 +156,8 @@ export const TOPIC_SETTINGS = defineSettings("topic", {
     safest: largerLimit,
     kafka: { default: "-1" },
   },
-  retentionEntries: {
-    name: "retention.entries",
+  retentionMessages: {
+    name: "retention.messages",
     type: integer(-1, Infinity),
     default: -1,
     description:
@@ -199,11 +201,12 @@ export const TOPIC_SETTINGS = defineSettings("topic", {
   segmentBytes: {
     name: "segment.bytes",
     type: byteCount(SEGMENT_BYTES_MIN),
-    description: "Size at which a segment is sealed. Default: the node's max.segment.bytes.",
+    description:
+      "Size at which a segment is sealed. Default: 1 GiB, or 32 MiB for a compacted topic.",
     clusterDefault: "log.segment.bytes",
     kafka: {
       default: "1073741824",
-      difference: "The default is max.segment.bytes (1 GiB), or 32 MiB for a compacted topic.",
+      difference: "The default is 1 GiB, or 32 MiB for a compacted topic.",
     },
   },
   segmentMs: {
@@ -398,11 +401,11 @@ export function retentionIn(settings: SettingValues): Retention {
   return {
     bytes: limitOf(TOPIC_SETTINGS.retentionBytes),
     ms: limitOf(TOPIC_SETTINGS.retentionMs),
-    entries: limitOf(TOPIC_SETTINGS.retentionEntries),
+    entries: limitOf(TOPIC_SETTINGS.retentionMessages),
   };
 }
 
-/** Returns the size at which the topic's segments are sealed. `nodeBytes` is the node's `max.segment.bytes`. */
+/** Returns the size at which the topic's segments are sealed. `nodeBytes` is `NodeConfig.maxSegmentBytes`. */
 export function segmentBytesOf(topic: Topic, nodeBytes: number): number {
   return explicitValueOf(TOPIC_SETTINGS.segmentBytes, topic.settings) ??
     (isCompacted(topic) ? Math.min(nodeBytes, COMPACTED_SEGMENT_BYTES) : nodeBytes);

@@ -14,7 +14,7 @@ import type { BackupStatus, BucketHealth } from "../features/backup/mod.ts";
 import {
   type BackgroundJobReport,
   type BackgroundJobs,
-  DURABILITY,
+  FSYNC_POLICY,
   type NodeConfig,
 } from "../common/mod.ts";
 import type { CompactionReport } from "../features/compaction/mod.ts";
@@ -45,7 +45,7 @@ export interface NodeStatus {
   readonly clusterId: string;
   readonly version: string;
   readonly backend: string;
-  readonly durability: string;
+  readonly fsync: string;
   readonly uptimeMs: number;
   readonly raftLeader: number | null;
   readonly nodeCount: number;
@@ -126,8 +126,8 @@ export async function nodeStatus(
 }
 
 function nodeInfo({ backend, config, identity }: StatusDeps) {
-  const { nodeId: id, version } = config, durability = DURABILITY.encode(config.durability);
-  return { id, clusterId: identity.clusterId!, version, backend, durability };
+  const { nodeId: id, version } = config, fsync = FSYNC_POLICY.encode(config.durability);
+  return { id, clusterId: identity.clusterId!, version, backend, fsync };
 }
 
 /** Declares the metrics that describe the node as a whole. */
@@ -136,7 +136,7 @@ export function nodeMetrics(deps: StatusDeps): Metrics {
   return [
     defineRowMetrics({
       rows: () => [nodeInfo(deps)],
-      labels: ["version", "backend", "durability"],
+      labels: ["version", "backend", "fsync"],
     }, {
       walrus_node_info: gauge(
         "Always 1. The labels carry the version, the disk backend and the fsync policy.",

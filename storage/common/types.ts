@@ -10,7 +10,7 @@ import type { RecordBatch } from "./record_batch.ts";
  * Controls when an append resolves. `each`: after an fsync that covers it. `{ ms }`: after the write, with an fsync at
  * least every `ms` milliseconds. `none`: after the write.
  */
-export type Durability = "each" | "none" | { ms: number };
+export type FsyncPolicy = "each" | "none" | { ms: number };
 
 /** Consecutive records returned by a read, and their position in the log. */
 export interface ReadResult extends RecordBatch {
@@ -193,7 +193,7 @@ export interface RecoveryReport {
   /** Whether the shutdown was unclean and the host may also have stopped, so that unsynced records may be lost. */
   powerMayHaveFailed: boolean;
   /** The default durability of the previous process, which may differ from the current one. */
-  durability: Durability;
+  durability: FsyncPolicy;
   logs: number;
   bytes: number;
   bytesScanned: number;
@@ -231,7 +231,7 @@ export interface StoreStats {
 /** Per-log options. */
 export interface LogOptions {
   /** Defaults to the store's durability. */
-  durability?: Durability;
+  durability?: FsyncPolicy;
 }
 
 /** A set of logs that share data files and a group commit. Created by `openLogStore()`. */

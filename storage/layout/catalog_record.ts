@@ -46,7 +46,7 @@ import {
   u32,
   u64,
 } from "../../world/mod.ts";
-import { DURABILITY, ORDINAL, POINT } from "./checkpoint.ts";
+import { FSYNC_POLICY, ORDINAL, POINT } from "./checkpoint.ts";
 import type { LogPoint } from "./extent.ts";
 import { type DataFields, DataRecords } from "./data_records.ts";
 import {
@@ -55,11 +55,11 @@ import {
   newLogImage,
   type StoreImage,
 } from "./store_image.ts";
-import type { Durability } from "../common/mod.ts";
+import type { FsyncPolicy } from "../common/mod.ts";
 
 /** A change to the set of logs and extents. */
 export type CatalogRecord =
-  | { kind: "created"; logId: number; name: string; durability: Durability | null }
+  | { kind: "created"; logId: number; name: string; durability: FsyncPolicy | null }
   | { kind: "deleted"; logId: number }
   | {
     kind: "extent";
@@ -104,7 +104,7 @@ type RecordOf<Kind extends CatalogRecord["kind"]> = Extract<CatalogRecord, { kin
 
 /** The fields of each record kind. A kind's tag on disk is its 1-based index in this table. */
 const FIELDS: { readonly [Kind in CatalogRecord["kind"]]: Field<Omit<RecordOf<Kind>, "kind">> } = {
-  created: struct({ logId: u32, name: string, durability: orNull(DURABILITY) }),
+  created: struct({ logId: u32, name: string, durability: orNull(FSYNC_POLICY) }),
   deleted: struct({ logId: u32 }),
   extent: struct({
     logId: u32,

@@ -52,7 +52,7 @@ import {
   u64,
   u8,
 } from "../../world/mod.ts";
-import { type Crc32c, type Durability, ForeignDirectoryError } from "../common/mod.ts";
+import { type Crc32c, ForeignDirectoryError, type FsyncPolicy } from "../common/mod.ts";
 import type { LogPoint } from "./extent.ts";
 import type {
   ColdListImage,
@@ -77,10 +77,10 @@ export const POINT: Field<LogPoint> = struct({ position: u64, offset: u64, paylo
 /** Codec for an integer ≥ −1, where −1 means "none". */
 export const ORDINAL: Field<number> = mapped(u64, { from: (n: number) => n + 1, to: (n) => n - 1 });
 /** Codec for a durability mode: a tag and an interval in milliseconds. */
-export const DURABILITY: Field<Durability> = mapped(
+export const FSYNC_POLICY: Field<FsyncPolicy> = mapped(
   struct<{ kind: number; ms: number }>({ kind: u8, ms: u32 }),
   {
-    from: (durability: Durability) =>
+    from: (durability: FsyncPolicy) =>
       typeof durability === "object"
         ? { kind: 2, ...durability }
         : { kind: durability === "each" ? 0 : 1, ms: 0 },
@@ -99,7 +99,7 @@ const HEAD = struct<Omit<StoreImage, "coldList" | "logs">>({
   nextLogId: u32,
   isClean: bool,
   bootId: string,
-  durability: DURABILITY,
+  durability: FSYNC_POLICY,
 });
 const EXTENT = struct<Omit<ExtentImage, "closed">>({
   fileNumber: u32,
@@ -121,7 +121,7 @@ const DAMAGE = struct<CorruptRangeImage>({
 const LOG_HEAD = {
   id: u32,
   name: string,
-  durability: orNull(DURABILITY),
+  durability: orNull(FSYNC_POLICY),
   isUncertain: bool,
   start: POINT,
   knownEnd: POINT,
@@ -165,7 +165,7 @@ function u64At(source: Uint8Array, at: number): number {
 export function encodeLog(out: ByteWriter, log: LogImage): void {
   const { damage, durability, extents } = log;
   out.u32(log.id).string(log.name).bool(durability !== null);
-  if (durability !== null) DURABILITY.write(out, durability);
+  if (durability !== null) FSYNC_POLICY.write(out, durability);
   out.bool(log.isUncertain);
   writePoint(out, log.start);
   writePoint(out, log.knownEnd);

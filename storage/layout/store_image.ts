@@ -6,7 +6,7 @@
  */
 
 import type { LogPoint } from "./extent.ts";
-import type { Durability } from "../common/mod.ts";
+import type { FsyncPolicy } from "../common/mod.ts";
 
 /** Log id of the journal, which contains the catalog. */
 export const CATALOG_LOG_ID = 1;
@@ -70,7 +70,7 @@ export interface LogImage {
   id: number;
   name: string;
   /** `null` selects the store's default. */
-  durability: Durability | null;
+  durability: FsyncPolicy | null;
   isUncertain: boolean;
   /** The first retained record. */
   start: LogPoint;
@@ -97,7 +97,7 @@ export interface StoreImage {
   /** The host's boot id when `journalEpoch` started, or "" if unknown. */
   bootId: string;
   /** The default durability of the logs. */
-  durability: Durability;
+  durability: FsyncPolicy;
   logs: LogImage[];
   /** Absent until a log has become cold. */
   coldList?: ColdListImage | undefined;
@@ -132,7 +132,7 @@ export function copyLogImage(log: LogImage): LogImage {
 export function newLogImage(
   id: number,
   name: string,
-  durability: Durability | null,
+  durability: FsyncPolicy | null,
 ): LogImage {
   const zero = () => ({ position: 0, offset: 0, payload: 0 });
   return {

@@ -8,7 +8,7 @@ import { type Clock, type Disk, untilReturned } from "../../world/mod.ts";
 import { bootId, LineLogger, RealClock, RealRandom, stderrSink } from "../../world/real/mod.ts";
 import {
   DiskFullError,
-  type Durability,
+  type FsyncPolicy,
   LogClosedError,
   type LogStore,
   OutOfRangeError,
@@ -44,7 +44,7 @@ export interface WalrusOptions {
    * Controls when an append resolves. `each` (the default): after an fsync, so that it survives a power failure.
    * `{ ms }`: after the write, with an fsync at that interval. `none`: after the write.
    */
-  fsync?: Durability;
+  fsync?: FsyncPolicy;
   /** Use the runtime's file I/O even if io_uring or the native shim is available. */
   disableUring?: boolean;
   /** Receives each warning as a line of text. Default: write to stderr. */
@@ -90,7 +90,7 @@ export class Walrus implements AsyncDisposable {
       clock: Clock;
       disk: Disk;
       host: TopicHost;
-      durability: Durability;
+      durability: FsyncPolicy;
     },
   ) {
     // Pipelining would double the number of syncs.

@@ -18,7 +18,7 @@ import {
   type LogPoint,
   type LogTarget,
 } from "../layout/mod.ts";
-import type { CorruptionError, CorruptRange, Durability, RecordCounts } from "../common/mod.ts";
+import type { CorruptionError, CorruptRange, FsyncPolicy, RecordCounts } from "../common/mod.ts";
 import { NO_STAGED_FRAMES, type StagedFrame } from "./staging.ts";
 
 /** Shared by all logs without corruption. */
@@ -65,10 +65,10 @@ export class LogState {
   isSealed: boolean;
   isUncertain: boolean;
   readonly id: number;
-  readonly durability: Durability;
+  readonly durability: FsyncPolicy;
   start: Readonly<LogPoint>;
   readonly name: string;
-  readonly ownDurability: Durability | null;
+  readonly ownDurability: FsyncPolicy | null;
   /** End of the allocated frames. `null` if equal to `extentsWritten`, which saves memory for 100,000 idle logs. */
   #laidOut: Readonly<LogPoint> | null = null;
   /** End of the records written to the log's extents. */
@@ -94,7 +94,7 @@ export class LogState {
 
   constructor(
     image: LogImage,
-    { files, durability }: { files: DataFiles; durability: Durability },
+    { files, durability }: { files: DataFiles; durability: FsyncPolicy },
   ) {
     this.id = image.id;
     this.name = image.name;

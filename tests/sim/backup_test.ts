@@ -212,7 +212,7 @@ Deno.test("Backup: segment objects are uploaded first if there are too many segm
 });
 
 Deno.test("Backup: a segment that is corrupt on all nodes becomes a hole, and restore points continue", async () => {
-  const cluster = await setUp("damaged", "rf=1");
+  const cluster = await setUp("damaged", "replication.factor=1");
   const { backedUp, bucket, inspect, machines, names, newest, open, until, write } = cluster;
   await backedUp();
   bucket.intercept = () => "refused";
@@ -252,7 +252,7 @@ Deno.test("Backup: restore points of other topics continue during the initial up
 });
 
 Deno.test("Backup: a node with a different backup directory is assigned no uploads, and a sweep follows", async () => {
-  const cluster = await setUp("unshared", "partitions=3 rf=1");
+  const cluster = await setUp("unshared", "partitions=3 replication.factor=1");
   const { backedUp, bucket, clock, machines, newest, open, raftLeader, write } = cluster;
   const name = ["t", "t/1", "t/2"].find((each) => open(each).leader !== raftLeader().nodeId)!;
   const { host, nodeId } = machines[open(name).leader - 1]!;
@@ -324,7 +324,7 @@ Deno.test("Backup: a new planner resumes from the latest restore point", async (
 });
 
 Deno.test("Backup: restore points are marked partial while the only replica of a partition is down", async () => {
-  const cluster = await setUp("silent", "partitions=3 rf=1");
+  const cluster = await setUp("silent", "partitions=3 replication.factor=1");
   const { backedUp, inspect, machines, newest, open, until, write } = cluster;
   const [lost, other] = [3, 1].map((id) => ["t", "t/1", "t/2"].find((n) => open(n).leader === id)!);
   await write(1, { name: lost! });
@@ -341,7 +341,7 @@ Deno.test("Backup: restore points are marked partial while the only replica of a
 });
 
 for (
-  const settings of ["cleanup.policy=compact min.cleanable.dirty.ratio=0", "retention.entries=1"]
+  const settings of ["cleanup.policy=compact min.cleanable.dirty.ratio=0", "retention.messages=1"]
 ) {
   Deno.test(`Backup: logs that are deleted during a slow cycle are still in its restore point: ${settings}`, async () => {
     const { backedUp, bucket, clock, finish, inspect, write } = await setUp("withheld", settings);

@@ -109,7 +109,7 @@ Deno.test("check fails after one failed read of an offloaded segment, until the 
 
 for (const outage of ["uploads", "all requests"]) {
   Deno.test(`A restart doesn't hide the backup lag while the bucket refuses ${outage}`, async () => {
-    const cluster = await setUp("lag", "rf=1", {
+    const cluster = await setUp("lag", "replication.factor=1", {
       bucket: { ...BUCKET, everyMs: 20_000 },
       nodes: 1,
     });
@@ -146,7 +146,7 @@ for (const outage of ["uploads", "all requests"]) {
 }
 
 Deno.test("check counts all under-replicated partitions, and names the node that is down", async () => {
-  const cluster = await setUp("node down", "rf=3 partitions=25", {});
+  const cluster = await setUp("node down", "replication.factor=3 partitions=25", {});
   await cluster.call((broker) => broker.expectNodes(4));
   cluster.machines[2]!.crash();
   await cluster.wait(20_000);
@@ -158,7 +158,9 @@ Deno.test("check counts all under-replicated partitions, and names the node that
 });
 
 Deno.test("check notes the ACLs of anonymous and old passwords, until they are revoked", async () => {
-  const { call, check, finish, machines } = await setUp("access", "rf=1", { nodes: 1 });
+  const { call, check, finish, machines } = await setUp("access", "replication.factor=1", {
+    nodes: 1,
+  });
   const acls = [{ operation: "read", resource: "topic", name: "t", isPrefix: false } as const];
   await call(({ users }) => users.alterAcls("anonymous", { add: acls }));
   // Password hashing takes real time, so add the user directly.
@@ -202,7 +204,7 @@ Deno.test("No background job fails after a failover or a brief loss of quorum", 
 });
 
 Deno.test("check fails after one of three nodes is removed, until an operator sets the expected count to two", async () => {
-  const cluster = await setUp("shrink", "rf=3", {});
+  const cluster = await setUp("shrink", "replication.factor=3", {});
   const { call, check, clock, machines } = cluster;
   await cluster.write(6);
   await cluster.removeNode(3);
@@ -219,7 +221,7 @@ Deno.test("check fails after one of three nodes is removed, until an operator se
 });
 
 Deno.test("check passes on a single node, and lists the topics that are excluded from the backup", async () => {
-  const cluster = await setUp("single", "rf=3", { bucket: BUCKET, nodes: 1 });
+  const cluster = await setUp("single", "replication.factor=3", { bucket: BUCKET, nodes: 1 });
   await cluster.write(6);
   assert.match(await cluster.check(), /^warning the backup has no known restore point yet/);
   await cluster.wait(3 * BUCKET.everyMs);
@@ -230,7 +232,7 @@ Deno.test("check passes on a single node, and lists the topics that are excluded
 });
 
 Deno.test("check fails if a node has no bucket configured after a rolling restart", async () => {
-  const cluster = await setUp("forgotten bucket", "rf=3", { bucket: BUCKET });
+  const cluster = await setUp("forgotten bucket", "replication.factor=3", { bucket: BUCKET });
   const machine = cluster.machines[2]!;
   delete cluster.shape.bucket;
   machine.crash();

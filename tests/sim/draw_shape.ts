@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Durability } from "../../storage/mod.ts";
+import type { FsyncPolicy } from "../../storage/mod.ts";
 import { bypassLimits, TINY_LIMITS } from "../helpers/storage/tiny_limits.ts";
 import { type FaultScenarioName, ON_DEMAND, SCENARIOS } from "./scenarios.ts";
 import type { FaultName, Shape } from "./shape.ts";
@@ -51,7 +51,7 @@ export function drawShape(
   const nodes = random.pick([3, 3, 3, 4, 5]);
   const slow = random.chance(0.25);
   const lateNodes = random.chance(0.2) ? 1 + random.below(nodes - 1) : 0;
-  const durability = random.pick<Durability>(["each", "each", "each", "each", "none", { ms: 20 }]);
+  const durability = random.pick<FsyncPolicy>(["each", "each", "each", "each", "none", { ms: 20 }]);
   const names = (Object.keys(SCENARIOS) as FaultScenarioName[]).filter((name) =>
     !ON_DEMAND.has(name)
   );
@@ -138,10 +138,10 @@ export function drawShape(
 
 function drawRetention(random: SeededRandom): string {
   return random.pick([
-    `retention.entries=${5 + random.below(60)}`,
+    `retention.messages=${5 + random.below(60)}`,
     `retention.bytes=${100 + random.below(3000)}`,
     `retention.ms=${200 + random.below(3000)}`,
-    `retention.entries=${5 + random.below(60)} retention.ms=${200 + random.below(3000)}`,
+    `retention.messages=${5 + random.below(60)} retention.ms=${200 + random.below(3000)}`,
   ]);
 }
 

@@ -162,7 +162,7 @@ for (const role of ["leader", "follower"] as const) {
     const { clock, machines } = cluster;
     await cluster.start();
     const ask = await cluster.connect("n1");
-    assert.equal(await ask("REGISTER t rf=2"), "OK");
+    assert.equal(await ask("REGISTER t replication.factor=2"), "OK");
     assert.equal(await ask("PUT t before"), "OK");
     const open = () => machines[0]!.node!.inspect().metadata.partitions.get("t")!.segments.at(-1)!;
     while (role === "leader" ? open().leader === 1 : open().replicas[1] === 1) {

@@ -115,7 +115,7 @@ Deno.test("Three nodes that join a three-node cluster are filled at the configur
   const cluster = clusterOf(6, shape), { administer, clock, machines } = cluster;
   await grow(cluster, 3);
   // The producer writes to the source nodes of the copies. Its segments are deleted, so they add no load.
-  const settings = { "retention.entries": "1" };
+  const settings = { "retention.messages": "1" };
   await administer((broker) =>
     broker.createTopic("p", { partitions: 1, settings, assigned: [[1, 2, 3]] })
   );

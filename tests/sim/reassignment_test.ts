@@ -85,7 +85,7 @@ Deno.test("A reassignment moves individual partitions, and rejects unsupported r
   const { administer, alter, ask, clock, described, finish, kafka, sizes, untilDone } = await setUp(
     4,
   );
-  await ask("REGISTER t partitions=2 rf=3");
+  await ask("REGISTER t partitions=2 replication.factor=3");
   assert.equal(await alter([[4, 1, 3], [2, 4, 3]]), 0);
   await untilDone();
   assert.equal(await alter([[1, 2, 4]]), 0);
@@ -132,7 +132,7 @@ Deno.test("A reassignment moves individual partitions, and rejects unsupported r
 Deno.test("Metadata lists the full replica set while a node is replaced", async () => {
   const { administer, ask, clock, described, finish, list, machines, removeNode, state } =
     await setUp(3);
-  await ask("REGISTER t partitions=3 rf=3");
+  await ask("REGISTER t partitions=3 replication.factor=3");
   machines[2]!.kill();
   await clock.runFor(3000);
   await removeNode(3);

@@ -14,7 +14,7 @@ Deno.test("A node that holds the only replica of some segments can be removed", 
   const metadata = () => machines[0]!.node!.inspect().metadata;
   const holders = () =>
     metadata().partitions.get("t")!.segments.flatMap(({ replicas }) => replicas);
-  assert.equal(await ask("REGISTER t rf=1"), "OK");
+  assert.equal(await ask("REGISTER t replication.factor=1"), "OK");
   const entries = 4 * ENTRIES_PER_SEGMENT;
   for (let i = 0; i < entries; i++) assert.equal(await ask(`PUT t value ${i}`), "OK");
   assert.ok(holders().includes(2));

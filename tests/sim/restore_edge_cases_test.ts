@@ -564,7 +564,7 @@ Deno.test("A partial restore point is restored only on request, and no committed
   } = cluster;
   const holderOf = (name: string) =>
     first.node!.inspect().metadata.partitions.get(name)!.segments.at(-1)!.leader;
-  assert.equal(await ask("REGISTER lone partitions=3 rf=1"), "OK");
+  assert.equal(await ask("REGISTER lone partitions=3 replication.factor=1"), "OK");
   const name = ["lone/1", "lone/2"].find((name) => holderOf(name) !== 1)!;
   const commit = (offset: number) =>
     call(async ({ groups }) => {

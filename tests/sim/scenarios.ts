@@ -194,7 +194,11 @@ export const SCENARIOS = {
     lateNodes: 0,
     durability: "each",
     topics: ["t", "u", "v"],
-    settings: ["rf=3 fsync=each", "rf=2 fsync=none", "rf=3 fsync=20ms"],
+    settings: [
+      "replication.factor=3 fsync=each",
+      "replication.factor=2 fsync=none",
+      "replication.factor=3 fsync=20ms",
+    ],
     isPipelined: true,
     faultEveryMs: 500,
   },
@@ -427,7 +431,7 @@ export const SCENARIOS = {
   /** Topics have a short retention, and no client trims them. */
   retention: {
     topics: ["t", "u"],
-    settings: ["retention.entries=30", "retention.entries=10 retention.ms=1500"],
+    settings: ["retention.messages=30", "retention.messages=10 retention.ms=1500"],
     maxSegmentEntries: 6,
     producers: 4,
     thinkMsMax: 10,

@@ -174,7 +174,7 @@ Deno.test("A node that was down during rotations gets the secret from the only r
   for (const machine of [second, third]) machine.start();
   await untilAllHave(2, [second, third]);
   await until(() => third.state === "up");
-  assert.equal(await (await connect("n3"))("REGISTER t rf=2"), "OK");
+  assert.equal(await (await connect("n3"))("REGISTER t replication.factor=2"), "OK");
   finish();
 });
 

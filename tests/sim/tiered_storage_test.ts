@@ -423,7 +423,7 @@ Deno.test("A compacted topic is cleaned from the bucket, and its compacted segme
 });
 
 Deno.test("A segment is restored from the bucket if the node of its only replica is removed", async () => {
-  const cluster = await setUp("only replica", "rf=1", 4);
+  const cluster = await setUp("only replica", "replication.factor=1", 4);
   const { clock, machines, partition, until } = cluster;
   await cluster.write(17);
   await until(() => partition().segments[3]!.stored !== null);

@@ -93,7 +93,7 @@ Deno.test("A consumer that waits at the last stable offset wakes when the transa
 Deno.test("A transaction stays open when retention deletes its first messages, and its leader dies", async () => {
   const { administer, ask, begin, clock, finish, machines, partition, readAll } = await setUp(
     "trimmed",
-    "retention.entries=1",
+    "retention.messages=1",
   );
   const end = await begin("one", "x");
   for (const value of many("plain", 4 * ENTRIES_PER_SEGMENT + 1)) {

@@ -123,7 +123,7 @@ export const LocalNode = z.object({
   clusterId: z.string(),
   version: z.string(),
   backend: z.string().describe("Disk I/O backend: `io_uring` or `file`"),
-  durability: z.string().describe("Default fsync policy of topics"),
+  fsync: z.string().describe("Default fsync policy of topics"),
   raftLeader: count.nullable(),
   nodeCount: count,
   storageFailure: z.string().nullable().describe("The storage error, if storage has failed"),

@@ -23,8 +23,8 @@ class FakeBroker implements Partial<Broker> {
   isFull = false;
 
   register(topic: string, { settings }: NewTopic): Promise<void> {
-    const rf = settings["replication.factor"];
-    this.calls.push(`register ${topic}${rf ? ` with ${rf} replicas` : ""}`);
+    const factor = settings["replication.factor"];
+    this.calls.push(`register ${topic}${factor ? ` with ${factor} replicas` : ""}`);
     this.topics_.set(topic, []);
     return Promise.resolve();
   }
@@ -128,7 +128,7 @@ Deno.test("ClientSession responds in request order, even after errors", async ()
 
 Deno.test("ClientSession passes payloads and settings through unchanged", async () => {
   const { connection, broker } = await serve((connection) =>
-    connection.requests("REGISTER c rf=2  ", "PUT c  two spaces ", "PUT c ")
+    connection.requests("REGISTER c replication.factor=2  ", "PUT c  two spaces ", "PUT c ")
   );
   assert.deepEqual(broker.calls, [
     "register c with 2 replicas",

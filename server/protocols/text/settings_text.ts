@@ -1,8 +1,6 @@
 /**
  * Parses the settings in `REGISTER <topic> partitions=12 retention.ms=86400000`.
  *
- * The text protocol also accepts two aliases.
- *
  * @module
  */
 
@@ -16,11 +14,6 @@ import {
 } from "../../common/mod.ts";
 import { TOPIC_SETTINGS } from "../../metadata/mod.ts";
 
-const ALIASES: ReadonlyMap<string, string> = new Map([["rf", "replication.factor"], [
-  "segment_bytes",
-  "segment.bytes",
-]]);
-
 /** Parses space-separated settings. The string may be empty. @throws {InvalidSettingError} */
 export function parseTopicSettings(text: string): NewTopic {
   let partitions: number | null = null;
@@ -33,8 +26,7 @@ export function parseTopicSettings(text: string): NewTopic {
     if (name === "partitions") {
       partitions = Number(parseValue(integer(1, PARTITIONS_MAX), { name, value }));
     } else {
-      const setting = ALIASES.get(name) ?? name;
-      entries.push([setting, value]);
+      entries.push([name, value]);
     }
   }
   return { partitions, settings: parseSettings(TOPIC_SETTINGS, entries) };

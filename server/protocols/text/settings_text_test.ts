@@ -4,7 +4,7 @@ import { parseTopicSettings } from "./settings_text.ts";
 
 Deno.test("parseTopicSettings() accepts all settings in any order, and none", () => {
   assert.deepEqual(parseTopicSettings(""), { partitions: null, settings: {} });
-  assert.deepEqual(parseTopicSettings("rf=2 partitions=12 fsync=none"), {
+  assert.deepEqual(parseTopicSettings("replication.factor=2 partitions=12 fsync=none"), {
     partitions: 12,
     settings: { "replication.factor": "2", fsync: "none" },
   });
@@ -21,13 +21,15 @@ Deno.test("parseTopicSettings() names the invalid setting", () => {
       "retention.bytes=-2",
       "retention=5",
       "retention_ms=0",
-      "rf=0",
-      "rf=8",
-      "rf=x",
-      "rf=",
+      "replication.factor=0",
+      "replication.factor=8",
+      "replication.factor=x",
+      "replication.factor=",
       "fsync=often",
       "fsync=0ms",
-      "rf",
+      "fsync",
+      "rf=1",
+      "segment_bytes=2097152",
       "RF=3",
       "x=1",
       "partitions=0",
@@ -38,12 +40,11 @@ Deno.test("parseTopicSettings() names the invalid setting", () => {
   ) {
     assert.throws(() => parseTopicSettings(text), (error) => {
       assert.ok(error instanceof InvalidSettingError);
-      const token = text.replace("rf=", "replication.factor=");
-      const [name, value] = token.split("=");
+      const [name, value] = text.split("=");
       const expected = [
         `invalid value "${value}" for ${name}:`,
-        `invalid setting "${token}":`,
-        `unsupported setting ${token}:`,
+        `invalid setting "${text}":`,
+        `unsupported setting ${text}:`,
       ];
       assert.ok(expected.some((start) => error.message.startsWith(start)), error.message);
       return true;
@@ -52,7 +53,9 @@ Deno.test("parseTopicSettings() names the invalid setting", () => {
 });
 
 Deno.test("parseTopicSettings() parses retention limits, where 0 is the lowest limit", () => {
-  const { settings } = parseTopicSettings("retention.bytes=1000 retention.ms=0 rf=1");
+  const { settings } = parseTopicSettings(
+    "retention.bytes=1000 retention.ms=0 replication.factor=1",
+  );
   assert.deepEqual(settings, {
     "retention.bytes": "1000",
     "retention.ms": "0",

@@ -22,7 +22,7 @@
 import { ByteReader, ByteWriter, type Clock, type Logger, sleep } from "../../../world/mod.ts";
 import {
   DiskFullError,
-  type Durability,
+  type FsyncPolicy,
   type Log,
   type LogStore,
   RecordBatchBuilder,
@@ -43,7 +43,7 @@ const READ_BYTES = 256 * 1024;
 const METADATA_RETRY_MS = 500;
 
 /** Returns the name of the power loss marker for the default durability that was in effect. */
-export function powerLossLogName(durability: Durability): string {
+export function powerLossLogName(durability: FsyncPolicy): string {
   return durability === "each" ? `${POWER_LOSS_PREFIX}synced` : UNSYNCED;
 }
 

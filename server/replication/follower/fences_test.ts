@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { logNameOf } from "../segment/mod.ts";
-import { type Durability, openLogStore } from "../../../storage/mod.ts";
+import { type FsyncPolicy, openLogStore } from "../../../storage/mod.ts";
 import { SeededRandom, SimClock, SimDrive } from "../../../tests/sim/world/mod.ts";
 import { Fences, powerLossLogName } from "./fences.ts";
 import { TINY_LIMITS } from "../../../tests/helpers/storage/tiny_limits.ts";
@@ -12,12 +12,12 @@ function setUp() {
   const clock = new SimClock();
   const random = new SeededRandom(1);
   const drive = new SimDrive({ clock, random });
-  const openStore = (bootId: string, durability: Durability = "each") => {
+  const openStore = (bootId: string, durability: FsyncPolicy = "each") => {
     const world = { disk: drive.mount(), clock, random };
     const options = { limits: TINY_LIMITS, bootId, durability, powerLossMarker: powerLossLogName };
     return openLogStore(world, options);
   };
-  const open = async (bootId: string, durability?: Durability) =>
+  const open = async (bootId: string, durability?: FsyncPolicy) =>
     await Fences.open(await openStore(bootId, durability));
   return { drive, settle: <T>(work: Promise<T>) => clock.settle(work), open, openStore };
 }

@@ -9,7 +9,7 @@
 
 import {
   DiskFullError,
-  type Durability,
+  type FsyncPolicy,
   type Log,
   type LogStore,
   type RecordBatch,
@@ -71,7 +71,7 @@ export class Replica {
   readonly generation: number | undefined;
   readonly #store: LogStore;
   readonly #name: string;
-  readonly #durability: Durability | null;
+  readonly #durability: FsyncPolicy | null;
   readonly #diskSpace: Pick<DiskSpace, "rejectedLocally"> | undefined;
   /** Serializes all changes to the log end, except the leader's appends. */
   #lastRepair: Promise<unknown> = Promise.resolve();
@@ -83,7 +83,7 @@ export class Replica {
       partition: string;
       segment: number;
       generation?: number | undefined;
-      durability: Durability | null;
+      durability: FsyncPolicy | null;
       emit?: SegmentEmitter;
       diskSpace?: Pick<DiskSpace, "rejectedLocally">;
       /** Overrides the log name. */

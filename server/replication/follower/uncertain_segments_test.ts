@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import type { Durability } from "../../../storage/mod.ts";
+import type { FsyncPolicy } from "../../../storage/mod.ts";
 import { silentLogger } from "../../../world/mod.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { MetadataState } from "../../metadata/mod.ts";
@@ -8,7 +8,7 @@ import { creation } from "../../../tests/helpers/metadata/mod.ts";
 
 Deno.test("uncertainSegments() returns the segments in which the node may have lost data", () => {
   const state = new MetadataState();
-  const create = (partition: string, durability: Durability | null, replicas: number[]) =>
+  const create = (partition: string, durability: FsyncPolicy | null, replicas: number[]) =>
     state.apply(creation(replicas, { topic: partition, durability }), []);
   create("usual", null, [1, 2]);
   create("synced", "each", [1, 2]);

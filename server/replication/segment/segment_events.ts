@@ -11,7 +11,7 @@
  * @module
  */
 
-import type { Durability, Log, RecordBatch } from "../../../storage/mod.ts";
+import type { FsyncPolicy, Log, RecordBatch } from "../../../storage/mod.ts";
 import { type Command, type MetadataState, openSegmentOf } from "../../metadata/mod.ts";
 import { parseSegmentLogName, type SegmentTarget } from "./segment_name.ts";
 
@@ -107,7 +107,7 @@ export type SegmentEvent =
     kind: "restart";
     run: string;
     incarnation: string;
-    durability: Durability;
+    durability: FsyncPolicy;
     logs: StartupLog[];
   }
   /**
@@ -129,7 +129,7 @@ export type SegmentEvent =
 /** Returns the event for a node that starts with these logs. */
 export function restartEvent(
   logs: readonly Log[],
-  start: { run: string; incarnation: string; durability: Durability },
+  start: { run: string; incarnation: string; durability: FsyncPolicy },
 ): SegmentEvent {
   const startupLogs = logs.flatMap((log) => {
     const target = parseSegmentLogName(log.name);

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Durability, Log, LogStore } from "../../../storage/mod.ts";
+import type { FsyncPolicy, Log, LogStore } from "../../../storage/mod.ts";
 
 /** Identifies a segment's log. */
 export interface SegmentTarget {
@@ -67,7 +67,7 @@ export function replicaOfReplacement(name: string): string | null {
 export function openSegmentLog(
   store: LogStore,
   target: SegmentTarget,
-  durability: Durability | null,
+  durability: FsyncPolicy | null,
 ): Log {
   return openReplicaLog(store, logNameOf(target), durability);
 }
@@ -76,7 +76,7 @@ export function openSegmentLog(
 export function openReplicaLog(
   store: LogStore,
   name: string,
-  durability: Durability | null,
+  durability: FsyncPolicy | null,
 ): Log {
   return store.get(name) ?? store.create(name, durability === null ? {} : { durability });
 }

@@ -47,10 +47,10 @@ export const DELAY_MS: number = 30 * DAY_MS;
 /** Producer id of the producer of orders. */
 export const PRODUCER_ID = 7n;
 
-const BRIEF_TOPIC = { partitions: 1, settings: { "retention.entries": "4" } };
+const BRIEF_TOPIC = { partitions: 1, settings: { "retention.messages": "4" } };
 const FOLDED_BRIEF_TOPIC = {
   partitions: 1,
-  settings: { "retention.entries": "40", "local.retention.bytes": "0" },
+  settings: { "retention.messages": "40", "local.retention.bytes": "0" },
 };
 /** Longer than any clock skew, so that no lease expires. */
 const LEASE_MS = 36_000_000;

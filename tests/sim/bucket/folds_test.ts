@@ -209,7 +209,7 @@ Deno.test("F2: the sweep deletes the trimmed segments of a range, and retains th
   await sweeps();
   assert.deepEqual(objects(), upTo(9, 3));
   assert.deepEqual(await keys(9), upTo(32, 9));
-  await change({ "retention.entries": "12" });
+  await change({ "retention.messages": "12" });
   await untilEntries("6-8 9");
   await sweeps();
   assert.deepEqual([objects(), named("/manifests/").length], [[6, 7, 8], 1]);

@@ -77,7 +77,7 @@ export class QueueLoad {
       "share.release.backoff.ms": "40",
       "share.partition.max.record.locks": "12",
     });
-    await broker.register(IDLE.topic, { partitions: 1, settings: { "retention.entries": "5" } });
+    await broker.register(IDLE.topic, { partitions: 1, settings: { "retention.messages": "5" } });
     await configure(IDLE.queue, { "errors.deadletterqueue.topic.name": "" });
     await broker.openAppends().append(IDLE.topic, this.#batchOf([0]));
     await queues.take({ ...wantedOf(IDLE, "first"), waitMs: RESPONSE_MS_MAX });

@@ -13,7 +13,7 @@ import {
   type Crc32c,
   crc32cByTables,
   DiskFullError,
-  type Durability,
+  type FsyncPolicy,
   type Log,
   type LogStore,
   MissingFileError,
@@ -40,7 +40,7 @@ export interface SimulationOptions {
   wrapDisk?: (disk: Disk) => Disk;
   crc?: Crc32c;
   /** The durability of all logs. Default: random. */
-  durability?: Durability;
+  durability?: FsyncPolicy;
   /** The free space of the drive changes while the store runs. It may be full when the store is opened. */
   withFullDisk?: boolean;
   /** Writes may fail for lack of space even if no file grows. */
@@ -66,7 +66,7 @@ const SESSIONS = 4;
 const OPERATIONS_PER_SESSION = 40;
 /** Maximum number of steps that a process keeps running after its store has failed. */
 const STEPS_AFTER_FAILURE = 100;
-const DURABILITIES: Durability[] = ["each", "each", "each", "none", { ms: 5 }];
+const DURABILITIES: FsyncPolicy[] = ["each", "each", "each", "none", { ms: 5 }];
 
 /** A store and its model, driven by one seed. */
 export class StoreSimulation {
@@ -79,7 +79,7 @@ export class StoreSimulation {
   readonly #options: SimulationOptions;
   readonly #coldCorruption: ColdListCorruption | null;
   readonly #batches: RandomBatches;
-  readonly #durability: Durability;
+  readonly #durability: FsyncPolicy;
   readonly #limits: StorageLimits;
   readonly #moves: SeededRandom;
   readonly #absences: SeededRandom;

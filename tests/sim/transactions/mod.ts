@@ -32,7 +32,7 @@ const JOBS: readonly Job[] = [
 ];
 /** Maximum time until a job gets a new instance while its previous one is still running. */
 const TAKEOVER_MS_MAX = 4000;
-const BRIEF_SETTINGS = "retention.entries=10";
+const BRIEF_SETTINGS = "retention.messages=10";
 /** No node executes a request that is older than this. */
 const LATE_MS_MAX = 12_000;
 const PAUSE_MS = 100;
