@@ -60,13 +60,13 @@ export class TopicRecreatedError extends OffsetOutOfRangeError {
  * The topic has several partitions, and the request didn't specify one. Use a partition name such as `logs/3`.
  * `WalrusClient.offsets` lists the partitions.
  */
-export class PartitionNeededError extends ServerError {
-  override readonly name: string = "PartitionNeededError";
+export class PartitionRequiredError extends ServerError {
+  override readonly name: string = "PartitionRequiredError";
 }
 
 /** Another client changed the group's committed offsets after the transaction read them. Nothing was written. */
-export class PositionMovedError extends ServerError {
-  override readonly name: string = "PositionMovedError";
+export class OffsetMismatchError extends ServerError {
+  override readonly name: string = "OffsetMismatchError";
 }
 
 /** The client could not connect to any address. `message` includes the reason for each. */

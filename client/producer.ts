@@ -33,7 +33,7 @@ const EPOCH_MAX = 32_766;
 /** Errors that a single call or the total batch size can cause. The batch is then split and retried. */
 const SPLITTABLE_ERROR_CODES: readonly (string | null)[] = [
   "invalidRequest",
-  "refused",
+  "conflict",
   "tooLarge",
 ];
 

@@ -6,10 +6,10 @@
 
 import {
   ForbiddenError,
+  OffsetMismatchError,
   OffsetOutOfRangeError,
   OutcomeUnknownError,
-  PartitionNeededError,
-  PositionMovedError,
+  PartitionRequiredError,
   ProtocolError,
   ServerError,
   TopicRecreatedError,
@@ -44,8 +44,8 @@ export function readJson<T>(response: Response): { value: T } | null {
 export function errorFrom(message: string): ServerError | OutcomeUnknownError {
   if (message.startsWith("unknown topic")) return new UnknownTopicError(message);
   if (message.startsWith("outcome unknown")) return new OutcomeUnknownError(message);
-  if (message.startsWith("partition needed")) return new PartitionNeededError(message);
-  if (message.startsWith("position moved")) return new PositionMovedError(message);
+  if (message.startsWith("partition required")) return new PartitionRequiredError(message);
+  if (message.startsWith("offset mismatch")) return new OffsetMismatchError(message);
   if (message.startsWith("forbidden")) return new ForbiddenError(message);
   if (isUnavailable(message)) return new UnavailableError(message);
   if (message.startsWith("offset out of range: topic re-created")) {

@@ -6,7 +6,7 @@
 
 import { Backoff } from "../world/backoff.ts";
 import { type Clock, sleep } from "../world/clock.ts";
-import { OutcomeUnknownError, PositionMovedError } from "./errors.ts";
+import { OffsetMismatchError, OutcomeUnknownError } from "./errors.ts";
 import { isRetriable } from "./http_transport.ts";
 
 const BACKOFF: Readonly<Backoff> = new Backoff({ minMs: 50, maxMs: 2000 });
@@ -32,7 +32,7 @@ export async function retry<T>(send: () => Promise<T>, options: RetryOptions): P
       return await send();
     } catch (error) {
       // No attempt was committed: the node checks the idempotency key first, and would have recognized it.
-      if (error instanceof PositionMovedError) throw error;
+      if (error instanceof OffsetMismatchError) throw error;
       if (error instanceof OutcomeUnknownError) unknown = error;
       const failingMs = clock.nowMs() - (sinceMs ??= clock.nowMs());
       // ⛔ Prefer an earlier unknown outcome. Other errors guarantee only that their own attempt had no effect.

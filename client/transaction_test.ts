@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import {
   ForbiddenError,
+  OffsetMismatchError,
   OutcomeUnknownError,
-  PositionMovedError,
   UnavailableError,
 } from "./errors.ts";
 import { SimClock } from "../tests/sim/world/mod.ts";
@@ -79,7 +79,7 @@ Deno.test("runTransaction() commits no offset for a failed read", async () => {
 });
 
 Deno.test("runTransaction() retries a request with the same key, and reruns the work with a new key", async () => {
-  const errors = [new OutcomeUnknownError(), new UnavailableError(), new PositionMovedError()];
+  const errors = [new OutcomeUnknownError(), new UnavailableError(), new OffsetMismatchError()];
   const { keys, put } = clusterWith(errors);
   await put();
   assert.deepEqual(keys(), ["key 1", "key 1", "key 1", "key 2"]);
@@ -94,8 +94,8 @@ Deno.test("runTransaction() never reports a definite failure after a response wa
 });
 
 Deno.test("runTransaction() fails after repeated conflicts", async () => {
-  const { put, sent } = clusterWith(Array.from({ length: 99 }, () => new PositionMovedError()));
-  await assert.rejects(put(), PositionMovedError);
+  const { put, sent } = clusterWith(Array.from({ length: 99 }, () => new OffsetMismatchError()));
+  await assert.rejects(put(), OffsetMismatchError);
   assert.equal(sent.length, 10);
 });
 

@@ -43,7 +43,7 @@ const TEXTS: Readonly<Record<string, { title: string; text?: string }>> = {
   unknownTopic: { title: "Topic not found", text: "Check the name. It may have been deleted." },
   topicRecreated: { title: "This topic was deleted", text: "A new topic has the same name." },
   unknownGroup: { title: "Group not found", text: "Check the name. It may have been deleted." },
-  partitionNeeded: {
+  partitionRequired: {
     title: "Choose a partition",
     text: "This topic has too many partitions to show in one list.",
   },

@@ -6,7 +6,7 @@
 
 import { partitionOfKey } from "../../client/wire/mod.ts";
 import type { Clock } from "../../world/mod.ts";
-import { PartitionNeededError } from "../common/mod.ts";
+import { PartitionRequiredError } from "../common/mod.ts";
 import { canonicalName, type MetadataState, type TopicInfo } from "../metadata/mod.ts";
 
 /** Time for which an earlier partition count is recent, in milliseconds. It outlasts the state of an idle producer. */
@@ -53,11 +53,11 @@ export class TopicPartitions {
   /**
    * Returns the named partition, or the only partition of a topic.
    *
-   * @throws {PartitionNeededError} if the topic has several partitions.
+   * @throws {PartitionRequiredError} if the topic has several partitions.
    */
   async onlyOf(name: string): Promise<string> {
     const names = await this.allOf(name);
-    if (names.length > 1) throw new PartitionNeededError(name, names.length);
+    if (names.length > 1) throw new PartitionRequiredError(name, names.length);
     return names[0]!;
   }
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { PartitionNeededError } from "../common/mod.ts";
+import { PartitionRequiredError } from "../common/mod.ts";
 import { MetadataState } from "../metadata/mod.ts";
 import { creation } from "../../tests/helpers/metadata/mod.ts";
 import { TopicPartitions } from "./partition_chooser.ts";
@@ -29,7 +29,7 @@ Deno.test("TopicPartitions finds all partitions of a topic, even with stale meta
   assert.equal(await chooser.onlyOf("one/0"), "one");
   assert.equal(chooser.forConnection("four", 0), "four", "not known yet");
   assert.deepEqual(await chooser.allOf("four"), ["four", "four/1", "four/2", "four/3"]);
-  await assert.rejects(chooser.onlyOf("four"), PartitionNeededError);
+  await assert.rejects(chooser.onlyOf("four"), PartitionRequiredError);
   assert.equal(await chooser.onlyOf("four/3"), "four/3");
   assert.deepEqual(await chooser.allOf("none"), ["none"]);
 });

@@ -20,6 +20,7 @@ import {
   InvalidPartitionsError,
   InvalidReplicationFactorError,
   InvalidSettingError,
+  LimitExceededError,
   OffsetOutOfRangeError,
   PARTITIONS_MAX,
   partitionsMaxForMemory,
@@ -27,7 +28,6 @@ import {
   REPLICATION_FACTOR_MAX,
   type SettingChanges,
   type SettingValues,
-  ShareFullError,
   TopicExistsError,
   UnknownTopicError,
 } from "../common/mod.ts";
@@ -299,7 +299,7 @@ export class TopicAdmin {
     return this.#proposeWithinLimits(command, { name, owner }, partitions.length);
   }
 
-  /** @throws {ShareFullError} */
+  /** @throws {LimitExceededError} */
   async #proposeWithinLimits(
     command: Command,
     topic: Pick<TopicInfo, "name" | "owner">,
@@ -332,13 +332,13 @@ export class TopicAdmin {
     const { memoryBytes, metadata: { state: { queues, shares, users } } } = this.#deps;
     const max = partitionsMaxForMemory(memoryBytes);
     const queuesProblem = queues.problemWithPartitions(name, count, max);
-    if (queuesProblem !== null) throw new ShareFullError(queuesProblem);
+    if (queuesProblem !== null) throw new LimitExceededError(queuesProblem);
     if (max >= shares.max || isInternal(name)) return;
     const total = shares.total + this.#inFlight, used = shares.usedBy(owner) + this.#inFlight;
     const hasOwnLimit = owner === "" ||
       (users.byName.get(owner)?.quota.partitions ?? null) !== null;
     if (count <= (hasOwnLimit ? max - total : capacityIn({ max, total, used }))) return;
-    throw new ShareFullError(
+    throw new LimitExceededError(
       `cannot add ${count} partitions to topic ${name}: the cluster has ${total} partitions, and this node's ` +
         `memory allows ${max}, divided fairly among users. Delete topics, or increase --memory`,
     );
@@ -346,7 +346,7 @@ export class TopicAdmin {
 
   #requireCapacity(topic: Pick<TopicInfo, "name" | "owner">, partitions: number): void {
     const problem = this.#deps.metadata.state.shareProblem(topic, partitions);
-    if (problem !== null) throw new ShareFullError(problem);
+    if (problem !== null) throw new LimitExceededError(problem);
     this.#requireMemory(topic, partitions);
   }
 

@@ -5,10 +5,10 @@ import {
   InvalidPartitionsError,
   InvalidReplicationFactorError,
   InvalidSettingError,
+  LimitExceededError,
   MEMORY_BYTES_DEFAULT,
   type NodeConfig,
   OffsetOutOfRangeError,
-  ShareFullError,
   TopicExistsError,
   UnknownTopicError,
 } from "../common/mod.ts";
@@ -229,7 +229,7 @@ Deno.test("TopicAdmin charges partitions to the topic's creator, and reports an 
       () => admin.register("t", spec(1), { owner }),
       () => admin.find("t", { create: true, owner }),
     ]
-  ) await assert.rejects(refused, ShareFullError);
+  ) await assert.rejects(refused, LimitExceededError);
   assert.equal(proposed.length, before);
   await admin.create("t", spec(1), { owner: "bob" });
   await admin.addPartitions("t", 2);

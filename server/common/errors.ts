@@ -70,8 +70,8 @@ export class InvalidPartitionsError extends Error {
 }
 
 /** A resource limit is reached: either the cluster-wide limit, or the part of it that one user may use. */
-export class ShareFullError extends Error {
-  override readonly name = "ShareFullError";
+export class LimitExceededError extends Error {
+  override readonly name = "LimitExceededError";
 }
 
 /** The replication factor is invalid. */
@@ -95,8 +95,8 @@ export class ProducerFencedError extends Error {
 }
 
 /** The producer's previous transaction is still completing. Retriable. */
-export class TransactionEndingError extends Error {
-  override readonly name = "TransactionEndingError";
+export class ConcurrentTransactionsError extends Error {
+  override readonly name = "ConcurrentTransactionsError";
 }
 
 /** The request is invalid in the current transaction state, for example because no transaction is open. */
@@ -115,8 +115,8 @@ export class InvalidTimeoutError extends Error {
 }
 
 /** An open transaction has a pending offset commit for the group. Retriable. */
-export class OffsetPendingError extends Error {
-  override readonly name = "OffsetPendingError";
+export class UnstableOffsetCommitError extends Error {
+  override readonly name = "UnstableOffsetCommitError";
   constructor(group: string, partition: string) {
     super(
       `group ${group} has a pending transactional offset for ${partition}: retry after the transaction completes`,
@@ -125,8 +125,8 @@ export class OffsetPendingError extends Error {
 }
 
 /** The group's committed offset differs from the one that the request expects. */
-export class PositionMovedError extends Error {
-  override readonly name = "PositionMovedError";
+export class OffsetMismatchError extends Error {
+  override readonly name = "OffsetMismatchError";
 }
 
 /** The topic has no queue with that name. */
@@ -184,11 +184,11 @@ export class RejectedError extends Error {
 }
 
 /** The request needs a single partition, but names a topic that has several. */
-export class PartitionNeededError extends RejectedError {
+export class PartitionRequiredError extends RejectedError {
   constructor(topic: string, partitions: number) {
     // Clients match on the prefix of this message (client/response_values.ts).
     super(
-      `partition needed: topic ${topic} has ${partitions} partitions; specify one from ${topic}/0 to ${topic}/${
+      `partition required: topic ${topic} has ${partitions} partitions; specify one from ${topic}/0 to ${topic}/${
         partitions - 1
       }`,
     );
@@ -214,7 +214,7 @@ export class ForbiddenError extends Error {
  * message prefix, which clients of the text protocol match on (client/response_values.ts).
  */
 export const ERRORS = ([
-  [0, "refused", "", RejectedError],
+  [0, "conflict", "", RejectedError],
   [1, "internal", "internal error"],
   [2, "corrupt", "internal error", CorruptionError, RemoteCorruptionError],
   [3, "unknownTopic", "", UnknownTopicError],
@@ -238,13 +238,13 @@ export const ERRORS = ([
   [20, "unknownLeaderEpoch", "", UnknownLeaderEpochError],
   [22, "unauthenticated", "", UnauthenticatedError],
   [23, "forbidden", "forbidden", ForbiddenError],
-  [24, "shareFull", "", ShareFullError],
-  [25, "transactionEnding", "", TransactionEndingError],
+  [24, "limitExceeded", "", LimitExceededError],
+  [25, "concurrentTransactions", "", ConcurrentTransactionsError],
   [26, "invalidTransactionState", "", InvalidTransactionStateError],
   [27, "unknownProducer", "", UnknownProducerError],
   [28, "invalidTimeout", "", InvalidTimeoutError],
-  [29, "offsetPending", "", OffsetPendingError],
-  [30, "positionMoved", "position moved", PositionMovedError],
+  [29, "unstableOffsetCommit", "", UnstableOffsetCommitError],
+  [30, "offsetMismatch", "offset mismatch", OffsetMismatchError],
   [31, "invalidAssignment", "", InvalidAssignmentError],
   [40, "unknownQueue", "", UnknownQueueError],
 ] as const).map(([number, code, words, ...types]) => ({

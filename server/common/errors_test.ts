@@ -24,7 +24,7 @@ import { CallTooLargeError, RemoteError, RpcCode } from "../rpc/mod.ts";
 
 /** Errors with their codes, RPC numbers and `ERR` messages. Codes, numbers and message prefixes must never change. */
 const KNOWN = [
-  [new RejectedError("no"), "refused", 16, "no"],
+  [new RejectedError("no"), "conflict", 16, "no"],
   [new Error("a\nb"), "internal", 17, "internal error: a b"],
   [new CorruptionError("log", 1, "file", 2), "corrupt", 18, /^internal error: /],
   [new UnknownTopicError("t"), "unknownTopic", 19, /^unknown topic t: /],

@@ -72,7 +72,7 @@ export interface TransactionJoin extends PartitionWithEpoch, TransactionalWrite 
  * Calls the coordinator, which may be remote. Resolves with the producer's open transaction once the partition's
  * membership in it is committed. It is idempotent, and settles within the request timeout.
  *
- * @throws {ProducerFencedError | UnknownProducerError | InvalidTransactionStateError | TransactionEndingError} or a
+ * @throws {ProducerFencedError | UnknownProducerError | InvalidTransactionStateError | ConcurrentTransactionsError} or a
  * `RemoteError` with such a code. After any other error, the producer retries its batch.
  */
 export type JoinTransaction = (join: TransactionJoin) => Promise<TransactionNumber>;

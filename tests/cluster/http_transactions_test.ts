@@ -90,7 +90,7 @@ Deno.test("HTTP and the TypeScript client write messages and commit offsets atom
     await step("A request with a stale offset writes nothing, not even aborted data", async () => {
       const before = await client.offsets("stock");
       const { json, status } = await post(two, first);
-      assert.deepEqual([status, json.code], [409, "positionMoved"]);
+      assert.deepEqual([status, json.code], [409, "offsetMismatch"]);
       assert.match(json.detail, /billing has committed offset 1 in orders/);
       assert.deepEqual(await client.offsets("stock"), before);
     });

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { type Message, PartitionNeededError, WalrusClient } from "../../client/mod.ts";
+import { type Message, PartitionRequiredError, WalrusClient } from "../../client/mod.ts";
 import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { RawClient, requestOnce, stepsOf, until, withCluster } from "./mod.ts";
 
@@ -91,7 +91,10 @@ Deno.test("A topic with several partitions", async (t) => {
         }
       }
       assert.equal(new Set(seen).size, 100, "nothing came twice");
-      await assert.rejects(client.commit("orders", 0, { group: "billing" }), PartitionNeededError);
+      await assert.rejects(
+        client.commit("orders", 0, { group: "billing" }),
+        PartitionRequiredError,
+      );
       await client.http("DELETE /v1/groups/billing");
       assert.equal(
         (await client.offsets("orders/0", { group: "billing" }))[0]!.committedOffset,

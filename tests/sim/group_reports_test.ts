@@ -101,7 +101,7 @@ Deno.test("Any node describes groups, and resets and deletes empty groups", asyn
   const moved = { ...changes[1], from: 10, to: 7 };
   assert.deepEqual(await reset({ offset: 7 }, { partition }), [moved]);
   assert.equal((await groupsOf(groupId))[0]!.lag, 3);
-  await assert.rejects(reset({ offset: 7 }), /partition needed/);
+  await assert.rejects(reset({ offset: 7 }), /partition required/);
   await assert.rejects(
     reset({ offset: 11 }, { partition }),
     /offset 11 is out of range .* 0 to 10/,

@@ -5,11 +5,13 @@
  */
 
 import { type ErrorCode, ERRORS } from "../../server/common/errors.ts";
-import { STATUSES } from "../../server/protocols/http/problems.ts";
+import { httpCodeOf, STATUSES } from "../../server/protocols/http/problems.ts";
 import { errorNameOf } from "../../server/protocols/kafka/apis/error_table.ts";
 import { code, table } from "./markdown.ts";
 
 const MEANINGS: Readonly<Record<ErrorCode, string>> = {
+  concurrentTransactions: "The producer's previous transaction is still completing. Retry.",
+  conflict: "The request is invalid in the current state of the cluster.",
   corrupt: "A replica's data is corrupt. Another replica may be intact.",
   diskFull: "A node's disk is full. Free disk space and retry.",
   fencedLeaderEpoch: "The client's leader epoch has ended, for example with a restore.",
@@ -21,35 +23,38 @@ const MEANINGS: Readonly<Record<ErrorCode, string>> = {
   invalidSetting: "A setting is invalid, or conflicts with the existing topic.",
   invalidTimeout: "The transaction timeout is out of range.",
   invalidTransactionState: "The request is invalid in the transaction's current state.",
+  limitExceeded: "A [limit](limits.md), or the user's fair share of it, is reached.",
   notLeader: "The node is not the leader of the partition. Retry.",
+  offsetMismatch: "The group's committed offset differs from the one that the request expects.",
   offsetOutOfRange: "The offset is outside the partition's range of offsets.",
-  offsetPending: "An open transaction has a pending offset commit for the group. Retry.",
   outOfOrderSequence: "An earlier batch of the idempotent producer is missing.",
   outcomeUnknown: "The request may or may not have taken effect.",
-  positionMoved: "The group's committed offset differs from the one that the request expects.",
   producerFenced: "A producer with a newer epoch has fenced this producer.",
-  refused: "The request is invalid in the current state of the cluster.",
   segmentClosed: "The segment is being sealed. Retry.",
-  shareFull: "A [limit](limits.md), or the user's fair share of it, is reached.",
   storageFailed: "A node's disk has failed. Retry on another node.",
   tooLarge: "The request or the message exceeds a size limit.",
   topicExists: "A topic with this name already exists.",
   topicRecreated: "The offset belongs to a deleted topic that had the same name.",
-  transactionEnding: "The producer's previous transaction is still completing. Retry.",
   unauthenticated: "The credentials are missing or invalid.",
   unavailable: "The request can't be served now and had no effect. Retry on any node.",
   unknownLeaderEpoch: "The client's leader epoch is newer than the node's.",
   unknownProducer: "The transactional id is unknown, or has a different producer id.",
   unknownQueue: "The topic has no queue with this name.",
   unknownTopic: "The topic or partition does not exist.",
+  unstableOffsetCommit: "An open transaction has a pending offset commit for the group. Retry.",
 };
+
+function statusOf(errorCode: ErrorCode): string {
+  const reported = httpCodeOf(errorCode);
+  return `${STATUSES[reported]}${reported === errorCode ? "" : `, as ${code(reported)}`}`;
+}
 
 /** Returns the table of errors.md. */
 export function errorTable(): string {
   const rows = ERRORS.toSorted((a, b) => a.code < b.code ? -1 : 1).map((error) => [
     code(error.code),
     MEANINGS[error.code],
-    `${STATUSES[error.code]}`,
+    statusOf(error.code),
     code(errorNameOf(error.code, "produce")),
     error.words && code(`${error.words}:`),
   ]);

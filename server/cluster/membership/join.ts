@@ -180,7 +180,7 @@ export async function requestJoin(
         timeoutMs: JOIN_TIMEOUT_MS,
       });
     } catch (error) {
-      if (errorCodeOf(error) === "refused") throw new RejectedError((error as Error).message);
+      if (errorCodeOf(error) === "conflict") throw new RejectedError((error as Error).message);
       // Log one attempt per address, because any of the errors may be the one that the operator needs.
       if (attempt % LOGGED_ATTEMPTS < addresses.length) {
         // Early failures are normal when all nodes start together. Persistent failures need the operator's attention.

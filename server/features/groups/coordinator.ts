@@ -481,7 +481,7 @@ export class GroupCoordinator {
       const loaded = this.#groups.get(groupId);
       if (loaded === undefined && committed.size === 0) throw groupNotFound(groupId);
       if (loaded !== undefined && !loaded.group.isUnused) {
-        throw new GroupError("notEmpty", notEmptyMessage(this.#membersOf(loaded.group)));
+        throw new GroupError("groupNotEmpty", notEmptyMessage(this.#membersOf(loaded.group)));
       }
       const commits = this.#tombstonesOf(groupId, committed.keys().take(APPEND_BATCH_MESSAGES));
       if (loaded !== undefined) {

@@ -252,7 +252,7 @@ Deno.test("GroupCoordinator restores the members after a failover", async () => 
   await assert.rejects(pair.clock.settle(pair.commit(2, 6)), refused("unknownMember"));
   const synced = await pair.clock.settle(second!.sync("g", request));
   assert.deepEqual(synced.assignment, Uint8Array.of(7));
-  await assert.rejects(pair.clock.settle(second!.delete(null, "g")), refused("notEmpty"));
+  await assert.rejects(pair.clock.settle(second!.delete(null, "g")), refused("groupNotEmpty"));
   await pair.clock.settle(second!.leave("g", [member]));
   await pair.clock.settle(second!.delete(null, "g"));
   assert.equal(await pair.clock.settle(pair.committed(1)), undefined);
@@ -588,7 +588,7 @@ Deno.test("GroupCalls calls a remote coordinator, and propagates its group error
   const described = await pair.clock.settle(calls.describe("g"));
   assert.deepEqual(described!.members.map(({ id }) => id), ["m"]);
   assert.deepEqual((await pair.clock.settle(calls.members(null))).map(({ group }) => group), ["g"]);
-  await assert.rejects(pair.clock.settle(calls.delete("g")), refused("notEmpty"));
+  await assert.rejects(pair.clock.settle(calls.delete("g")), refused("groupNotEmpty"));
   await assert.rejects(
     pair.clock.settle(calls.commitGroupOffsets("g", [], "")),
     refused("unknownMember"),

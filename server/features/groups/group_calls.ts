@@ -9,7 +9,7 @@ import {
   type OffsetChange,
   OffsetOutOfRangeError,
   type Owned,
-  PartitionNeededError,
+  PartitionRequiredError,
   type ResetTarget,
   UnknownTopicError,
 } from "../../common/mod.ts";
@@ -155,12 +155,12 @@ export class GroupCalls {
     const info = await routes.mustFindPartition(partitionName(topic, index ?? 0));
     const requested = index === null ? info.topic.partitions : [info];
     if (typeof to === "object" && "offset" in to && requested.length > 1) {
-      throw new PartitionNeededError(topic, requested.length);
+      throw new PartitionRequiredError(topic, requested.length);
     }
     // A dry run checks this too, so that it doesn't report changes that the real reset would reject.
     const [members] = await this.members(group);
     if (members !== undefined && members.members.length > 0) {
-      throw new GroupError("notEmpty", notEmptyMessage(members));
+      throw new GroupError("groupNotEmpty", notEmptyMessage(members));
     }
     const found = await mapConcurrently(
       requested,

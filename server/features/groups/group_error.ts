@@ -33,7 +33,7 @@ export type GroupProblem =
   | "rebalancing"
   | "full"
   | "tooLarge"
-  | "notEmpty"
+  | "groupNotEmpty"
   | "unknownGroup"
   | "subscribed"
   | "metadataTooLarge";

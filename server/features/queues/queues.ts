@@ -9,13 +9,13 @@
 import { Backoff, sleep, untilAborted } from "../../../world/mod.ts";
 import {
   InvalidSettingError,
+  LimitExceededError,
   mapConcurrently,
   OutcomeUnknownError,
   type Owned,
   partitionsMaxForMemory,
   READ_BYTES_MAX,
   REQUEST_TIMEOUT_MS,
-  ShareFullError,
   UnavailableError,
   UnknownQueueError,
   UnknownTopicError,
@@ -561,7 +561,7 @@ export class Queues {
     return info;
   }
 
-  /** Reserves capacity for a new queue. Returns a function to call when the proposal ends. @throws {ShareFullError} */
+  /** Reserves capacity for a new queue. Returns a function to call when the proposal ends. @throws {LimitExceededError} */
   #reserveCapacity(
     queue: { name: string; owner: string; topic: string; partitions: number },
   ): () => void {
@@ -573,7 +573,7 @@ export class Queues {
     const affordable = partitionsMaxForMemory(memory.totalBytes);
     const problem = queues.problemWith(queue) ??
       queues.problemWithMemory(queue, { affordable, proposed });
-    if (problem !== null) throw new ShareFullError(problem);
+    if (problem !== null) throw new LimitExceededError(problem);
     this.#proposed.set(key, queue.partitions);
     return () => this.#proposed.delete(key);
   }

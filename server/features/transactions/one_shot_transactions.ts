@@ -32,11 +32,11 @@ const PENDING_CHECK_MS = 50;
 /** The codes of transient errors, after which a retry may succeed. */
 const TRANSIENT_CODES: ReadonlySet<string> = new Set([
   "notLeader",
-  "offsetPending",
+  "unstableOffsetCommit",
   "outcomeUnknown",
   "producerFenced",
   "segmentClosed",
-  "transactionEnding",
+  "concurrentTransactions",
   "unavailable",
   "unknownProducer",
 ]);
@@ -97,7 +97,7 @@ export class OneShotTransactions {
    * Commits the transaction atomically and returns its result. If its key was already committed, returns the stored
    * result and writes nothing.
    *
-   * @throws {PositionMovedError} if the group's committed offset isn't the expected one. No message was appended.
+   * @throws {OffsetMismatchError} if the group's committed offset isn't the expected one. No message was appended.
    * @throws {OutcomeUnknownError} if the transaction may have committed. Any other error means that it did not.
    */
   async commit(transaction: OneShotTransaction): Promise<string> {
@@ -164,7 +164,7 @@ export class OneShotTransactions {
       try {
         return await calls.addOffsets(producer, request);
       } catch (error) {
-        if (errorCodeOf(error) !== "offsetPending" || clock.nowMs() >= endMs) throw error;
+        if (errorCodeOf(error) !== "unstableOffsetCommit" || clock.nowMs() >= endMs) throw error;
       }
     }
   }

@@ -15,18 +15,18 @@ import { type Clock, type Logger, LogLimiter, sleep, type Timer } from "../../..
 import {
   type BackgroundJob,
   type BackgroundJobs,
+  ConcurrentTransactionsError,
   InvalidTimeoutError,
-  OffsetPendingError,
+  LimitExceededError,
+  OffsetMismatchError,
   type PartitionWithEpoch,
-  PositionMovedError,
   RejectedError,
-  ShareFullError,
   type TransactionEnd,
-  TransactionEndingError,
   type TransactionJoin,
   type TransactionNumber,
   transactionNumber,
   type TransactionPartitions,
+  UnstableOffsetCommitError,
   withLimit,
 } from "../../common/mod.ts";
 import { isRejection, type SegmentOwner } from "../groups/coordination/mod.ts";
@@ -224,7 +224,7 @@ export class TransactionCoordinator {
     return this.#term.ids.shares.total;
   }
 
-  /** See {@link TransactionalId.start}. @throws {InvalidTimeoutError | RejectedError | ShareFullError} */
+  /** See {@link TransactionalId.start}. @throws {InvalidTimeoutError | RejectedError | LimitExceededError} */
   async init(
     transactionalId: string,
     start: ProducerStart,
@@ -313,7 +313,7 @@ export class TransactionCoordinator {
    * Adds offsets to the transaction, and returns an error or `null` per offset. The last commit in the log wins,
    * regardless of the order in which transactions complete. So each pending offset records its position in the log.
    *
-   * @throws {PositionMovedError | OffsetPendingError} if `from` is stale or a commit is pending. The caller must abort.
+   * @throws {OffsetMismatchError | UnstableOffsetCommitError} if `from` is stale or a commit is pending. The caller must abort.
    * @throws {GroupError} if the member may not commit.
    */
   async addOffsets(producer: Producer, request: TransactionOffsets): Promise<(unknown | null)[]> {
@@ -364,7 +364,7 @@ export class TransactionCoordinator {
     const partitions = new Set(offsets.map(({ partition }) => partition));
     for (const { id, partition } of this.#pending(groupId)) {
       if (id !== name && partitions.has(partition)) {
-        throw new OffsetPendingError(groupId, partition);
+        throw new UnstableOffsetCommitError(groupId, partition);
       }
     }
   }
@@ -379,7 +379,7 @@ export class TransactionCoordinator {
     for (const { from, partition } of offsets) {
       const offset = positions.get(partition)?.offset ?? null;
       if (offset === from) continue;
-      throw new PositionMovedError(
+      throw new OffsetMismatchError(
         `group ${groupId} has committed ${offset === null ? "no offset" : `offset ${offset}`} in ` +
           `${partition}, expected ${from ?? "none"}: resume from the committed offset`,
       );
@@ -487,7 +487,7 @@ export class TransactionCoordinator {
       try {
         return await this.#enqueue(name, change);
       } catch (error) {
-        if (!(error instanceof TransactionEndingError)) throw error;
+        if (!(error instanceof ConcurrentTransactionsError)) throw error;
         deadlineMs ??= clock.nowMs() + ENDING_WAIT_MS;
         if (!await this.#awaitCompletion(name, deadlineMs - clock.nowMs())) throw error;
       }
@@ -579,7 +579,7 @@ export class TransactionCoordinator {
       const response = change(id, now);
       return () => resolve(response);
     } catch (error) {
-      if (error instanceof TransactionEndingError) return () => reject(error);
+      if (error instanceof ConcurrentTransactionsError) return () => reject(error);
       // Some rejections are fatal for the client, so first confirm that this coordinator's state is current.
       return () => this.#log.confirm().then(() => reject(error), reject);
     }
@@ -628,7 +628,9 @@ export class TransactionCoordinator {
   }
 
   /** Returns the error for an id that doesn't fit. Logs it too, because Kafka's responses carry only an error code. */
-  #recordRejection({ name: id, saved: { owner: user }, share }: TransactionalId): ShareFullError {
+  #recordRejection(
+    { name: id, saved: { owner: user }, share }: TransactionalId,
+  ): LimitExceededError {
     const { clock, logger } = this.#deps, { ids, ids: { shares } } = this.#term;
     const remedy = ids.get(id) !== undefined
       ? "complete open transactions"
@@ -642,7 +644,7 @@ export class TransactionCoordinator {
     if (this.#rejectionLog.admit(clock.nowMs())) {
       logger.log("warn", "rejected a transaction request at a limit", { user, id, reason });
     }
-    return new ShareFullError(reason);
+    return new LimitExceededError(reason);
   }
 
   /** Installs an id whose record is committed. `openMs` is the age of a transaction that was loaded from the log. */

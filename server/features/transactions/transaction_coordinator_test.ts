@@ -8,16 +8,16 @@ import { noStorageQuotas } from "../../../tests/helpers/no_storage_quotas.ts";
 import { SeededRandom, SimClock } from "../../../tests/sim/world/mod.ts";
 import { silentLogger, sleep } from "../../../world/mod.ts";
 import {
+  ConcurrentTransactionsError,
   InvalidTimeoutError,
+  LimitExceededError,
   NotLeaderError,
-  OffsetPendingError,
+  OffsetMismatchError,
   OutcomeUnknownError,
-  PositionMovedError,
   ProducerFencedError,
-  ShareFullError,
   type TransactionEnd,
-  TransactionEndingError,
   UnavailableError,
+  UnstableOffsetCommitError,
 } from "../../common/mod.ts";
 import type { KeyedMessages } from "../../records/mod.ts";
 import { type CommittedOffsets, decodeOffsetRecord, OffsetTable } from "../groups/offsets/mod.ts";
@@ -271,7 +271,7 @@ Deno.test("TransactionCoordinator completes its predecessor's decided transactio
   const world = new World();
   world.arePartitionsAway = true;
   const next = await world.end(await world.open());
-  await assert.rejects(world.clock.settle(world.join(next)), TransactionEndingError);
+  await assert.rejects(world.clock.settle(world.join(next)), ConcurrentTransactionsError);
   world.restart();
   await world.pass(5000);
   world.arePartitionsAway = false;
@@ -407,11 +407,11 @@ Deno.test("TransactionCoordinator lets only one conditional commit from the same
   const both = [a, b].map((each) => world.addOffset(each, 10, { from: null }));
   const [first, second] = await world.clock.settle(Promise.allSettled(both));
   assert.equal(first!.status, "fulfilled");
-  assert.ok(second!.status === "rejected" && second!.reason instanceof OffsetPendingError);
+  assert.ok(second!.status === "rejected" && second!.reason instanceof UnstableOffsetCommitError);
   await world.end(a);
   await assert.rejects(
     world.clock.settle(world.addOffset(b, 10, { from: null })),
-    PositionMovedError,
+    OffsetMismatchError,
   );
   await world.clock.settle(world.addOffset(await world.end(b, false), 20, { from: 10 }));
 });
@@ -440,7 +440,7 @@ Deno.test("TransactionCoordinator rejects new ids when the share is full, and se
   const world = new World({ memoryBytesMax: 4600 });
   const idle = await world.init("idle");
   for (const name of "abcd") await world.init(name);
-  await assert.rejects(world.init("new"), ShareFullError);
+  await assert.rejects(world.init("new"), LimitExceededError);
   assert.equal(await partValue(world.coordinator, "walrus_transaction_limit_rejections_total"), 1);
   const limit = world.coordinator.metrics.findLast((entry) => "limit" in entry)!;
   assert.deepEqual(await limit.use(), { used: 3008, max: 3066, by: { user: "ann" } });
@@ -488,7 +488,7 @@ Deno.test("TransactionCoordinator retains the ids of HTTP requests for a minute 
   const world = new World({ memoryBytesMax: 4600 });
   for (const key of "abcde") await world.init(`$${key}`);
   await world.pass(50_000);
-  await assert.rejects(world.init("$f"), ShareFullError);
+  await assert.rejects(world.init("$f"), LimitExceededError);
   await world.pass(20_000);
   await world.init("$f");
   assert.deepEqual(await world.names(), ["$e", "$f"]);

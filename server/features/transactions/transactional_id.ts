@@ -34,12 +34,12 @@ import {
   u64,
 } from "../../../world/mod.ts";
 import {
+  ConcurrentTransactionsError,
   InvalidTransactionStateError,
+  LimitExceededError,
   type PartitionWithEpoch,
   ProducerFencedError,
-  ShareFullError,
   type TransactionEnd,
-  TransactionEndingError,
   type TransactionNumber,
   UnknownProducerError,
 } from "../../common/mod.ts";
@@ -354,7 +354,7 @@ export class TransactionalId {
   /**
    * Bumps the epoch, which fences all earlier producers. For `result`, see {@link ProducerStart.isIdempotent}.
    *
-   * @throws {TransactionEndingError} until the previous transaction has completed. This call aborts an open one.
+   * @throws {ConcurrentTransactionsError} until the previous transaction has completed. This call aborts an open one.
    * @throws {ProducerFencedError}
    */
   start(
@@ -394,7 +394,7 @@ export class TransactionalId {
   /**
    * Adds partitions and offsets to the open transaction, and returns its number. Begins a transaction if none is open.
    *
-   * @throws {UnknownProducerError | ProducerFencedError | TransactionEndingError | ShareFullError}
+   * @throws {UnknownProducerError | ProducerFencedError | ConcurrentTransactionsError | LimitExceededError}
    */
   add(
     producer: ProducerEpoch,
@@ -456,7 +456,7 @@ export class TransactionalId {
   /**
    * Commits or aborts the open transaction, and returns the producer's new id and epoch. A retry gets the same result.
    *
-   * @throws {UnknownProducerError | ProducerFencedError | InvalidTransactionStateError | TransactionEndingError}
+   * @throws {UnknownProducerError | ProducerFencedError | InvalidTransactionStateError | ConcurrentTransactionsError}
    */
   end(
     producer: ProducerEpoch,
@@ -616,7 +616,7 @@ export class TransactionalId {
     );
     const sizeBytes = this.sizeBytes + bytesOf(partitions) + bytesOf(offsets);
     if (count <= TRANSACTION_PARTS_MAX && sizeBytes <= SIZE_BYTES_MAX) return;
-    throw new ShareFullError(
+    throw new LimitExceededError(
       count > TRANSACTION_PARTS_MAX
         ? `the transaction of ${this.name} would have ${count} partitions or offsets, ` +
           `which exceeds the limit of ${TRANSACTION_PARTS_MAX}: commit more often`
@@ -628,7 +628,7 @@ export class TransactionalId {
   #requireCompleted(): void {
     if (!this.isEnding) return;
     const [first] = this.#saved.partitions.keys();
-    throw new TransactionEndingError(
+    throw new ConcurrentTransactionsError(
       `the previous transaction of ${this.name} is still completing in ${first}: retry`,
     );
   }

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import {
+  ConcurrentTransactionsError,
   InvalidTransactionStateError,
+  LimitExceededError,
   ProducerFencedError,
-  ShareFullError,
-  TransactionEndingError,
   UnknownProducerError,
 } from "../../common/mod.ts";
 import {
@@ -57,7 +57,7 @@ const epoch = (epoch: number, producerId = 1n) => ({ producerId, epoch });
 Deno.test("TransactionalId.start() aborts the open transaction, and fences its producer", () => {
   const it = new Started();
   const transaction = it.write(it.first);
-  assert.throws(() => it.start(), TransactionEndingError);
+  assert.throws(() => it.start(), ConcurrentTransactionsError);
   assert.deepEqual(it.id.ends(), [
     { ...A, producerId: 1n, producerEpoch: 1, transaction, isCommit: false },
   ]);
@@ -73,7 +73,7 @@ Deno.test("TransactionalId.start() aborts the open transaction, and fences its p
 Deno.test("TransactionalId.start() bumps a recovering producer's epoch once, despite retries", () => {
   const it = new Started();
   it.write(it.first);
-  assert.throws(() => it.start(it.first), TransactionEndingError);
+  assert.throws(() => it.start(it.first), ConcurrentTransactionsError);
   it.endEverywhere();
   assert.deepEqual([it.start(it.first), it.start(it.first)], [epoch(1), epoch(1)]);
   // A delayed duplicate of the request doesn't affect the next transaction.
@@ -87,7 +87,7 @@ Deno.test("TransactionalId begins a transaction only after all markers of the pr
   const first = it.write(it.first, [A, B]);
   const next = it.id.end(it.first, COMMIT, it.now);
   it.id.onEnded("a");
-  assert.throws(() => it.write(next), TransactionEndingError);
+  assert.throws(() => it.write(next), ConcurrentTransactionsError);
   it.id.onEnded("b");
   assert.ok(it.write(next) > first);
 });
@@ -160,7 +160,7 @@ Deno.test("TransactionalId fences an old-protocol producer at the maximum epoch,
     while (last.epoch < EPOCH_MAX) last = it.start(last);
     it.write(last);
     if (isTimeout) assert(it.id.abort(it.now));
-    else assert.throws(() => it.start(), TransactionEndingError);
+    else assert.throws(() => it.start(), ConcurrentTransactionsError);
     const markers = it.id.ends().map((
       { producerEpoch, producerId },
     ) => [producerId, producerEpoch]);
@@ -198,7 +198,7 @@ Deno.test("TransactionalId rejects an oversized transaction without changing its
   );
   it.write(it.first, many);
   const before = it.id.encode();
-  assert.throws(() => it.write(it.first), ShareFullError);
+  assert.throws(() => it.write(it.first), LimitExceededError);
   const offsets = [{
     groupId: "g",
     partition: "t",
@@ -206,7 +206,7 @@ Deno.test("TransactionalId rejects an oversized transaction without changing its
     storedAt: 0,
     value: new Uint8Array(3_000_000),
   }];
-  assert.throws(() => it.id.add(it.first, { offsets }, it.now), ShareFullError);
+  assert.throws(() => it.id.add(it.first, { offsets }, it.now), LimitExceededError);
   assert.deepEqual(it.id.encode(), before);
 });
 

@@ -5,10 +5,10 @@ import { crc32cByTables, RecordReader } from "../../../storage/mod.ts";
 import { concatBytes } from "../../../world/mod.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import {
+  ConcurrentTransactionsError,
   errorCodeOf,
   MemoryBudget,
   OutOfOrderSequenceError,
-  TransactionEndingError,
 } from "../../common/mod.ts";
 import {
   decodeBatchHeader,
@@ -239,12 +239,12 @@ Deno.test("ConnectionAppends.append() sends a transaction's batches separately f
 });
 
 Deno.test("ConnectionAppends.append() fails the batches queued behind a failed transaction verification", async () => {
-  const replies = [new TransactionEndingError("no coordinator"), [0]];
+  const replies = [new ConcurrentTransactionsError("no coordinator"), [0]];
   const { appends, settled } = setUp(() => replies.shift()!);
   const first = appends.append("t", transactional(1), WRITE);
   await leave();
   const given = await settled([first, appends.append("t", transactional(2), WRITE)]);
-  assert.deepEqual(given.map(errorCodeOf), ["transactionEnding", "unavailable"]);
+  assert.deepEqual(given.map(errorCodeOf), ["concurrentTransactions", "unavailable"]);
 });
 
 Deno.test("ConnectionAppends.append() rejects a batch that exceeds the topic's size limit", async () => {
@@ -263,7 +263,7 @@ Deno.test("ConnectionAppends.append() rejects messages without a key on a compac
   const [refused] = await settled([appends.append("t", batchOf("a", 3))]);
   assert.ok(refused instanceof RecordBatchError);
   assert.deepEqual(refused.recordIndexes, [0, 1, 2]);
-  assert.equal(errorCodeOf(refused), "refused", "for clients without Kafka's codes");
+  assert.equal(errorCodeOf(refused), "conflict", "for clients without Kafka's codes");
   assert.equal(flights.length, 0);
 });
 

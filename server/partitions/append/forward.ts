@@ -7,10 +7,10 @@
 
 import { list, orNull } from "../../../world/mod.ts";
 import {
+  ConcurrentTransactionsError,
   type ErrorCode,
   errorCodeOf,
   type TransactionalWrite,
-  TransactionEndingError,
   wireMessage,
 } from "../../common/mod.ts";
 import type { BatchResult, VerifyTransaction } from "../../replication/mod.ts";
@@ -23,10 +23,10 @@ const PRODUCER_ERRORS: ReadonlySet<ErrorCode> = new Set([
   "forbidden",
   "invalidTransactionState",
   "producerFenced",
-  "refused",
-  "shareFull",
+  "conflict",
+  "limitExceeded",
   "tooLarge",
-  "transactionEnding",
+  "concurrentTransactions",
   "unknownProducer",
 ]);
 
@@ -96,7 +96,7 @@ function joinFor(
     routes.joinTransaction({ ...write, partition, topicEpoch, producerId, producerEpoch }).catch(
       (error) => {
         if (PRODUCER_ERRORS.has(errorCodeOf(error))) throw error;
-        throw new TransactionEndingError(
+        throw new ConcurrentTransactionsError(
           `the transaction coordinator is unavailable: ${wireMessage(error)}`,
         );
       },

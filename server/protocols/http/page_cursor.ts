@@ -69,7 +69,7 @@ function partitionsOf(topic: TopicDescription, partition: number | undefined): n
   if (all.length <= MERGED_PARTITIONS_MAX) return all;
   throw new HttpError(
     400,
-    "partitionNeeded",
+    "partitionRequired",
     `${topic.name} has ${all.length} partitions, but a request can read at most ${MERGED_PARTITIONS_MAX}: ` +
       `select one with \`partition\``,
   );

@@ -22,14 +22,20 @@ export const Problem = z.object({
 }).openapi("Problem");
 export type Problem = z.infer<typeof Problem>;
 
+/** The error codes that HTTP reports. */
+type HttpErrorCode = Exclude<ErrorCode, "notLeader" | "segmentClosed">;
+
+/** Returns the code that HTTP reports. Any node serves any request, so a leader change only calls for a retry. */
+export function httpCodeOf(code: ErrorCode): HttpErrorCode {
+  return code === "notLeader" || code === "segmentClosed" ? "unavailable" : code;
+}
+
 /** The status of each error code. 503 and 504 are transient. */
-export const STATUSES: Readonly<Record<ErrorCode, number>> = {
-  refused: 409,
+export const STATUSES: Readonly<Record<HttpErrorCode, number>> = {
+  conflict: 409,
   internal: 500,
   corrupt: 500,
   unknownTopic: 404,
-  notLeader: 503,
-  segmentClosed: 503,
   invalidSetting: 400,
   unavailable: 503,
   outcomeUnknown: 504,
@@ -44,17 +50,17 @@ export const STATUSES: Readonly<Record<ErrorCode, number>> = {
   invalidAssignment: 400,
   outOfOrderSequence: 409,
   producerFenced: 409,
-  transactionEnding: 503,
+  concurrentTransactions: 503,
   invalidTransactionState: 409,
   unknownProducer: 409,
   invalidTimeout: 400,
-  offsetPending: 409,
-  positionMoved: 409,
+  unstableOffsetCommit: 409,
+  offsetMismatch: 409,
   fencedLeaderEpoch: 409,
   unknownLeaderEpoch: 409,
   unauthenticated: 401,
   forbidden: 403,
-  shareFull: 403,
+  limitExceeded: 403,
   unknownQueue: 404,
 };
 
@@ -114,7 +120,7 @@ function classify(error: unknown): { code: string; status: number } {
   if (error instanceof GroupError) {
     return { code: error.problem, status: GROUP_STATUSES[error.problem] ?? 409 };
   }
-  const code = errorCodeOf(error);
+  const code = httpCodeOf(errorCodeOf(error));
   return { code, status: STATUSES[code] };
 }
 

@@ -100,7 +100,7 @@ export const TRANSACTION_ROUTES: readonly Route[] = [
   route("POST /v1/transactions", {
     summary: "Commit a one-shot transaction",
     description: "Atomically appends messages to any topics and commits a group's offsets. " +
-      "If a committed offset differs from `from`, returns 409 `positionMoved` and writes nothing.",
+      "If a committed offset differs from `from`, returns 409 `offsetMismatch` and writes nothing.",
     headers: z.object({
       "idempotency-key": z.string().min(1).max(255).optional().describe(
         "A string that is unique among this user's transactions, such as a UUID. A retry of a committed " +

@@ -8,11 +8,11 @@ import {
   RecordReader,
 } from "../../../storage/mod.ts";
 import {
+  ConcurrentTransactionsError,
   InvalidTransactionStateError,
   OutOfOrderSequenceError,
   ProducerFencedError,
   SegmentClosedError,
-  TransactionEndingError,
 } from "../../common/mod.ts";
 import { ByteWriter } from "../../../world/mod.ts";
 import { decodeBatchHeader, setWriterTag } from "../../records/mod.ts";
@@ -271,7 +271,7 @@ Deno.test("BatchAppender doesn't open a transaction that ends during its verific
   const late = () => batches.end(endOf(5n)).then(() => 5n);
   await assert.rejects(
     clock.settle(batches.appendInTransaction(inside(0), late)),
-    TransactionEndingError,
+    ConcurrentTransactionsError,
   );
   assert.equal(writer.log.endOffset, 0);
 });
@@ -300,7 +300,7 @@ Deno.test("BatchAppender.end() leaves a later transaction open, and fences older
   assert.equal(unstableAt(writer), BASE);
   // Under KIP-890, the next transaction doesn't continue the open one.
   const next = batches.appendInTransaction(inside(0, { epoch: 1 }), joins(7n));
-  await assert.rejects(clock.settle(next), TransactionEndingError);
+  await assert.rejects(clock.settle(next), ConcurrentTransactionsError);
   await clock.settle(batches.end({ ...endOf(6n), producerEpoch: 1 }));
   const [late] = await clock.settle(batches.appendInTransaction(inside(1), noJoin));
   assert(late instanceof ProducerFencedError);

@@ -37,11 +37,11 @@ import {
   wrapU32,
 } from "../../../world/mod.ts";
 import {
+  ConcurrentTransactionsError,
   InvalidTransactionStateError,
   OutOfOrderSequenceError,
   type ProducerDescription,
   ProducerFencedError,
-  TransactionEndingError,
   type TransactionNumber,
   UnavailableError,
 } from "../../common/mod.ts";
@@ -249,17 +249,17 @@ export class ProducerTable {
    * 2. This partition has no batch of transaction 7, and acknowledges its end.
    * 3. The delayed confirmation arrives, and the batch opens transaction 7, which is now a hanging transaction.
    *
-   * @throws {TransactionEndingError | UnavailableError} The producer retries, and the coordinator is queried again.
+   * @throws {ConcurrentTransactionsError | UnavailableError} The producer retries, and the coordinator is queried again.
    */
   validateBegin({ producerId, transaction }: ProducerTransaction): void {
     const latest = this.transactionOf(producerId);
     if (latest !== null && latest.openFrom !== null) {
-      throw new TransactionEndingError(
+      throw new ConcurrentTransactionsError(
         `the previous transaction of producer ${producerId} is still open in this partition`,
       );
     }
     if (latest !== null && transaction <= latest.number) {
-      throw new TransactionEndingError(
+      throw new ConcurrentTransactionsError(
         `the transaction of producer ${producerId} has already ended`,
       );
     }

@@ -74,7 +74,7 @@ const TRANSIENT_ERRORS = {
 
 /** Errors that have the same code in every category. */
 const PERMANENT: Readonly<Record<Exclude<ErrorCode, keyof typeof TRANSIENT_ERRORS>, ErrorName>> = {
-  refused: "INVALID_REQUEST",
+  conflict: "INVALID_REQUEST",
   internal: "UNKNOWN_SERVER_ERROR",
   // Producers and consumers retry for a while, because another client may create the topic.
   unknownTopic: "UNKNOWN_TOPIC_OR_PARTITION",
@@ -89,14 +89,14 @@ const PERMANENT: Readonly<Record<Exclude<ErrorCode, keyof typeof TRANSIENT_ERROR
   outOfOrderSequence: "OUT_OF_ORDER_SEQUENCE_NUMBER",
   producerFenced: "INVALID_PRODUCER_EPOCH",
   // Only transactional producers receive it, and they retry.
-  transactionEnding: "CONCURRENT_TRANSACTIONS",
+  concurrentTransactions: "CONCURRENT_TRANSACTIONS",
   invalidTransactionState: "INVALID_TXN_STATE",
   unknownProducer: "INVALID_PRODUCER_ID_MAPPING",
   invalidTimeout: "INVALID_TRANSACTION_TIMEOUT",
   // Consumers retry.
-  offsetPending: "UNSTABLE_OFFSET_COMMIT",
+  unstableOffsetCommit: "UNSTABLE_OFFSET_COMMIT",
   // Kafka clients don't send conditional offset commits.
-  positionMoved: "INVALID_REQUEST",
+  offsetMismatch: "INVALID_REQUEST",
   // After either leader epoch error, consumers refresh their metadata and retry.
   fencedLeaderEpoch: "FENCED_LEADER_EPOCH",
   unknownLeaderEpoch: "UNKNOWN_LEADER_EPOCH",
@@ -104,7 +104,7 @@ const PERMANENT: Readonly<Record<Exclude<ErrorCode, keyof typeof TRANSIENT_ERROR
   // Another node denied the request, and its response doesn't include the resource type.
   forbidden: "CLUSTER_AUTHORIZATION_FAILED",
   // ⛔ Not THROTTLING_QUOTA_EXCEEDED, which clients retry until they time out, without showing the reason.
-  shareFull: "POLICY_VIOLATION",
+  limitExceeded: "POLICY_VIOLATION",
   unknownQueue: "GROUP_ID_NOT_FOUND",
 };
 
@@ -134,7 +134,7 @@ const GROUP_ERRORS: Readonly<Record<Exclude<GroupProblem, "unavailable">, ErrorN
   rebalancing: "REBALANCE_IN_PROGRESS",
   full: "GROUP_MAX_SIZE_REACHED",
   tooLarge: "UNKNOWN_SERVER_ERROR",
-  notEmpty: "NON_EMPTY_GROUP",
+  groupNotEmpty: "NON_EMPTY_GROUP",
   unknownGroup: "GROUP_ID_NOT_FOUND",
   subscribed: "GROUP_SUBSCRIBED_TO_TOPIC",
   metadataTooLarge: "OFFSET_METADATA_TOO_LARGE",

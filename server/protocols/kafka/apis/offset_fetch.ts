@@ -4,7 +4,7 @@
  * @module
  */
 
-import { OffsetPendingError } from "../../../common/mod.ts";
+import { UnstableOffsetCommitError } from "../../../common/mod.ts";
 import type { CommittedGroupOffset } from "../../../features/groups/offsets/mod.ts";
 import type { MemberOfGeneration } from "../../../features/groups/mod.ts";
 import { parsePartitionName } from "../../../metadata/mod.ts";
@@ -106,7 +106,7 @@ async function fetchGroup(
     const pending = new Set(requireStable ? await broker.transactionCalls.pendingOf(groupId) : []);
     const found = await broker.groups.fetchOffsets(groupId, names ?? null);
     const resultOf = (name: string) =>
-      pending.has(name) ? new OffsetPendingError(groupId, name) : found.get(name);
+      pending.has(name) ? new UnstableOffsetCommitError(groupId, name) : found.get(name);
     const requested = topics ?? topicsOf(found.keys());
     return { errorCode: ERROR_CODES.NONE, topics: fields(requested, resultOf) };
   } catch (error) {

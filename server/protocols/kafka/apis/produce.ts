@@ -216,7 +216,7 @@ class ProducedPartition implements BatchWaiter, PartitionResult {
 /** Maps transaction errors by request version, because older clients don't know some codes or treat them as fatal. */
 function errorFor(error: unknown, version: number): unknown {
   const code = errorCodeOf(error);
-  if (code === "transactionEnding" && version < IMPLICIT_ADD_SINCE) {
+  if (code === "concurrentTransactions" && version < IMPLICIT_ADD_SINCE) {
     return new KafkaError("NOT_ENOUGH_REPLICAS", wireMessage(error));
   }
   if (code === "invalidTransactionState" && version >= ABORTABLE_SINCE) {

@@ -121,5 +121,5 @@ export async function requireShareGroup(broker: Broker, groupId: string): Promis
 export async function requireEmptyGroup(broker: Broker, groupId: string): Promise<void> {
   const group = await broker.describeGroup(groupId);
   if (group?.kind !== "share") return;
-  throw new GroupError("notEmpty", notEmptyMessage(membersReport(groupId, group)));
+  throw new GroupError("groupNotEmpty", notEmptyMessage(membersReport(groupId, group)));
 }
