@@ -195,7 +195,7 @@ class RunningNode implements Node {
     });
     this.#storageQuotas = new StorageQuotas({
       clock: world.clock,
-      rateOf: (user) => this.#machine.state.users.byName.get(user)?.quota.inBytesPerSecond ?? null,
+      rateOf: (user) => this.#machine.state.users.byName.get(user)?.quota.producerByteRate ?? null,
       broadcast: (charges) => {
         for (const id of this.#machine.state.nodes.keys()) {
           if (id !== this.nodeId && this.#peers) QUOTA_RPC.charges.send(this.#peers, id, charges);

@@ -138,7 +138,7 @@ async function setUpUsers(address: string, token: string): Promise<void> {
   for (const topic of ["logs", "shared", "secret"]) await owner.register(topic);
   await usersBy(owner).setPassword("mallory", PASSWORD);
   // Lift the fair share of connections, which would reject some attacks before they start.
-  const quota = { inBytesPerSecond: null, outBytesPerSecond: null, connections: 20_000 };
+  const quota = { producerByteRate: null, consumerByteRate: null, connections: 20_000 };
   await owner.http("PUT /v1/users/mallory", { quota });
   const name = "mallory*";
   await usersBy(owner).grant("mallory", [
@@ -146,7 +146,7 @@ async function setUpUsers(address: string, token: string): Promise<void> {
       { operation, resource: "topic" as const, name }
     )),
     { operation: "read", resource: "group", name },
-    { operation: "write", resource: "transaction", name },
+    { operation: "write", resource: "transactionalId", name },
     { operation: "read", resource: "topic", name: "shared" },
   ]);
 }

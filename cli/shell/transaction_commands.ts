@@ -40,8 +40,10 @@ export function transactionsCommand(deps: ShellDeps): Command {
 function transactionsTable({ transactions }: TransactionList, columns?: number): string[] {
   const counts = ["age s", "timeout s", "unstable"];
   const seconds = (ms: number | null) => ms === null ? NONE : grouped(Math.round(ms / 1000));
-  const rows = transactions.map(({ id, openMs, owner, state, timeoutMs, waiting, ...more }) => [
-    id ?? NONE,
+  const rows = transactions.map((
+    { transactionalId, openMs, owner, state, timeoutMs, waiting, ...more },
+  ) => [
+    transactionalId ?? NONE,
     more.producerId,
     owner || NONE,
     state,
@@ -66,14 +68,16 @@ function abortCommand(deps: ShellDeps): Command {
     .option("-y, --yes", "don't prompt for confirmation")
     .clientAction(async (client, name: string, { yes }: YesFlag) => {
       const { transactions } = await client.http<TransactionList>("GET /v1/transactions");
-      const found = transactions.find(({ id, producerId }) => [id, producerId].includes(name));
+      const found = transactions.find(({ transactionalId, producerId }) =>
+        [transactionalId, producerId].includes(name)
+      );
       if (found === undefined) {
         throw new FailureError(
           `${printableText(name)} has no open transaction. See ${deps.prefix}transactions`,
         );
       }
       const age = counted(Math.round(found.openMs / 1000), "second");
-      const owner = printableText(found.id ?? found.producerId);
+      const owner = printableText(found.transactionalId ?? found.producerId);
       const question = `Abort the transaction of ${owner}, which has been open for ${age}?`;
       await requireConfirmation(deps, { question, cancelMessage: "Nothing was aborted.", yes });
       await client.http(`DELETE /v1/transactions/${found.producerId}`);

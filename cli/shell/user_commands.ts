@@ -23,9 +23,12 @@ import {
 } from "./parts.ts";
 import {
   ANONYMOUS,
-  isUserName,
+  EVERYONE,
+  isPrincipal,
   OPERATIONS,
+  PUBLIC_PRINCIPALS,
   RESOURCES,
+  resourceWord,
   USER_NAME_RULE,
 } from "../../server/common/acls.ts";
 import { counted } from "../../world/units.ts";
@@ -67,8 +70,8 @@ function usersCommand(deps: ShellDeps): Command {
   const users = shellCommand(deps, {
     name: "users",
     summary: "List, add and delete users.",
-    note: `Without a command, lists all users. "${ANONYMOUS}" represents unauthenticated\n` +
-      "clients. Its ACLs also apply to all other users.",
+    note: `Without a command, lists all users. The ACLs of "${EVERYONE}" apply to all clients,\n` +
+      `and those of "${ANONYMOUS}" only to unauthenticated ones.`,
     examples: ["users", "users add alice"],
   }).option("--json", "print the list as JSON");
   const commands = [
@@ -105,17 +108,18 @@ function usersTable(users: readonly User[], columns?: number): string[] {
 
 /** Formats ACLs in the syntax of `grant`: `read,write topic logs*`. */
 function aclsByResource(acls: readonly AclBinding[]): string[] {
-  const resourceOf = ({ name, resource }: AclBinding) => `${resource} ${name}`.trimEnd();
+  const resourceOf = ({ name, resource }: AclBinding) =>
+    `${resourceWord(resource)} ${name}`.trimEnd();
   return [...Map.groupBy(acls, resourceOf)].map(([label, resourceAcls]) =>
     `${resourceAcls.map(({ operation }) => operation).join()} ${label}`
   );
 }
 
 function limitsOf(quota: Quota): string {
-  const { connections, groupBytes, inBytesPerSecond, outBytesPerSecond, partitions } = quota;
+  const { connections, groupBytes, producerByteRate, consumerByteRate, partitions } = quota;
   const limits = [
-    inBytesPerSecond !== null && `producer ${inBytesPerSecond} B/s`,
-    outBytesPerSecond !== null && `consumer ${outBytesPerSecond} B/s`,
+    producerByteRate !== null && `producer ${producerByteRate} B/s`,
+    consumerByteRate !== null && `consumer ${consumerByteRate} B/s`,
     connections !== null && counted(connections, "connection"),
     partitions !== null && counted(partitions, "partition"),
     groupBytes !== null && `${groupBytes} B of group state`,
@@ -137,7 +141,7 @@ function addCommand(deps: ShellDeps): Command {
           `User ${name} already exists. To change the password, run: ${deps.prefix}users password ${name}`,
         );
       }
-      // ⛔ Advise from the cluster's state. With a cluster password, a grant to `anonymous` would open the cluster.
+      // ⛔ Advise from the cluster's state. With a cluster password, a grant to `*` would open the cluster.
       const { isClusterOpen } = await client.http<Session>("GET /v1/session");
       if (isClusterOpen) {
         deps.warn(firstUserWarning(name, { users, deps }));
@@ -168,13 +172,15 @@ function firstUserWarning(
   name: string,
   { users, deps }: { users: readonly User[]; deps: ShellDeps },
 ): string {
-  const remaining = aclsByResource(users.find((user) => user.name === ANONYMOUS)?.acls ?? []);
-  const grant = `${ownerGrant(deps)} ${ANONYMOUS}`;
+  const principals = users.filter((user) => PUBLIC_PRINCIPALS.includes(user.name));
+  const remaining = aclsByResource(principals.flatMap(({ acls }) => acls));
+  const names = principals.map((user) => user.name).join(" and ");
+  const grant = `${ownerGrant(deps)} '${EVERYONE}'`;
   return `${name} will be the first user. Unauthenticated clients will then ` +
     (remaining.length === 0
       ? `be denied all access. To keep their access for now, first run: ${grant} read,write,create topic '*', ` +
         `and ${grant} read group '*'`
-      : `be limited to the ACLs of ${ANONYMOUS}: ${remaining.join("; ")}`);
+      : `be limited to the ACLs of ${names}: ${remaining.join("; ")}`);
 }
 
 function deleteCommand(deps: ShellDeps): Command {
@@ -258,8 +264,8 @@ function quotaCommand(deps: ShellDeps): Command {
       }
       const { quota: current } = requireUser(name, await listOf(client, "users"));
       const quota: Quota = {
-        inBytesPerSecond: applyFlag(current.inBytesPerSecond, flags.producerByteRate),
-        outBytesPerSecond: applyFlag(current.outBytesPerSecond, flags.consumerByteRate),
+        producerByteRate: applyFlag(current.producerByteRate, flags.producerByteRate),
+        consumerByteRate: applyFlag(current.consumerByteRate, flags.consumerByteRate),
         connections: applyFlag(current.connections, flags.connections),
         partitions: applyFlag(current.partitions, flags.partitions),
         groupBytes: applyFlag(current.groupBytes, flags.groupBytes),
@@ -277,20 +283,21 @@ function aclsCommand(deps: ShellDeps, name: "grant" | "revoke"): Command {
     note: isGrant
       ? `Operations: ${OPERATIONS.join(", ")}.\n` +
         "A name that ends with * is a prefix pattern. Quote it in the shell.\n" +
+        `The user '${EVERYONE}' is every client, including unauthenticated ones.\n` +
         "A user with alter on the cluster is a superuser."
       : "Specify an ACL exactly as it was granted. Run users to list the ACLs.",
     examples: [`${name} alice read,write topic 'logs*'`, `${name} carol alter cluster`],
   }).argument("<user>", "", userName)
     .argument(
       "<acl...>",
-      "comma-separated operations, then topic <name>, group <name>, transaction <id> or cluster",
+      "comma-separated operations, then topic <name>, group <name>, transactional-id <id> or cluster",
     )
     .action((user: string, words: string[]) => {
       const acls = parseAcls(words);
       return deps.withClient(async (client) => {
         const users = await listOf(client, "users");
         if (!isGrant) requireAcls(acls, requireUser(user, users), deps);
-        else if (user !== ANONYMOUS && !users.some(({ name }) => name === user)) {
+        else if (!PUBLIC_PRINCIPALS.includes(user) && !users.some(({ name }) => name === user)) {
           // Granting ACLs in advance is allowed, but a typo is more likely.
           deps.warn(
             `User ${user} doesn't exist yet.${hintFor(user, users.map(({ name }) => name))}`,
@@ -314,12 +321,13 @@ function parseAcls(words: readonly string[]): AclBinding[] {
     );
   }
   const [operations = "", what = "", name = ""] = words;
-  const resource = parseChoice(RESOURCES, what, "resource");
+  const choices = RESOURCES.map(resourceWord);
+  const resource = RESOURCES[choices.indexOf(parseChoice(choices, what, "resource"))]!;
   if (resource === "cluster" ? name !== "" : name === "") {
     throw new UsageError(
       resource === "cluster"
         ? "The cluster resource takes no name."
-        : `A ${resource} resource requires a name.`,
+        : `A ${what} resource requires a name.`,
     );
   }
   return operations.split(",").map((word) => (
@@ -425,8 +433,8 @@ async function firstLineOf(source: AsyncIterable<Uint8Array>, label: string): Pr
   throw new FailureError(`No password found in the first line of ${label}.`);
 }
 
-/** Parses a user name, or {@link ANONYMOUS}. */
+/** Parses a user name, {@link EVERYONE} or {@link ANONYMOUS}. */
 function userName(text: string): string {
-  if (isUserName(text) || text === ANONYMOUS) return text;
+  if (isPrincipal(text)) return text;
   throw new InvalidArgumentError(`${USER_NAME_RULE[0]!.toUpperCase()}${USER_NAME_RULE.slice(1)}.`);
 }

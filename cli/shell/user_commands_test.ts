@@ -77,7 +77,7 @@ Deno.test("walrus cli users add warns that the first user enables authentication
     const [, , nothing] = await cli("users", "add", "alice", "--new-password-file", password);
     match(
       nothing,
-      /alice will be the first user.* denied all access\. .*grant anonymous read,write/,
+      /alice will be the first user.* denied all access\. .*grant '\*' read,write/,
     );
     const [, out, error] = await cli("users", "add", "bob", "--new-password-file", password);
     match(out, /^OK bob has no ACLs yet\. .*grant bob read,write topic <name>\n$/);
@@ -85,8 +85,12 @@ Deno.test("walrus cli users add warns that the first user enables authentication
   });
   await withCli(async (cli, password) => {
     await cli("grant", "anonymous", "read,write", "topic", "*");
+    await cli("grant", "*", "write", "transactional-id", "app");
     const [, , some] = await cli("users", "add", "alice", "--new-password-file", password);
-    match(some, /limited to the ACLs of anonymous: read,write topic \*\n$/);
+    match(
+      some,
+      /limited to the ACLs of \* and anonymous: write transactional-id app; read,write topic \*\n$/,
+    );
   });
 });
 
@@ -154,10 +158,10 @@ Deno.test("walrus cli users quota changes only the specified quotas", async () =
       "2000",
     );
     deepStrictEqual((await userOf(cli, "alice")).quota, {
-      inBytesPerSecond: null,
+      producerByteRate: null,
       partitions: null,
       groupBytes: null,
-      outBytesPerSecond: 2000,
+      consumerByteRate: 2000,
       connections: 5,
     });
     match((await cli("users"))[1], /alice +yes +consumer 2000 B\/s, 5 connections +-\n/);

@@ -57,8 +57,8 @@ export function TransactionsPage(): JSX.Element {
   );
 }
 
-function nameOf({ id, producerId }: Transaction): string {
-  return id ?? `producer ${producerId}`;
+function nameOf({ transactionalId, producerId }: Transaction): string {
+  return transactionalId ?? `producer ${producerId}`;
 }
 
 function columnsOf(onAbort: (transaction: Transaction) => void): Column<Transaction>[] {

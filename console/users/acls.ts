@@ -42,8 +42,9 @@ export function aclsText(acls: readonly AclBinding[]): string {
 /** Formats the resource pattern of an ACL: `all topics`, `topics shop.*`, `group billing`. */
 export function targetText({ name, resource }: AclBinding): string {
   if (resource === "cluster") return "the cluster";
-  if (name === "*") return `all ${resource}s`;
-  return `${resource}${name.endsWith("*") ? "s" : ""} ${name}`;
+  const noun = resource === "transactionalId" ? "transactional id" : resource;
+  if (name === "*") return `all ${noun}s`;
+  return `${noun}${name.endsWith("*") ? "s" : ""} ${name}`;
 }
 
 /** Whether two ACL bindings are equal. */

@@ -10,7 +10,7 @@ import { useRef, useState } from "preact/hooks";
 import { apiPath, request, type UserPage } from "../api/mod.ts";
 import { Dialog, Empty, Field, go, Icon, Input, linkTo, ListView, Select } from "../ui/mod.ts";
 import { aclsText, COMMON_ACLS } from "./acls.ts";
-import { ANONYMOUS } from "../../server/common/acls.ts";
+import { ANONYMOUS, EVERYONE } from "../../server/common/acls.ts";
 
 const SOURCE = { path: "users", itemsOf: ({ users }: UserPage) => users, onRead: () => {} };
 
@@ -25,7 +25,11 @@ export function UsersPage(): JSX.Element {
       badges={({ canLogIn, name }) =>
         !canLogIn && (
           <span class="quiet">
-            {name === ANONYMOUS ? "unauthenticated clients" : "no password"}
+            {name === EVERYONE
+              ? "all clients, including unauthenticated ones"
+              : name === ANONYMOUS
+              ? "unauthenticated clients"
+              : "no password"}
           </span>
         )}
       button={

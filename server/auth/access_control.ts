@@ -22,6 +22,7 @@ import {
 import {
   ANONYMOUS,
   type Change,
+  EVERYONE,
   type ScramCredential,
   type UserPassword,
   type UserTable,
@@ -142,9 +143,9 @@ export class AccessControl {
   /** Invalidates cached ACLs and callers after a metadata change. `null` invalidates all of them. */
   usersChanged(change: Change | null): void {
     if (change !== null && change.kind !== "user") return;
-    const isForAll = change === null || change.user === ANONYMOUS;
+    const isForAll = change === null || change.user === EVERYONE;
     const changed = this.#callers.values().filter(({ name }) => isForAll || name === change.user);
-    if (isForAll) this.#anonymous.invalidateAcls();
+    if (isForAll || change.user === ANONYMOUS) this.#anonymous.invalidateAcls();
     for (const caller of changed) {
       caller.invalidateAcls();
       if (caller.mustLogIn) this.#callers.delete(caller.version);

@@ -252,7 +252,7 @@ Deno.test("authorizedBroker() filters lists to the resources that the caller may
     aclFor("read", "logs"),
     aclFor("read", "billing", "group"),
     aclFor("describe", "", "cluster"),
-    aclFor("write", "app", "transaction"),
+    aclFor("write", "app", "transactionalId"),
   ];
   const broker = authorizedBroker(recording([]), callerWith(acls));
   const all = [
@@ -295,14 +295,14 @@ Deno.test("authorizedBroker() filters __consumer_offsets to the groups and topic
 });
 
 Deno.test("authorizedBroker() restricts a producer to its authorized transactional ids and topics", async () => {
-  const ids = ["app", "$http"].map((id) => aclFor("write", id, "transaction"));
+  const ids = ["app", "$http"].map((id) => aclFor("write", id, "transactionalId"));
   const reached: string[] = [];
   const broker = authorizedBroker(
     recording(reached),
     callerWith([aclFor("write", "logs"), ...ids]),
   );
   for (const transactionalId of ["other", "$http"]) {
-    const rejected = { resource: "transaction" };
+    const rejected = { resource: "transactionalId" };
     await assert.rejects(broker.transactions.init(transactionalId, { timeoutMs: 1 }), rejected);
     const write = { transactionalId, mayAdd: true };
     await assert.rejects(broker.openAppends().append("logs", new Uint8Array(0), write), rejected);

@@ -9,6 +9,7 @@ import {
   ForbiddenError,
   type Operation,
   type Resource,
+  resourceWord,
   UnauthenticatedError,
 } from "../common/mod.ts";
 import { INTERNAL_OFFSETS_TOPIC } from "../features/groups/offsets/mod.ts";
@@ -51,7 +52,9 @@ export class Authorizer {
     this.requireLogin();
     if (this.may(operation, resource, name)) return;
     const { name: who } = this.caller;
-    const what = resource === "cluster" ? "the cluster" : `${resource} ${nameOf(resource, name)}`;
+    const what = resource === "cluster"
+      ? "the cluster"
+      : `${resourceWord(resource)} ${nameOf(resource, name)}`;
     const pattern = resource === "cluster" ? "" : ` ${nameOf(resource, name)}`;
     // Consumers fail on `describe` first. The hint saves them a second denial for `read`.
     const hint = operation === "describe" && resource !== "cluster"
@@ -60,7 +63,7 @@ export class Authorizer {
     throw new ForbiddenError(
       resource,
       `${who} is not authorized to ${operation} ${what}: a superuser can grant access with ` +
-        `walrus cli grant ${who} ${operation} ${resource}${pattern}${hint}`,
+        `walrus cli grant ${who} ${operation} ${resourceWord(resource)}${pattern}${hint}`,
     );
   }
 

@@ -439,12 +439,12 @@ const TRANSACTION_RULES: Rules<Broker["transactions"]> = {
 const TRANSACTION_QUERY_RULES: Rules<Broker["transactionCalls"]> = {
   list: { needs: loggedIn, shows: visibleTransactions },
   describe: {
-    needs: (check, [id]) => check.must("describe", "transaction", id),
+    needs: (check, [id]) => check.must("describe", "transactionalId", id),
     shows: (check, report) => report && (visibleTransactions(check, [report])[0] ?? null),
   },
   // `write` is sufficient, because the caller could also abort by starting a producer with this id.
   abort: {
-    needs: (check, [id]) => check.must("write", "transaction", id),
+    needs: (check, [id]) => check.must("write", "transactionalId", id),
     audit: ([id]) => audited("abort transaction", id),
   },
   abortHanging: {
@@ -464,10 +464,10 @@ const TRANSACTION_QUERY_RULES: Rules<Broker["transactionCalls"]> = {
  * with such an id would fence another client's transaction and erase its stored result.
  */
 function requireTransactionalId(check: Authorizer, transactionalId: string): void {
-  check.must("write", "transaction", transactionalId);
+  check.must("write", "transactionalId", transactionalId);
   if (!isReservedId(transactionalId)) return;
   throw new ForbiddenError(
-    "transaction",
+    "transactionalId",
     `invalid transactional id ${transactionalId}: the prefix $ is reserved`,
   );
 }

@@ -6,7 +6,13 @@
 
 import type { AclBinding, Operation, Resource } from "../common/mod.ts";
 import { type Broker, unavailableBroker } from "../broker/mod.ts";
-import { ANONYMOUS, hasPassword, type UserInfo, type UserTable } from "../metadata/mod.ts";
+import {
+  ANONYMOUS,
+  EVERYONE,
+  hasPassword,
+  type UserInfo,
+  type UserTable,
+} from "../metadata/mod.ts";
 import { authorizedBroker } from "./authorized_broker.ts";
 import type { Caller } from "./authorizer.ts";
 import { UserAcls } from "./user_acls.ts";
@@ -120,7 +126,7 @@ export class UserCaller extends BrokerCaller {
 }
 
 function grantsOf({ acls }: UserTable, user: string): AclBinding[] {
-  return [user, ANONYMOUS].flatMap((name) => acls.get(name) ?? []);
+  return [user, EVERYONE].flatMap((name) => acls.get(name) ?? []);
 }
 
 /** Returns the ACLs of a user or of `anonymous`, for background work that has no caller. Unknown names have none. */
@@ -188,6 +194,6 @@ export class AnonymousCaller extends BrokerCaller {
   }
 
   protected grants(): readonly AclBinding[] {
-    return this.#deps.users().acls.get(ANONYMOUS) ?? [];
+    return grantsOf(this.#deps.users(), ANONYMOUS);
   }
 }

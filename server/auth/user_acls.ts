@@ -38,7 +38,7 @@ export class UserAcls {
     this.#cluster = new NamePatterns(clusterAcls).maskOf("");
     this.#topics = new NamePatterns(of("topic"), topicOfPartition);
     this.#groups = new NamePatterns(of("group"));
-    this.#transactions = new NamePatterns(of("transaction"));
+    this.#transactions = new NamePatterns(of("transactionalId"));
   }
 
   /** Whether the user has no ACLs. */
@@ -57,7 +57,7 @@ export class UserAcls {
     if ((this.#cluster & bitOf("alter")) !== 0) return EVERYTHING;
     if (resource === "cluster") return this.#cluster;
     if (resource === "group") return this.#groups.maskOf(name);
-    if (resource === "transaction") return this.#transactions.maskOf(name);
+    if (resource === "transactionalId") return this.#transactions.maskOf(name);
     return this.#topics.maskOf(name) | (this.#cluster & bitOf("create"));
   }
 }

@@ -29,7 +29,7 @@ export function visibleTransactions(
   reports: readonly TransactionReport[],
 ): TransactionReport[] {
   return reports.filter(({ transactionalId }) =>
-    authorizer.may("describe", "transaction", transactionalId)
+    authorizer.may("describe", "transactionalId", transactionalId)
   )
     .map((report) => ({
       ...report,
@@ -108,6 +108,6 @@ export function visibleOpenTransactions(
     waiting: row.waiting.filter(({ partition }) => canDescribeTopic(partition))
       .map((each) => ({ ...each, groups: each.groups && each.groups.filter(canDescribeGroup) })),
   })).filter(({ id, partitions }) =>
-    id === null ? partitions.length > 0 : authorizer.may("describe", "transaction", id)
+    id === null ? partitions.length > 0 : authorizer.may("describe", "transactionalId", id)
   );
 }

@@ -146,7 +146,7 @@ export class UserAdmin {
     } else await this.alterAcls(name, { remove: left });
   }
 
-  /** Adds and removes ACLs of a principal, which need not be a user yet. `anonymous` covers unauthenticated clients. */
+  /** Adds and removes ACLs of a principal: `*`, `anonymous`, or a user, which need not exist yet. */
   async alterAcls(
     name: string,
     { add = [], remove = [] }: { add?: readonly AclBinding[]; remove?: readonly AclBinding[] },

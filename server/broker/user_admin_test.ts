@@ -53,7 +53,7 @@ Deno.test("UserAdmin.put() rejects an oversized salt and too many iterations", a
 Deno.test("UserAdmin.put() rejects a quota that isn't a positive integer", async () => {
   const { users } = memoryUsers(() => ({}));
   for (const wrong of [0, -1, 0.5, NaN, 2 ** 53]) {
-    const quota = { ...NO_QUOTA, inBytesPerSecond: wrong };
+    const quota = { ...NO_QUOTA, producerByteRate: wrong };
     await assert.rejects(users.put("alice", { quota }), /expected a positive integer/);
   }
   await users.put("alice", { quota: { ...NO_QUOTA, connections: 1 } });

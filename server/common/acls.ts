@@ -7,7 +7,7 @@
 /** An ACL operation. `read`, `write`, `delete` and `alter` imply `describe`. */
 export type Operation = typeof OPERATIONS[number];
 
-/** An ACL resource type. `transaction` is a transactional id. */
+/** An ACL resource type. */
 export type Resource = typeof RESOURCES[number];
 
 /** An ACL that allows an operation on a resource. There are no deny rules. */
@@ -23,8 +23,8 @@ export interface AclBinding {
 /** A user's quotas. `null` means no limit, or the user's fair share of a resource with a global limit. */
 export interface Quota {
   /** The two byte rates and the connection count are enforced per node. */
-  readonly inBytesPerSecond: number | null;
-  readonly outBytesPerSecond: number | null;
+  readonly producerByteRate: number | null;
+  readonly consumerByteRate: number | null;
   readonly connections: number | null;
   /** Maximum total number of partitions in the topics that the user creates. */
   readonly partitions: number | null;
@@ -34,8 +34,8 @@ export interface Quota {
 
 /** No limits. */
 export const NO_QUOTA: Quota = {
-  inBytesPerSecond: null,
-  outBytesPerSecond: null,
+  producerByteRate: null,
+  consumerByteRate: null,
   connections: null,
   partitions: null,
   groupBytes: null,
@@ -44,17 +44,34 @@ export const NO_QUOTA: Quota = {
 /** All ACL operations. Metadata stores an operation as its index in this list. */
 export const OPERATIONS = ["read", "write", "create", "delete", "alter", "describe"] as const;
 /** All ACL resource types. Metadata stores a type as its index in this list. */
-export const RESOURCES = ["topic", "group", "cluster", "transaction"] as const;
-/** The principal of unauthenticated clients. Its ACLs also apply to all users. No user can have this name. */
+export const RESOURCES = ["topic", "group", "cluster", "transactionalId"] as const;
+/** The principal of unauthenticated clients. No user can have this name. */
 export const ANONYMOUS = "anonymous";
+/** Kafka's name for {@link ANONYMOUS}. ⛔ No user can have it, or ACLs meant for that user would need no login. */
+export const KAFKA_ANONYMOUS = "ANONYMOUS";
+/** The principal whose ACLs apply to all clients, including unauthenticated ones. No user can have this name. */
+export const EVERYONE = "*";
+/** The principals whose ACLs apply to unauthenticated clients. */
+export const PUBLIC_PRINCIPALS: readonly string[] = [EVERYONE, ANONYMOUS];
 /** The naming rule, for error messages. */
 export const USER_NAME_RULE =
-  `a user name must have 1 to 128 ASCII characters, contain no spaces or ":", and start with a letter, a digit or "_"`;
+  `a user name must have 1 to 128 ASCII characters, contain no spaces or ":", start with a letter, a digit or "_", ` +
+  `and not be "${ANONYMOUS}" or "${KAFKA_ANONYMOUS}"`;
 const USER_NAME = /^\w[!-9;-~]{0,127}$/;
 
 /** Whether `name` is a valid user name. */
 export function isUserName(name: string): boolean {
-  return USER_NAME.test(name) && name !== ANONYMOUS;
+  return USER_NAME.test(name) && name !== ANONYMOUS && name !== KAFKA_ANONYMOUS;
+}
+
+/** Whether `name` can have ACLs. */
+export function isPrincipal(name: string): boolean {
+  return isUserName(name) || PUBLIC_PRINCIPALS.includes(name);
+}
+
+/** Returns a resource type as the CLI spells it. */
+export function resourceWord(resource: Resource): string {
+  return resource === "transactionalId" ? "transactional-id" : resource;
 }
 
 /** Formats ACLs as arguments of `walrus cli grant`. All of them must be for the same resource. */
@@ -65,7 +82,9 @@ export function aclsText(acls: readonly AclBinding[]): string {
 
 /** Formats an ACL's resource pattern: `topic logs*`, `group billing` or `cluster`. */
 export function resourceText({ isPrefix, name, resource }: Omit<AclBinding, "operation">): string {
-  return resource === "cluster" ? resource : `${resource} ${name}${isPrefix ? "*" : ""}`;
+  return resource === "cluster"
+    ? resource
+    : `${resourceWord(resource)} ${name}${isPrefix ? "*" : ""}`;
 }
 
 /** Option of calls that may create a resource or store state. `authorizedBroker()` sets it. */

@@ -174,8 +174,8 @@ export const credentials: Field<readonly ScramCredential[]> = list(struct<ScramC
 
 /** Codec for a user's quota. */
 export const quota: Field<Quota> = struct<Quota>({
-  inBytesPerSecond: orNull(u64),
-  outBytesPerSecond: orNull(u64),
+  producerByteRate: orNull(u64),
+  consumerByteRate: orNull(u64),
   connections: orNull(u64),
   partitions: orNull(u64),
   groupBytes: orNull(u64),

@@ -1,7 +1,7 @@
 /**
  * Users and ACLs in metadata, and the commands that change them.
  *
- * ACLs are keyed by principal name. They can therefore be granted before a user exists, and to {@link ANONYMOUS}.
+ * ACLs are keyed by principal name. They can therefore be granted before a user exists, and to `*` and `anonymous`.
  *
  * @module
  */
@@ -9,6 +9,7 @@
 import {
   type AclBinding,
   ANONYMOUS,
+  isPrincipal,
   isUserName,
   NO_QUOTA,
   type Quota,
@@ -17,7 +18,7 @@ import {
 import type { CommandOf, ScramCredential } from "./command.ts";
 import type { Change } from "./outcome.ts";
 
-export { ANONYMOUS, OPERATIONS, RESOURCES } from "../common/mod.ts";
+export { ANONYMOUS, EVERYONE, OPERATIONS, RESOURCES } from "../common/mod.ts";
 
 /** Maximum number of users in a cluster. */
 export const USERS_MAX = 10_000;
@@ -85,7 +86,7 @@ export class UserTable {
         ? `user ${name} already exists`
         : `user ${name} was modified concurrently: retry`;
     }
-    if (!isUserName(name)) return `${USER_NAME_RULE}, and must not be "${ANONYMOUS}"`;
+    if (!isUserName(name)) return USER_NAME_RULE;
     if (existing === undefined && this.byName.size >= USERS_MAX) {
       return `cannot create user ${name} because the cluster has reached its limit of ${USERS_MAX} users: ` +
         "remove unused users";
@@ -128,7 +129,7 @@ export class UserTable {
   }
 
   #change({ add, remove, user }: CommandOf<"alterAcls">): string | null {
-    if (user !== ANONYMOUS && !isUserName(user)) return USER_NAME_RULE;
+    if (!isPrincipal(user)) return USER_NAME_RULE;
     if (!add.every(isValidAcl)) {
       return `invalid ACL resource name: expected 1 to ${RESOURCE_CHARS_MAX} characters, or none for the cluster`;
     }

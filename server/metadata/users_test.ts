@@ -37,7 +37,7 @@ function applied(state: MetadataState, ...commands: readonly Command[]): string[
 
 function withUsers(): MetadataState {
   const state = new MetadataState();
-  const quota = { ...NO_QUOTA, inBytesPerSecond: 0, connections: 5, groupBytes: 6 };
+  const quota = { ...NO_QUOTA, producerByteRate: 0, connections: 5, groupBytes: 6 };
   const refused = applied(
     state,
     putting("alice", { credentials: [CREDENTIAL], quota }),
@@ -52,7 +52,7 @@ function withUsers(): MetadataState {
 Deno.test("MetadataState retains users and ACLs, also in snapshots", () => {
   const state = withUsers();
   assert.deepEqual(state.users.byName.get("alice")?.credentials, [CREDENTIAL]);
-  assert.deepEqual(state.users.byName.get("alice")?.quota.inBytesPerSecond, 0);
+  assert.deepEqual(state.users.byName.get("alice")?.quota.producerByteRate, 0);
   assert.deepEqual(state.users.acls, new Map([["alice", [READ, ALTER]], [ANONYMOUS, [READ]]]));
   assert.deepEqual(state.users.secret, Uint8Array.of(7), "that of the first user");
   assert.deepEqual(decodeSnapshot(encodeSnapshot(state)).users, state.users);
@@ -62,7 +62,7 @@ Deno.test("A user gets a new version with each password, also when the user is r
   const state = withUsers();
   const versionOf = (name: string) => state.users.byName.get(name)!.version;
   const versions = [versionOf("bob"), versionOf("alice")];
-  const quota = { ...NO_QUOTA, inBytesPerSecond: 1 };
+  const quota = { ...NO_QUOTA, producerByteRate: 1 };
   applied(state, putting("alice", { quota }));
   assert.equal(versionOf("alice"), versions[1]);
   applied(state, putting("alice", { credentials: [] }));

@@ -59,7 +59,7 @@ Deno.test("ClientConnection enforces a user's quota across all its connections",
 });
 
 Deno.test("ClientConnection accepts a large request and reports the throttle time of the next one", async () => {
-  const { clock, connect } = make({ alice: { ...NO_QUOTA, inBytesPerSecond: 1000 } });
+  const { clock, connect } = make({ alice: { ...NO_QUOTA, producerByteRate: 1000 } });
   const connection = connect("alice");
   // The request takes two reads, and is not throttled between them.
   await clock.settle(connection.read(new Uint8Array(3000)));
@@ -72,7 +72,7 @@ Deno.test("ClientConnection accepts a large request and reports the throttle tim
 });
 
 Deno.test("ClientConnection stops throttling when it is closed or the quota is removed", async () => {
-  const quotas = { alice: { ...NO_QUOTA, inBytesPerSecond: 1 } };
+  const quotas = { alice: { ...NO_QUOTA, producerByteRate: 1 } };
   const { clock, connect } = make(quotas);
   const [closed, freed] = [connect("alice"), connect("alice")];
   await clock.settle(closed.read(new Uint8Array(1_000_000)));
@@ -90,7 +90,7 @@ Deno.test("ClientConnection stops throttling when it is closed or the quota is r
 });
 
 Deno.test("ClientConnection.beginExemption() exempts reads until a request arrives that is subject to the quota", async () => {
-  const { clock, connect } = make({ alice: { ...NO_QUOTA, outBytesPerSecond: 1000 } });
+  const { clock, connect } = make({ alice: { ...NO_QUOTA, consumerByteRate: 1000 } });
   const [member, consumer] = [connect("alice"), connect("alice")];
   for (const connection of [member, consumer]) await connection.write(new Uint8Array(20_500));
   for (let heartbeats = 0; heartbeats < 3; heartbeats++) {
@@ -104,7 +104,7 @@ Deno.test("ClientConnection.beginExemption() exempts reads until a request arriv
 });
 
 Deno.test("ClientConnection.awaitQuota() also throttles the first request of a new connection", async () => {
-  const { clock, connect } = make({ alice: { ...NO_QUOTA, inBytesPerSecond: 1000 } });
+  const { clock, connect } = make({ alice: { ...NO_QUOTA, producerByteRate: 1000 } });
   await clock.settle(connect("alice").read(new Uint8Array(6000)));
   await clock.settle(connect("alice").awaitQuota());
   assert.equal(clock.nowMs(), 5000);
@@ -114,7 +114,7 @@ Deno.test("ClientConnection.awaitQuota() also throttles the first request of a n
 
 Deno.test("ClientConnection charges a request whose user is known only after its last bytes", async () => {
   const { clock, connect, connectAs } = make({
-    alice: { ...NO_QUOTA, inBytesPerSecond: 1000 },
+    alice: { ...NO_QUOTA, producerByteRate: 1000 },
   });
   await clock.settle(connect("alice").read(new Uint8Array(1)));
   let user: string | null = null;

@@ -89,8 +89,8 @@ export class UserQuotas {
   /** Returns the user's limiters, or `null` if the user has no byte-rate quota. */
   #limitersOf(user: string): UserLimiters | null {
     const quota = this.#deps.quotaOf(user);
-    const { inBytesPerSecond = null, outBytesPerSecond = null } = quota ?? {};
-    if (inBytesPerSecond === null && outBytesPerSecond === null) {
+    const { producerByteRate = null, consumerByteRate = null } = quota ?? {};
+    if (producerByteRate === null && consumerByteRate === null) {
       if (this.#limiters.size > 0) this.#limiters.delete(user);
       return null;
     }
@@ -99,11 +99,11 @@ export class UserQuotas {
       limiters.quota = quota;
       const lookupRate = Math.max(
         LOOKUP_BYTES_PER_SECOND_MIN,
-        outBytesPerSecond ?? inBytesPerSecond!,
+        consumerByteRate ?? producerByteRate!,
       );
       limiters.lookups.change(lookupRate, this.#deps.clock.nowMs());
-      limiters.in = this.#limit(limiters.in, inBytesPerSecond);
-      limiters.out = this.#limit(limiters.out, outBytesPerSecond);
+      limiters.in = this.#limit(limiters.in, producerByteRate);
+      limiters.out = this.#limit(limiters.out, consumerByteRate);
       this.#limiters.set(user, limiters);
     }
     return limiters;

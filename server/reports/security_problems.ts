@@ -4,7 +4,8 @@
  * @module
  */
 
-import { ANONYMOUS, type UserTable } from "../metadata/mod.ts";
+import { PUBLIC_PRINCIPALS } from "../common/mod.ts";
+import type { UserTable } from "../metadata/mod.ts";
 import { type ClusterProblem, listNames, NAMED_MAX, spanText } from "./problem.ts";
 
 const DAY_MS = 86_400_000;
@@ -13,7 +14,8 @@ const CERTIFICATE_LEFT_MS_MIN = 21 * DAY_MS;
 
 /** Access that is usually meant to last only for a migration or a password rotation. */
 export interface AccessReport {
-  readonly hasAnonymousAcls: boolean;
+  /** The principals whose ACLs currently give access to unauthenticated clients. */
+  readonly publicPrincipals: readonly string[];
   /** Number of users whose old password is still valid. */
   readonly oldPasswords: number;
   /** The first few of those users. Empty if the caller may not see user names. */
@@ -24,22 +26,22 @@ export interface AccessReport {
 export function accessReport({ acls, byName }: UserTable): AccessReport {
   const rotating = byName.values().filter(({ old }) => old !== null).toArray();
   return {
-    hasAnonymousAcls: acls.has(ANONYMOUS),
+    publicPrincipals: PUBLIC_PRINCIPALS.filter((name) => acls.has(name)),
     oldPasswords: rotating.length,
     oldPasswordUsers: rotating.slice(0, NAMED_MAX).map(({ name }) => name),
   };
 }
 
-/** Returns notes for the ACLs of `anonymous`, and for unfinished password rotations. */
+/** Returns notes for the ACLs of `*` and `anonymous`, and for unfinished password rotations. */
 export function accessProblems(report: AccessReport): ClusterProblem[] {
   const { oldPasswords: total, oldPasswordUsers: names } = report;
   const problems: ClusterProblem[] = [];
-  if (report.hasAnonymousAcls) {
+  for (const principal of report.publicPrincipals) {
     problems.push({
       severity: "note",
-      text: `unauthenticated clients have access through the ACLs of ${ANONYMOUS}`,
+      text: `unauthenticated clients have access through the ACLs of ${principal}`,
       advice:
-        `When all clients authenticate, list the ACLs with walrus cli users, and remove them with walrus cli revoke ${ANONYMOUS}`,
+        `When all clients authenticate, list the ACLs with walrus cli users, and remove them with walrus cli revoke '${principal}'`,
     });
   }
   if (total > 0) {

@@ -79,9 +79,9 @@ export interface TransactionsView {
 export async function transactionsReport(view: TransactionsView): Promise<TransactionsReport> {
   const rows = new Map<string, Row>();
   for (const { producerId, startedMs, ...listed } of await view.calls.list()) {
-    const { groups, owner, partitions, state, timeoutMs, transactionalId: id } = listed;
+    const { groups, owner, partitions, state, timeoutMs, transactionalId } = listed;
     rows.set(`${producerId}`, {
-      id,
+      transactionalId,
       producerId: `${producerId}`,
       owner,
       timeoutMs,
@@ -116,7 +116,7 @@ export async function transactionsReport(view: TransactionsView): Promise<Transa
 }
 
 function hangingRow({ openMs, producerId }: WaitingPartition): Row {
-  const unknown = { id: null, owner: null, timeoutMs: null };
+  const unknown = { transactionalId: null, owner: null, timeoutMs: null };
   return {
     ...unknown,
     producerId,

@@ -210,7 +210,9 @@ Deno.test("HTTP and the TypeScript client write messages and commit offsets atom
         { partition: "orders", lastStableOffset: 3, messages: 2, groups: ["billing", "copier"] },
       ];
       assert.deepEqual(
-        transactions.map(({ id, producerId, state, waiting }) => [id, producerId, state, waiting]),
+        transactions.map((
+          { transactionalId, producerId, state, waiting },
+        ) => [transactionalId, producerId, state, waiting]),
         [["slow", `${producerId}`, "open", waiting]],
       );
       await until("check names it", async () => {

@@ -180,6 +180,8 @@ Deno.test("check notes the ACLs of anonymous and old passwords, until they are r
   await call(({ users }) => users.alterAcls("anonymous", { remove: acls }));
   byName.set("alice", { ...byName.get("alice")!, old: null });
   assert.equal(await check(), "");
+  await call(({ users }) => users.alterAcls("*", { add: acls }));
+  assert.match(await check(), /^note .* ACLs of \*.* revoke '\*'$/);
   finish();
 });
 

@@ -175,7 +175,7 @@ Deno.test("Dead letters of many queues are written within the node's memory limi
 
 Deno.test("Dead letters count toward the quota of the rejecting user, and do not delay those of other users", async () => {
   const { call, finish, put, report, take, wait } = await setUp("quota");
-  await call(({ users }) => users.put("eve", { quota: { ...NO_QUOTA, inBytesPerSecond: 50_000 } }));
+  await call(({ users }) => users.put("eve", { quota: { ...NO_QUOTA, producerByteRate: 50_000 } }));
   for (let left = 6; left > 0; left--) {
     await call((broker) => broker.openAppends().append("t", compressedBatch(600_000)));
   }

@@ -32,7 +32,7 @@ const RIGHTS: readonly AclBinding[] = [
   { operation: "read", resource: "group", name: "", isPrefix: true },
   { operation: "delete", resource: "group", name: "", isPrefix: true },
   { operation: "alter", resource: "group", name: "", isPrefix: true },
-  { operation: "write", resource: "transaction", name: "", isPrefix: true },
+  { operation: "write", resource: "transactionalId", name: "", isPrefix: true },
 ];
 
 /** See {@link limitedUser}. */

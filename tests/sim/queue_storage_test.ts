@@ -86,7 +86,7 @@ Deno.test("A consumer makes queues store at most twice its quota, and does not s
     diskLatencyMs: { min: 0.05, max: 0.1 },
   });
   const { call, clock, delay, finish, machines, wait } = cluster;
-  await call(({ users }) => users.put("eve", { quota: { ...NO_QUOTA, inBytesPerSecond: RATE } }));
+  await call(({ users }) => users.put("eve", { quota: { ...NO_QUOTA, producerByteRate: RATE } }));
   const add = [
     { operation: "read", resource: "topic", name: "t", isPrefix: false },
     { operation: "read", resource: "group", name: "eve", isPrefix: true },

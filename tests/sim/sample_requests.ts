@@ -88,7 +88,7 @@ const BODIES: Readonly<Record<string, unknown>> = {
   [`POST ${QUEUE_PATH}/extend`]: RECEIPTS,
   // No password, because the first user would enable authentication for the other requests.
   "PUT /v1/users/{name}": {
-    quota: { inBytesPerSecond: null, outBytesPerSecond: null, connections: 5 },
+    quota: { producerByteRate: null, consumerByteRate: null, connections: 5 },
   },
   "POST /v1/users/{name}/acls": { add: [] },
 };

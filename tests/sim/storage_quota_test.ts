@@ -183,7 +183,7 @@ const ATTACKS: Readonly<Record<string, Attack>> = {
 
 for (const [name, attack] of Object.entries(ATTACKS)) {
   Deno.test(`A read-only user that ${name} stores at most a small multiple of its quota`, async () => {
-    const user = await limitedUser(name, { inBytesPerSecond: QUOTA });
+    const user = await limitedUser(name, { producerByteRate: QUOTA });
     const { clock } = user;
     await clock.settle(user.createTopic(TOPIC, PARTITIONS));
     const clients = Array.from({ length: CLIENTS }, (_, client) => attack(user, client));
@@ -214,7 +214,7 @@ async function run(user: LimitedUser, scenario: () => Promise<void>): Promise<vo
 }
 
 Deno.test("A member stays in its group while its commits exceed the quota", async () => {
-  const user = await limitedUser("member", { inBytesPerSecond: 1000 });
+  const user = await limitedUser("member", { producerByteRate: 1000 });
   await run(user, async () => {
     await user.createTopic(TOPIC, PARTITIONS);
     const kafka = await user.kafkaCoordinator(), groupId = "g";
@@ -240,7 +240,7 @@ Deno.test("A member stays in its group while its commits exceed the quota", asyn
 });
 
 Deno.test("A commit in several chunks succeeds even if its first chunk exceeds the quota", async () => {
-  const user = await limitedUser("parts", { inBytesPerSecond: 50_000 });
+  const user = await limitedUser("parts", { producerByteRate: 50_000 });
   const { clock } = user;
   await clock.settle(user.createTopic(TOPIC, PARTITIONS));
   const kafka = await clock.settle(user.kafkaCoordinator());
@@ -255,7 +255,7 @@ Deno.test("A commit in several chunks succeeds even if its first chunk exceeds t
 });
 
 /** One message uses 100 s of this quota. */
-const SLOW_READER = { inBytesPerSecond: 1000, outBytesPerSecond: 1000 };
+const SLOW_READER = { producerByteRate: 1000, consumerByteRate: 1000 };
 const LARGE_JOB = "j".repeat(100_000);
 
 Deno.test("An HTTP worker keeps its lease while it exceeds the quota", async () => {
@@ -310,7 +310,7 @@ Deno.test("A share group member keeps its lease while it exceeds the quota", asy
 });
 
 Deno.test("Sending a heartbeat with each request does not evade the quota", async () => {
-  const user = await limitedUser("evade", { outBytesPerSecond: 10_000 });
+  const user = await limitedUser("evade", { consumerByteRate: 10_000 });
   await run(user, async () => {
     await user.createTopic(TOPIC, 1);
     await user.produce(TOPIC, ["j".repeat(10_000)]);
@@ -330,7 +330,7 @@ Deno.test("Sending a heartbeat with each request does not evade the quota", asyn
 });
 
 Deno.test("A commit succeeds even if its first chunk uses minutes of the quota", async () => {
-  const user = await limitedUser("tiny", { inBytesPerSecond: 1000 });
+  const user = await limitedUser("tiny", { producerByteRate: 1000 });
   await run(user, async () => {
     await user.createTopic(TOPIC, PARTITIONS);
     const kafka = await user.kafkaCoordinator();
@@ -366,7 +366,7 @@ Deno.test("A throttled member can authenticate, fetch metadata and send heartbea
 });
 
 Deno.test("A throttled user's metadata requests are limited, even on new connections, but its heartbeats are not", async () => {
-  const user = await limitedUser("lookups", { outBytesPerSecond: 1000 });
+  const user = await limitedUser("lookups", { consumerByteRate: 1000 });
   await run(user, async () => {
     // A response repeats the name of each unknown topic.
     const topics = Array.from(
@@ -391,7 +391,7 @@ Deno.test("A throttled user's metadata requests are limited, even on new connect
 });
 
 Deno.test("A throttled share session returns its messages when it closes", async () => {
-  const user = await limitedUser("return", { inBytesPerSecond: 10_000 });
+  const user = await limitedUser("return", { producerByteRate: 10_000 });
   await run(user, async () => {
     const topicId = await user.createTopic(TOPIC, 1), kafka = await user.kafka(0);
     const fetch = (shareSessionEpoch: number) =>
@@ -421,7 +421,7 @@ Deno.test("A throttled share session returns its messages when it closes", async
 });
 
 Deno.test("A request holds its connection slot and its memory after its client disconnects", async () => {
-  const user = await limitedUser("hang up", { inBytesPerSecond: 1e6 });
+  const user = await limitedUser("hang up", { producerByteRate: 1e6 });
   await run(user, async () => {
     await user.createTopic(TOPIC, 1);
     const node = user.machines[0]!.node!, { memory, storageQuotas } = node.inspect();
@@ -444,7 +444,7 @@ Deno.test("A request holds its connection slot and its memory after its client d
 });
 
 Deno.test("Each partition of a new topic counts toward the quota", async () => {
-  const user = await limitedUser("create", { inBytesPerSecond: 10_000 });
+  const user = await limitedUser("create", { producerByteRate: 10_000 });
   await run(user, async () => {
     const add = [{ operation: "create", resource: "topic", name: "", isPrefix: true }] as const;
     await user.broker().users.alterAcls(USER, { add });

@@ -71,7 +71,7 @@ export type CommittedTransaction = z.infer<typeof CommittedTransaction>;
 
 /** A transaction that is open, committing or aborting. */
 export const Transaction = z.object({
-  id: z.string().nullable().describe("The transactional id; null for a hanging transaction"),
+  transactionalId: z.string().nullable().describe("Null for a hanging transaction"),
   producerId: z.string().describe("A number with up to 19 digits"),
   owner: z.string().nullable().describe("The producer's user; empty if there is none"),
   state: z.enum(["open", "committing", "aborting", "hanging"])
@@ -128,15 +128,15 @@ export const TRANSACTION_ROUTES: readonly Route[] = [
     response: noContent("The transaction was aborted"),
   }, async ({ broker, params: { producerId } }) => {
     const row = mustFind(await broker.openTransactions(), producerId);
-    if (row.id === null) {
+    if (row.transactionalId === null) {
       for (const name of row.partitions) {
         const open = (await broker.transactionCalls.producers(name))
           .find((each) => `${each.producerId}` === producerId && each.openFrom !== null);
         if (open === undefined) continue;
         await broker.transactionCalls.abortHanging(name, { ...open, epoch: open.producerEpoch });
       }
-    } else if (!await broker.transactionCalls.abort(row.id)) {
-      const detail = `transaction ${row.id} is already committing or aborting`;
+    } else if (!await broker.transactionCalls.abort(row.transactionalId)) {
+      const detail = `transaction ${row.transactionalId} is already committing or aborting`;
       throw new HttpError(409, "invalidTransactionState", detail);
     }
   }),

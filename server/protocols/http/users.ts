@@ -28,8 +28,8 @@ export type AclBinding = z.infer<typeof AclBinding>;
 
 /** A user's quotas. null means unlimited, or a fair share of the cluster's free capacity. */
 export const Quota = only({
-  inBytesPerSecond: count.nullable(),
-  outBytesPerSecond: count.nullable(),
+  producerByteRate: count.nullable(),
+  consumerByteRate: count.nullable(),
   connections: count.nullable(),
   partitions: count.nullable().default(null).describe("Total over the topics the user creates"),
   groupBytes: count.nullable().default(null)
@@ -75,7 +75,8 @@ const UserPath = z.object({
 export const USER_ROUTES: readonly Route[] = [
   route("GET /v1/users", {
     summary: "List users by name",
-    description: "`anonymous` represents all unauthenticated clients.",
+    description:
+      "The ACLs of `*` apply to all clients, and those of `anonymous` only to unauthenticated ones.",
     query: PageQuery,
     response: jsonOf(UserPage, "A page"),
   }, async ({ broker, query }) => {

@@ -7,7 +7,8 @@
  * | operation `All` | one ACL for each operation |
  * | `User:alice` | the user alice |
  * | `IdempotentWrite` on the cluster | `write` on the cluster, with no effect: any producer may be idempotent |
- * | `User:*`, `User:ANONYMOUS` | all clients, including unauthenticated ones (`ANONYMOUS`) |
+ * | `User:*` | `*`: all clients, including unauthenticated ones |
+ * | `User:ANONYMOUS` | `anonymous`: only unauthenticated clients |
  * | `Deny`, and hosts other than `*` | rejected: ACLs only allow, and apply to all hosts |
  *
  * @module
@@ -15,6 +16,7 @@
 
 import {
   type AclBinding,
+  KAFKA_ANONYMOUS,
   type Operation,
   type Resource,
   resourceText,
@@ -35,7 +37,7 @@ import { isInternalTopic } from "./names.ts";
 
 /** Kafka's enum values. In a filter, `ANY` matches every value of the field. */
 const ANY = 1;
-const RESOURCE = { topic: 2, group: 3, cluster: 4, transaction: 5 } as const;
+const RESOURCE = { topic: 2, group: 3, cluster: 4, transactionalId: 5 } as const;
 const PATTERN = { any: ANY, match: 2, literal: 3, prefixed: 4 } as const;
 const ALL_OPERATIONS = 2;
 const OPERATION: Readonly<Record<Operation, number>> = {
@@ -58,9 +60,6 @@ const CLUSTER = "kafka-cluster";
 /** Matches all resource names, or all hosts. */
 const WILDCARD = "*";
 const USER_PREFIX = "User:";
-
-/** Kafka's wildcard and anonymous principals. Walrus treats them as the same principal. */
-const WILDCARD_PRINCIPALS: readonly string[] = [WILDCARD, "ANONYMOUS"];
 
 const ENTRY = {
   principal: "string",
@@ -213,14 +212,14 @@ function userOf(principal: string): string {
     throw invalidRequest(`invalid principal "${principal}": expected ${USER_PREFIX}<name>`);
   }
   const name = principal.slice(USER_PREFIX.length);
-  return WILDCARD_PRINCIPALS.includes(name) ? ANONYMOUS : name;
+  return name === KAFKA_ANONYMOUS ? ANONYMOUS : name;
 }
 
 /** Returns the ACLs that match the filter. A full set of operations on a resource becomes one `All` ACL. */
 async function aclsOf(broker: Broker, filter: Decoded<typeof FILTER>): Promise<Acl[]> {
   const users = await broker.users.list();
   const all = users.flatMap(({ name: user, acls: granted }) => {
-    const principal = USER_PREFIX + (user === ANONYMOUS ? WILDCARD : user);
+    const principal = USER_PREFIX + (user === ANONYMOUS ? KAFKA_ANONYMOUS : user);
     const entry = { user, principal, host: WILDCARD, permissionType: PERMISSION.allow };
     return [...Map.groupBy(granted, resourceText).values()].flatMap((bindings): Acl[] => {
       const resourceFields = { ...entry, ...resourceOf(bindings[0]!) };

@@ -69,7 +69,7 @@ Deno.test("CreateAcls creates ACLs, and DescribeAcls lists them", async () => {
     { operation: IDEMPOTENT_WRITE, resourceType: CLUSTER, resourceName: "kafka-cluster" },
   );
   assert.deepEqual(errors, [null, null, null, null, null]);
-  const [alice, anonymous] = await users.list();
+  const [everyone, alice] = await users.list();
   assert.deepEqual(
     alice?.acls.map(({ operation, ...acl }) => [operation, ...Object.values(acl)]),
     [
@@ -79,7 +79,7 @@ Deno.test("CreateAcls creates ACLs, and DescribeAcls lists them", async () => {
       ["write", "cluster", "", false],
     ],
   );
-  assert.equal(anonymous?.acls.length, 6);
+  assert.equal(everyone?.acls.length, 6);
   const logs = `User:alice ${READ} ${TOPIC} ${LITERAL} logs`;
   const prefix = `User:alice ${WRITE} ${TOPIC} ${PREFIXED} lo`;
   const groups = `User:* ${ALL} ${GROUP} ${LITERAL} *`;
@@ -89,7 +89,8 @@ Deno.test("CreateAcls creates ACLs, and DescribeAcls lists them", async () => {
     new Set(await list(client)),
     new Set([logs, prefix, groups, cluster, idempotent]),
   );
-  assert.deepEqual(await list(client, { principalFilter: "User:ANONYMOUS" }), [groups]);
+  assert.deepEqual(await list(client, { principalFilter: "User:*" }), [groups]);
+  assert.deepEqual(await list(client, { principalFilter: "User:ANONYMOUS" }), []);
   const named = { resourceTypeFilter: TOPIC, resourceNameFilter: "logs" };
   assert.deepEqual(await list(client, { ...named, patternTypeFilter: LITERAL }), [logs]);
   assert.deepEqual(await list(client, { ...named, patternTypeFilter: MATCH }), [logs, prefix]);

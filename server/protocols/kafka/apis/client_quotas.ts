@@ -12,9 +12,9 @@ import { api, invalidRequest, outcomeOf, RESULT } from "./api.ts";
 const ON_ERROR = { entries: null };
 
 /** The supported Kafka quota keys. */
-const KEYS: Readonly<Record<string, "inBytesPerSecond" | "outBytesPerSecond">> = {
-  producer_byte_rate: "inBytesPerSecond",
-  consumer_byte_rate: "outBytesPerSecond",
+const KEYS: Readonly<Record<string, "producerByteRate" | "consumerByteRate">> = {
+  producer_byte_rate: "producerByteRate",
+  consumer_byte_rate: "consumerByteRate",
 };
 /** The only supported entity type. */
 const USER = "user";

@@ -9,7 +9,7 @@ Deno.test("AlterClientQuotas changes individual quotas of a user, and DescribeCl
   const broker = new MemoryBroker();
   const { users } = memoryUsers(() => broker);
   Object.assign(broker, { users });
-  const quota = { ...NO_QUOTA, inBytesPerSecond: 1000, connections: 7 };
+  const quota = { ...NO_QUOTA, producerByteRate: 1000, connections: 7 };
   await users.put("alice", { password: "sesame", quota });
   await users.put("bob", { password: "sesame" });
   const client = new TestClient(broker);
@@ -30,7 +30,7 @@ Deno.test("AlterClientQuotas changes individual quotas of a user, and DescribeCl
   const [alice] = await users.list();
   assert.deepEqual(alice?.quota, {
     ...NO_QUOTA,
-    outBytesPerSecond: 5e9,
+    consumerByteRate: 5e9,
     connections: 7,
   });
 
@@ -64,5 +64,5 @@ Deno.test("AlterClientQuotas lists the users only once per request", async () =>
   }));
   await new TestClient(broker).ask("AlterClientQuotas", 1, { entries });
   assert.equal(lists, 1);
-  for (const { quota } of await users.list()) assert.equal(quota.inBytesPerSecond, 1000);
+  for (const { quota } of await users.list()) assert.equal(quota.producerByteRate, 1000);
 });

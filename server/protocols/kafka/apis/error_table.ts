@@ -113,7 +113,7 @@ const FORBIDDEN: Readonly<Record<ForbiddenError["resource"], ErrorName>> = {
   topic: "TOPIC_AUTHORIZATION_FAILED",
   group: "GROUP_AUTHORIZATION_FAILED",
   cluster: "CLUSTER_AUTHORIZATION_FAILED",
-  transaction: "TRANSACTIONAL_ID_AUTHORIZATION_FAILED",
+  transactionalId: "TRANSACTIONAL_ID_AUTHORIZATION_FAILED",
 };
 
 /** Group errors. Members rejoin after some of them. */
