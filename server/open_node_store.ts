@@ -7,7 +7,7 @@
 import { RAFT_LOG_NAME } from "../raft/mod.ts";
 import { DEFAULT_LIMITS, type LogStore, openLogStore, type StorageLimits } from "../storage/mod.ts";
 import type { Logger, World } from "../world/mod.ts";
-import { FSYNC_POLICY, type NodeConfig, shareBytes } from "./common/mod.ts";
+import { FSYNC_POLICY, type NodeConfig, poolBytes } from "./common/mod.ts";
 import { isFenceLogName, powerLossLogName } from "./replication/mod.ts";
 
 const MIB = 1024 * 1024;
@@ -32,10 +32,10 @@ function reserveOf({ bounds }: NodeConfig, urgentLogs: ReadonlySet<string>) {
 function memoryLimitsOf({ memoryBytes }: NodeConfig): Partial<StorageLimits> {
   const { checkpointEveryJournalBytes, checkpointEveryJournalBytesMin, chunkBytes } =
     DEFAULT_LIMITS;
-  const chunksPooled = Math.floor(shareBytes("diskBuffers", memoryBytes) / chunkBytes);
+  const chunksPooled = Math.floor(poolBytes("diskBuffers", memoryBytes) / chunkBytes);
   return {
     chunksPooled,
-    tailCacheBytes: shareBytes("tailCache", memoryBytes),
+    tailCacheBytes: poolBytes("tailCache", memoryBytes),
     pendingBytesMax: Math.max(2, chunksPooled - 2) * chunkBytes,
     checkpointEveryJournalBytes: Math.min(
       checkpointEveryJournalBytes,

@@ -138,6 +138,7 @@ export class Services {
     const settings = new NodeSettings(config, metadata);
     const meter = new AppendMeter();
     const cache = new RangeCache(clock, memory.bytesOf("readCache"));
+    memory.observe("tailCache", () => store.stats.tailCacheBytes);
     memory.observe("readCache", () => cache.usedBytes);
     const base = {
       ...deps,

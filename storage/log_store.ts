@@ -231,8 +231,8 @@ export class WalStore implements LogStore {
       checkpointBytes: this.#checkpointWriter.lengthBytes,
       nextLogId: this.#nextLogId,
       pendingBytes: commit.pendingBytes,
-      commitLatencyMsP50: commit.latency.quantileMs(0.5),
-      commitLatencyMsP99: commit.latency.quantileMs(0.99),
+      tailCacheBytes: this.#deps.tails.allocatedBytes,
+      commitLatency: commit.latency.snapshot(),
     };
   }
 

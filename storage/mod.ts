@@ -9,7 +9,7 @@
 
 export * from "./common/errors.ts";
 export { type Crc32c, crc32cByTables, joinCrc32c } from "./common/crc32c.ts";
-export { LatencyWindow } from "./common/latency_window.ts";
+export { LatencyBuckets, type LatencyHistogram } from "./common/latency_buckets.ts";
 export { DEFAULT_LIMITS, type StorageLimits, WRITABLE_LOG_ID_MAX } from "./layout/limits.ts";
 export { type LogStoreOptions, type LogStoreWorld, openLogStore } from "./open_log_store.ts";
 export * from "./common/record_batch.ts";

@@ -13,7 +13,7 @@ groups:
           description: >-
             The other nodes continue to serve, but a three-node cluster can't tolerate a second failure. Start the node
             and check its log. If it can't be recovered, replace it.
-          runbook: docs/operating/runbooks/node-down.md
+          runbook_url: docs/operating/runbooks/node-down.md
 
       - alert: WalrusNoRaftLeader
         expr: walrus_raft_has_leader == 0
@@ -24,7 +24,7 @@ groups:
           description: >-
             If all nodes report this, the quorum is lost and writes fail: start the nodes that are down. If only this
             node reports it, check its network connection to the other nodes.
-          runbook: docs/operating/runbooks/no-raft-leader.md
+          runbook_url: docs/operating/runbooks/no-raft-leader.md
 
       - alert: WalrusOfflinePartitions
         expr: sum by (job) (walrus_partition_offline) > 0
@@ -35,7 +35,7 @@ groups:
           description: >-
             Too few replicas of these partitions are online. `walrus cli check` lists the partitions and the nodes that
             are down. Start those nodes.
-          runbook: docs/operating/runbooks/offline-partitions.md
+          runbook_url: docs/operating/runbooks/offline-partitions.md
 
       - alert: WalrusStorageFailed
         expr: walrus_storage_failed == 1
@@ -45,7 +45,7 @@ groups:
           description: >-
             A write or fsync failed, so the node rejects writes until it is restarted. Its partitions have failed over.
             Check the disk (dmesg, SMART) before you restart the node.
-          runbook: docs/operating/runbooks/storage-failed.md
+          runbook_url: docs/operating/runbooks/storage-failed.md
 
       - alert: WalrusDiskFull
         expr: walrus_disk_full == 1
@@ -55,16 +55,16 @@ groups:
           description: >-
             The node rejects messages, and its replicas may be incomplete. Don't stop any other node. Expand the volume
             or delete old messages. Writes resume without a restart.
-          runbook: docs/operating/runbooks/disk-full.md
+          runbook_url: docs/operating/runbooks/disk-full.md
 
       - alert: WalrusDiskAlmostFull
-        expr: (walrus_volume_free_bytes + walrus_storage_unused_bytes) / walrus_volume_size_bytes < 0.15
+        expr: (walrus_disk_free_bytes + walrus_storage_unused_bytes) / walrus_disk_total_bytes < 0.15
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: "Node {{ $labels.instance }} has {{ $value | humanizePercentage }} free disk space"
           description: "Expand the volume, reduce retention, or delete old messages."
-          runbook: docs/operating/runbooks/disk-almost-full.md
+          runbook_url: docs/operating/runbooks/disk-almost-full.md
 
       - alert: WalrusUnderReplicatedSegments
         expr: sum by (job) (walrus_partition_under_replicated_segments) > 0
@@ -75,7 +75,7 @@ groups:
           description: >-
             Another disk failure may cause data loss. Restart the node that is down, or add a node. If all nodes are up,
             `walrus cli check` shows why repair fails, or whether the cluster has fewer nodes than expected.
-          runbook: docs/operating/runbooks/under-replicated-segments.md
+          runbook_url: docs/operating/runbooks/under-replicated-segments.md
 
       - alert: WalrusMisplacedReplicas
         expr: max by (job) (sum by (job, instance) (walrus_misplaced_segments)) > 0
@@ -87,10 +87,10 @@ groups:
             An outage of one zone or host may take their partitions offline. The cluster moves the replicas
             automatically. If the count doesn't drop, `walrus cli check` lists the partitions, full disks and failing
             repairs.
-          runbook: docs/operating/runbooks/misplaced-replicas.md
+          runbook_url: docs/operating/runbooks/misplaced-replicas.md
 
       - alert: WalrusPossibleDataLoss
-        expr: sum by (job) (walrus_partition_unclean_segments) > 0
+        expr: sum by (job) (walrus_partition_possible_loss_segments) > 0
         labels: { severity: warning }
         annotations:
           summary: "Segments that may have lost acknowledged messages: {{ $value }}"
@@ -98,20 +98,20 @@ groups:
             More disks failed simultaneously than these segments tolerate, or the segments were missing from a restored
             backup. `walrus cli check` lists the topics. Compare them with what the producers sent. This alert resolves
             when the segments are deleted.
-          runbook: docs/operating/runbooks/possible-data-loss.md
+          runbook_url: docs/operating/runbooks/possible-data-loss.md
 
       - alert: WalrusCorruptData
-        expr: increase(walrus_scrub_corrupt_segments_total[1d]) + increase(walrus_scrub_corrupt_internal_logs_total[1d]) > 0
+        expr: increase(walrus_scrub_corrupt_replicas_total[1d]) + increase(walrus_scrub_corrupt_internal_logs_total[1d]) > 0
         labels: { severity: warning }
         annotations:
           summary: "Corrupt data was found on the disk of node {{ $labels.instance }}"
           description: >-
             Corrupt segments are repaired from another replica. If corruption recurs, replace the disk. If the node's log
             reports that the metadata log is corrupt, replace the node.
-          runbook: docs/operating/runbooks/corrupt-data.md
+          runbook_url: docs/operating/runbooks/corrupt-data.md
 
       - alert: WalrusNearLimit
-        expr: max by (job, limit) (walrus_limit_used / walrus_limit_max) > 0.5
+        expr: max by (job, limit) (walrus_limit_usage_ratio) > 0.5
         for: 10m
         labels: { severity: warning }
         annotations:
@@ -119,7 +119,7 @@ groups:
           description: >-
             `walrus cli check` shows the node or partition, and the recommended action. For the effect of each limit, see
             docs/operating/sizing.md.
-          runbook: docs/operating/runbooks/near-limit.md
+          runbook_url: docs/operating/runbooks/near-limit.md
 
       - alert: WalrusBackupLag
         # Use the minimum, because an isolated node reports stale values.
@@ -132,7 +132,7 @@ groups:
         annotations:
           summary: "Backup lag is {{ if $value }}{{ $value | humanizeDuration }}{{ else }}unknown{{ end }}"
           description: "Newer messages exist only on local disks. `walrus cli check` shows the cause."
-          runbook: docs/operating/runbooks/backup-lag.md
+          runbook_url: docs/operating/runbooks/backup-lag.md
 
       - alert: WalrusBackupConflict
         expr: max by (job) (walrus_backup_conflict) > 0
@@ -140,7 +140,7 @@ groups:
         annotations:
           summary: "The backup has stopped: a clone of the cluster writes to the same backup prefix"
           description: "Stop the clone. Then run `walrus cli backup new-prefix` on the original cluster."
-          runbook: docs/operating/runbooks/backup-conflict.md
+          runbook_url: docs/operating/runbooks/backup-conflict.md
 
       - alert: WalrusRestorePointCorrupt
         # The alert fires for an hour after the repair, because the cause may recur.
@@ -151,7 +151,7 @@ groups:
           description: >-
             The cluster uploads them again, and `walrus cli check` fails until they are verified. Find out what deletes
             or modifies objects in the bucket.
-          runbook: docs/operating/runbooks/restore-point-corrupt.md
+          runbook_url: docs/operating/runbooks/restore-point-corrupt.md
 
       - alert: WalrusBackupUnverified
         # A restarted node omits the age until the next verification. The second part looks for one in the history.
@@ -169,7 +169,7 @@ groups:
         annotations:
           summary: "The backup has not been verified for more than 36 hours"
           description: "`walrus cli check` shows the cause. `walrus verify --bucket` verifies the complete backup."
-          runbook: docs/operating/runbooks/backup-unverified.md
+          runbook_url: docs/operating/runbooks/backup-unverified.md
 
       - alert: WalrusBackupIncomplete
         expr: >-
@@ -181,7 +181,7 @@ groups:
           description: >-
             The node can't access the bucket, another node uses a different bucket, or some partitions are
             unresponsive. `walrus cli check` shows the cause.
-          runbook: docs/operating/runbooks/backup-incomplete.md
+          runbook_url: docs/operating/runbooks/backup-incomplete.md
 
       - alert: WalrusBucketObjectsMissing
         expr: max by (job) (walrus_bucket_missing_objects) > 0
@@ -191,22 +191,19 @@ groups:
           description: >-
             Reads of these messages fail, and a restore would be incomplete. `walrus cli check` lists the objects. Check
             the bucket's lifecycle rules before they remove more objects.
-          runbook: docs/operating/runbooks/bucket-objects-missing.md
+          runbook_url: docs/operating/runbooks/bucket-objects-missing.md
 
       - alert: WalrusHighProduceLatency
-        # The quantile covers the last 1,000 batches, so it is stale unless the node receives new batches.
-        expr: >-
-          walrus_produce_latency_seconds{quantile="0.99"} > 0.5
-          and on (job, instance) rate(walrus_produced_batches_total[5m]) > 0
+        expr: histogram_quantile(0.99, rate(walrus_produce_duration_seconds_bucket[5m])) > 0.5
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: "The p99 produce latency is {{ $value | humanizeDuration }} on node {{ $labels.instance }}"
           description: >-
             This is the time until a majority of replicas acknowledge a batch. Compare
-            `walrus_storage_flush_latency_seconds` across nodes: a high value indicates a slow disk. If all values are
+            `walrus_storage_group_commit_duration_seconds` across nodes: a high value indicates a slow disk. If all values are
             low, check the network. `walrus_replication_lag_records` identifies lagging followers.
-          runbook: docs/operating/runbooks/high-produce-latency.md
+          runbook_url: docs/operating/runbooks/high-produce-latency.md
 
       - alert: WalrusConsumerLagGrowing
         # Kafka's console consumer creates a new group for each run, and never deletes it.
@@ -220,7 +217,7 @@ groups:
           description: >-
             The lag has grown for 30 minutes. `walrus cli groups {{ $labels.group }}` shows whether the consumers are
             down, too slow, or stuck at one offset.
-          runbook: docs/operating/runbooks/consumer-lag-growing.md
+          runbook_url: docs/operating/runbooks/consumer-lag-growing.md
 
       - alert: WalrusConsumerMissedMessages
         expr: >-
@@ -231,7 +228,7 @@ groups:
           summary: "Messages in {{ $labels.topic }} were deleted before group {{ $labels.group }} consumed them"
           description: >-
             Increase the topic's retention, or speed up the consumers. If the group is no longer used, delete it.
-          runbook: docs/operating/runbooks/consumer-missed-messages.md
+          runbook_url: docs/operating/runbooks/consumer-missed-messages.md
 
       - alert: WalrusLongRunningTransaction
         # Raise the threshold if your transactions run longer, as Flink's do between checkpoints.
@@ -242,7 +239,7 @@ groups:
           description: >-
             It holds back the last stable offset, which blocks read_committed consumers. `walrus cli transactions` shows
             its producer and the blocked groups. If the producer is down or the transaction is hanging, abort it.
-          runbook: docs/operating/runbooks/long-running-transaction.md
+          runbook_url: docs/operating/runbooks/long-running-transaction.md
 
       - alert: WalrusQueueBacklog
         # The age of a delayed message includes its delay, so alert only on a sustained backlog.
@@ -252,16 +249,16 @@ groups:
         annotations:
           summary: "Messages in {{ $labels.topic }} have waited {{ $value | humanizeDuration }} in queue {{ $labels.queue }}"
           description: "The queue's workers are down, or there are too few. `walrus cli queues` shows the workers."
-          runbook: docs/operating/runbooks/queue-backlog.md
+          runbook_url: docs/operating/runbooks/queue-backlog.md
 
       - alert: WalrusQueueBlocked
-        expr: max by (job, topic, queue) (walrus_queue_blocked) > 0
+        expr: max by (job, topic, queue, reason) (walrus_queue_blocked) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "Queue {{ $labels.queue }} of {{ $labels.topic }} is full, or fails to dead-letter or delay messages"
+          summary: "Queue {{ $labels.queue }} of {{ $labels.topic }} is blocked: {{ $labels.reason }}"
           description: "`walrus cli check` shows the cause."
-          runbook: docs/operating/runbooks/queue-blocked.md
+          runbook_url: docs/operating/runbooks/queue-blocked.md
 
       - alert: WalrusDeadLetters
         expr: sum by (job, topic, queue) (walrus_queue_dead_letter_messages) > 0
@@ -270,7 +267,7 @@ groups:
         annotations:
           summary: "{{ $value | humanize }} messages in {{ $labels.topic }} were dead-lettered by queue {{ $labels.queue }}"
           description: "The dead letters' headers contain the reason. Fix the cause, then run `walrus cli queues redrive`."
-          runbook: docs/operating/runbooks/dead-letters.md
+          runbook_url: docs/operating/runbooks/dead-letters.md
 
       - alert: WalrusQueueLostMessages
         expr: increase(walrus_queue_lost_messages_total[1h]) > 0
@@ -278,7 +275,7 @@ groups:
         annotations:
           summary: "Queue messages were deleted before they were acknowledged"
           description: "`walrus cli queues` shows the affected queues. Increase the topic's retention, or add workers."
-          runbook: docs/operating/runbooks/queue-lost-messages.md
+          runbook_url: docs/operating/runbooks/queue-lost-messages.md
 
       - alert: WalrusBackgroundJobFailing
         expr: walrus_background_job_failing == 1
@@ -287,7 +284,7 @@ groups:
         annotations:
           summary: "Background job {{ $labels.name }} on node {{ $labels.instance }} is failing or stalled"
           description: "`walrus cli check` shows the error, its impact, and the recommended action."
-          runbook: docs/operating/runbooks/background-job-failing.md
+          runbook_url: docs/operating/runbooks/background-job-failing.md
 
       - alert: WalrusCoordinatorLimitReached
         expr: >-
@@ -297,7 +294,7 @@ groups:
         annotations:
           summary: "Node {{ $labels.instance }} rejects new groups, members or transactional ids"
           description: "The node's log names the user, the limit and the remedy. Search it for `request at a limit`."
-          runbook: docs/operating/runbooks/coordinator-limit-reached.md
+          runbook_url: docs/operating/runbooks/coordinator-limit-reached.md
 
       - alert: WalrusInternalErrors
         expr: increase(walrus_request_internal_errors_total[10m]) > 0
@@ -307,27 +304,27 @@ groups:
           description: >-
             The node failed these requests or closed their connections. Other requests are not affected. Its log has
             the stack trace ("bug: a request failed"). Please report the bug.
-          runbook: docs/operating/runbooks/internal-errors.md
+          runbook_url: docs/operating/runbooks/internal-errors.md
 
       - alert: WalrusMemoryPressure
-        expr: min_over_time(walrus_memory_share_waiting_requests[5m]) > 0
+        expr: min_over_time(walrus_memory_pool_waiting_requests[5m]) > 0
         labels: { severity: warning }
         annotations:
-          summary: "Requests are waiting for the memory share {{ $labels.share }} on node {{ $labels.instance }}"
+          summary: "Requests are waiting for the memory pool {{ $labels.pool }} on node {{ $labels.instance }}"
           description: "Requests were waiting at every scrape for five minutes. Increase the node's --memory."
-          runbook: docs/operating/runbooks/memory-pressure.md
+          runbook_url: docs/operating/runbooks/memory-pressure.md
 
-      - alert: WalrusMemoryShareAlmostFull
+      - alert: WalrusMemoryPoolAlmostFull
         expr: >-
-          walrus_memory_share_used_bytes{share="producers"}
-          > 0.8 * walrus_memory_share_limit_bytes
+          walrus_memory_pool_used_bytes{pool="producers"}
+          > 0.8 * walrus_memory_pool_limit_bytes
         for: 30m
         labels: { severity: warning }
         annotations:
-          summary: "The memory share {{ $labels.share }} is almost full on node {{ $labels.instance }}"
+          summary: "The memory pool {{ $labels.pool }} is almost full on node {{ $labels.instance }}"
           description: >-
             When it is full, producer state is reloaded from disk. Reuse producers, or increase --memory.
-          runbook: docs/operating/runbooks/memory-share-almost-full.md
+          runbook_url: docs/operating/runbooks/memory-pool-almost-full.md
 
       - alert: WalrusMemoryAlmostFull
         # The minimum excludes garbage that has not been collected yet.
@@ -339,7 +336,7 @@ groups:
           description: >-
             Above 78%, large requests wait for garbage collection. Increase --memory. For the memory requirements of
             partitions and stored data, see docs/operating/sizing.md.
-          runbook: docs/operating/runbooks/memory-almost-full.md
+          runbook_url: docs/operating/runbooks/memory-almost-full.md
 
       - alert: WalrusHighCpuUsage
         # The metric includes all threads, so the alert fires before the main thread is saturated.
@@ -351,7 +348,7 @@ groups:
           description: >-
             One thread serves all clients of a node, so more cores don't help. Add nodes, which may share a host, or
             produce larger batches.
-          runbook: docs/operating/runbooks/high-cpu-usage.md
+          runbook_url: docs/operating/runbooks/high-cpu-usage.md
 
       - alert: WalrusAuthenticationFailures
         expr: increase(walrus_authentication_failures_total[10m]) > 20
@@ -361,7 +358,7 @@ groups:
           description: >-
             This is a brute-force attempt, or a client with an outdated password. The node's log has the client host
             ("authentication failed").
-          runbook: docs/operating/runbooks/authentication-failures.md
+          runbook_url: docs/operating/runbooks/authentication-failures.md
 
       - alert: WalrusCertificateExpiring
         expr: walrus_tls_certificate_expiry_timestamp_seconds - time() < 21 * 86400
@@ -369,4 +366,4 @@ groups:
         annotations:
           summary: "The certificate of node {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
           description: "TLS connections fail after it expires. Replace the certificate files, then send SIGHUP to the node."
-          runbook: docs/operating/runbooks/certificate-expiring.md
+          runbook_url: docs/operating/runbooks/certificate-expiring.md

@@ -107,7 +107,7 @@ export class BackgroundJobs {
   readonly #jobs: Map<string, { job: BackgroundJob; history: History }> = new Map();
   readonly metrics: Metrics = [
     // The label is `name`, because Prometheus reserves `job`.
-    defineRowMetrics({ rows: () => this.report, labels: ["name"] }, {
+    defineRowMetrics({ rows: () => this.report, labels: ["name"], unstableLabels: ["name"] }, {
       walrus_background_job_failing: gauge(
         "1 if the job is failing persistently or is stalled. Run `walrus cli check` for details.",
         (job) => job.state !== "ok",

@@ -35,7 +35,7 @@ export class BufferPool {
   /** No idle buffer was released before this time. */
   #oldestMs = -Infinity;
 
-  /** @param spareBytes Returns the unreserved part of the memory share. Idle buffers may occupy it. */
+  /** @param spareBytes Returns the unreserved part of the memory pool. Idle buffers may occupy it. */
   constructor(clock: Pick<Clock, "nowMs">, spareBytes: () => number) {
     this.#clock = clock;
     this.#spareBytes = spareBytes;

@@ -1,6 +1,6 @@
 /**
- * A node's memory budget (`--memory`), and its division into shares. A share is the fixed part of the budget that one
- * component may use, and is unrelated to Kafka's share groups. No component defines its own node-wide memory limit.
+ * A node's memory budget (`--memory`), and its division into pools. A pool is the fixed part of the budget that one
+ * component may use. No component defines its own node-wide memory limit.
  *
  * @module
  */
@@ -16,14 +16,14 @@ const MIB = 1024 * 1024;
 export const MEMORY_BYTES_MIN: number = 256 * MIB;
 /** Default budget, in bytes. The CLI always sets one explicitly. */
 export const MEMORY_BYTES_DEFAULT: number = 4096 * MIB;
-/** Memory for the runtime, the code and the worker threads, in bytes. The shares divide the remainder. */
+/** Memory for the runtime, the code and the worker threads, in bytes. The pools divide the remainder. */
 export const RUNTIME_BYTES: number = 128 * MIB;
-/** Percentage that is not assigned to a share. It covers metadata, partitions, replication, copies and garbage. */
+/** Percentage that is not assigned to a pool. It covers metadata, partitions, replication, copies and garbage. */
 const UNASSIGNED_PERCENT = 12;
 
-/** Each component's share: a percentage of the budget above {@link RUNTIME_BYTES}, capped at `mibMax`. */
-export const MEMORY_SHARES = {
-  /** Buffers of client connections, and the state of waiting requests. This share also limits the number of connections. */
+/** Each component's pool: a percentage of the budget above {@link RUNTIME_BYTES}, capped at `mibMax`. */
+export const MEMORY_POOLS = {
+  /** Buffers of client connections, and the state of waiting requests. This pool also limits the number of connections. */
   connections: { percent: 12, mibMax: Infinity },
   /** Requests above 128 KiB that are being read or handled. */
   largeRequests: { percent: 6, mibMax: Infinity },
@@ -61,18 +61,18 @@ export const MEMORY_SHARES = {
   transactionalIds: { percent: 3, mibMax: 256 },
 } as const;
 
-/** A row of {@link MEMORY_SHARES}. */
-export type MemoryShare = keyof typeof MEMORY_SHARES;
+/** A row of {@link MEMORY_POOLS}. */
+export type PoolName = keyof typeof MEMORY_POOLS;
 
 assert(
-  Object.values(MEMORY_SHARES).reduce((sum, { percent }) => sum + percent, UNASSIGNED_PERCENT) ===
+  Object.values(MEMORY_POOLS).reduce((sum, { percent }) => sum + percent, UNASSIGNED_PERCENT) ===
     100,
-  "the shares add up to the budget",
+  "the pools add up to the budget",
 );
 
-/** Size of a share in bytes, for a budget of `totalBytes`. */
-export function shareBytes(share: MemoryShare, totalBytes: number = MEMORY_BYTES_DEFAULT): number {
-  const { mibMax, percent } = MEMORY_SHARES[share];
+/** Size of a pool in bytes, for a budget of `totalBytes`. */
+export function poolBytes(name: PoolName, totalBytes: number = MEMORY_BYTES_DEFAULT): number {
+  const { mibMax, percent } = MEMORY_POOLS[name];
   return MIB * Math.min(mibMax, Math.floor((totalBytes - RUNTIME_BYTES) / MIB * percent / 100));
 }
 
@@ -84,22 +84,22 @@ export function partitionsMaxForMemory(totalBytes: number): number {
   return Math.floor((totalBytes - RUNTIME_BYTES) / BUDGET_BYTES_PER_PARTITION);
 }
 
-/** The usage of one share. */
-export interface ShareReport {
-  /** Name of the share, in snake_case. */
-  readonly share: string;
+/** The usage of one pool. */
+export interface PoolReport {
+  /** Name of the pool, in snake_case. */
+  readonly pool: string;
   readonly limitBytes: number;
   /** `null` if the component is inactive or does not measure its usage. */
   readonly usedBytes: number | null;
   /** Number of requests or jobs that wait for memory. */
   readonly waiting: number;
-  /** See `MemoryPool.shortages`. `null` if the share has no pool. */
+  /** See `MemoryPool.shortages`. `null` if nothing reserves memory from the pool. */
   readonly shortages: number | null;
 }
 
 /**
- * The memory budget of one node. A component with its own eviction reads the size of its share. Work that holds memory
- * temporarily reserves it from the share's pool.
+ * The memory budget of one node. A component with its own eviction reads the size of its pool. Work that holds memory
+ * temporarily reserves it from its pool.
  *
  * @example
  * ```ts
@@ -112,30 +112,30 @@ export interface ShareReport {
  */
 export class MemoryBudget {
   readonly totalBytes: number;
-  /** The buffers of the `responses` share. */
+  /** The buffers of the `responses` pool. */
   readonly buffers: BufferPool;
   readonly #clock: Clock;
-  readonly #pools: Map<MemoryShare, MemoryPool> = new Map();
-  readonly #observers: Map<MemoryShare, () => number> = new Map();
+  readonly #pools: Map<PoolName, MemoryPool> = new Map();
+  readonly #observers: Map<PoolName, () => number> = new Map();
   readonly metrics: Metrics = [
     defineMetrics({
       walrus_memory_budget_bytes: gauge("Memory budget (--memory).", () => this.totalBytes),
     }),
-    defineRowMetrics({ rows: () => this.shares, labels: ["share"] }, {
-      walrus_memory_share_limit_bytes: gauge(
-        "Part of the memory budget that is assigned to the component named by the share label.",
+    defineRowMetrics({ rows: () => this.pools, labels: ["pool"], unstableLabels: ["pool"] }, {
+      walrus_memory_pool_limit_bytes: gauge(
+        "Part of the memory budget that is assigned to the component named by the pool label.",
         (row) => row.limitBytes,
       ),
-      walrus_memory_share_used_bytes: gauge(
-        "Memory in use by the component named by the share label.",
+      walrus_memory_pool_used_bytes: gauge(
+        "Memory in use by the component named by the pool label.",
         (row) => row.usedBytes,
       ),
-      walrus_memory_share_waiting_requests: gauge(
-        "Number of requests waiting for memory in the component named by the share label.",
+      walrus_memory_pool_waiting_requests: gauge(
+        "Number of requests waiting for memory in the component named by the pool label.",
         (row) => row.waiting,
       ),
-      walrus_memory_share_shortages_total: counter(
-        "Number of times that a full share delayed a request, shrank a read or ended a long poll early.",
+      walrus_memory_pool_shortages_total: counter(
+        "Number of times that a full pool delayed a request, shrank a read or ended a long poll early.",
         (row) => row.shortages,
       ),
     }),
@@ -149,33 +149,33 @@ export class MemoryBudget {
     this.buffers = new BufferPool(clock, () => responses.capacityBytes - responses.usedBytes);
   }
 
-  /** Size of a share, in bytes. */
-  bytesOf(share: MemoryShare): number {
-    return shareBytes(share, this.totalBytes);
+  /** Size of a pool, in bytes. */
+  bytesOf(name: PoolName): number {
+    return poolBytes(name, this.totalBytes);
   }
 
-  /** The pool of a share. Every call returns the same one. */
-  pool(share: MemoryShare): MemoryPool {
-    let pool = this.#pools.get(share);
+  /** Returns the pool, to reserve memory from it. Every call returns the same object. */
+  pool(name: PoolName): MemoryPool {
+    let pool = this.#pools.get(name);
     if (pool === undefined) {
-      pool = new MemoryPool(this.bytesOf(share), this.#clock);
-      this.#pools.set(share, pool);
+      pool = new MemoryPool(this.bytesOf(name), this.#clock);
+      this.#pools.set(name, pool);
     }
     return pool;
   }
 
-  /** Registers a gauge for memory that a component holds outside a pool. It replaces any earlier one for the share. */
-  observe(share: MemoryShare, usedBytes: () => number): void {
-    this.#observers.set(share, usedBytes);
+  /** Registers a gauge for memory that a component holds without a reservation. It replaces any earlier one for the pool. */
+  observe(name: PoolName, usedBytes: () => number): void {
+    this.#observers.set(name, usedBytes);
   }
 
-  /** The usage of all shares. */
-  get shares(): ShareReport[] {
-    return (Object.keys(MEMORY_SHARES) as MemoryShare[]).map((share) => {
-      const pool = this.#pools.get(share), observed = this.#observers.get(share)?.();
+  /** The usage of all pools. */
+  get pools(): PoolReport[] {
+    return (Object.keys(MEMORY_POOLS) as PoolName[]).map((name) => {
+      const pool = this.#pools.get(name), observed = this.#observers.get(name)?.();
       return {
-        share: share.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`),
-        limitBytes: this.bytesOf(share),
+        pool: name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`),
+        limitBytes: this.bytesOf(name),
         usedBytes: pool === undefined ? observed ?? null : pool.usedBytes + (observed ?? 0),
         waiting: pool?.waiting ?? 0,
         shortages: pool?.shortages ?? null,

@@ -10,14 +10,21 @@
  * @module
  */
 
+import type { LatencyHistogram } from "../../storage/mod.ts";
+
 /** Reads a metric's value from one row. A boolean becomes 0 or 1, and `null` omits the sample. */
 type Read<Row> = (row: Row) => number | boolean | null;
 
 /** One metric, without its name. */
 export interface Metric<Row> {
-  readonly type: "counter" | "gauge" | "summary";
+  readonly type: "counter" | "gauge" | "histogram";
   readonly help: string;
+  /** Whether any release may change or remove the metric. */
+  readonly isUnstable?: boolean;
+  /** For a histogram, returns the number of observations. */
   read(row: Row): ReturnType<Read<Row>>;
+  /** Returns a snapshot. Only histograms have it. */
+  readonly histogram?: () => LatencyHistogram;
 }
 
 /** Metrics that share their labels. Each row yields one sample of each metric. */
@@ -26,6 +33,8 @@ export interface MetricGroup<Row extends object = object> {
   rows(): readonly Row[] | Promise<readonly Row[]>;
   /** The row properties that become labels. */
   readonly labels?: readonly string[];
+  /** The labels whose values name internals. Any release may change those values. */
+  readonly unstableLabels?: readonly string[];
   readonly metrics: Readonly<Record<string, Metric<Row>>>;
 }
 
@@ -47,7 +56,7 @@ export interface LimitUse {
 
 /** A limit that a growing cluster can reach. A test checks that each limit is documented. */
 export interface Limit {
-  /** The value of the label `limit` in `walrus_limit_used` and `walrus_limit_max`. */
+  /** The value of the label `limit` in `walrus_limit_usage_ratio`. */
   readonly limit: string;
   /** A noun phrase that completes "the limit on …". */
   readonly what: string;
@@ -74,6 +83,11 @@ export function gauge<Row>(help: string, read: Read<Row>): Metric<Row> {
   return { type: "gauge", help, read };
 }
 
+/** Marks a metric that describes internals. Any release may change or remove it. */
+export function unstable<Row>(metric: Metric<Row>): Metric<Row> {
+  return { ...metric, isUnstable: true };
+}
+
 /**
  * Declares metrics without labels, by name.
  *
@@ -93,20 +107,21 @@ export function defineMetrics(metrics: MetricGroup["metrics"]): MetricGroup {
 
 /** Declares metrics that have labels, share a computation, or are sometimes absent (no rows). */
 export function defineRowMetrics<Row extends object>(
-  source: Pick<MetricGroup<Row>, "rows"> & { readonly labels?: readonly (keyof Row & string)[] },
+  source:
+    & Pick<MetricGroup<Row>, "rows">
+    & Partial<Record<"labels" | "unstableLabels", readonly (keyof Row & string)[]>>,
   metrics: MetricGroup<NoInfer<Row>>["metrics"],
 ): MetricGroup {
   return { ...source, metrics };
 }
 
-/** Declares a summary in seconds. `quantilesMs` returns milliseconds by quantile, such as `{ 0.99: 4 }`. */
+/** Declares a histogram in seconds, without labels. */
 export function defineLatency(
   name: string,
-  { help, quantilesMs }: { help: string; quantilesMs: () => Record<number, number> },
+  { help, histogram }: { help: string; histogram: () => LatencyHistogram },
 ): MetricGroup {
-  const rows = () => Object.entries(quantilesMs()).map(([quantile, ms]) => ({ quantile, ms }));
-  return defineRowMetrics({ rows, labels: ["quantile"] }, {
-    [name]: { type: "summary", help, read: ({ ms }) => ms / 1000 },
+  return defineMetrics({
+    [name]: { type: "histogram", help, histogram, read: () => histogram().count },
   });
 }
 

@@ -13,7 +13,14 @@ function registryOf(topics: readonly string[]): MetricRegistry {
       defineRowMetrics({ rows: () => topics.map((topic) => ({ topic })), labels: ["topic"] }, {
         up: gauge("C.", () => true),
       }),
-      defineLatency("d_seconds", { help: "D.", quantilesMs: () => ({ 0.5: 1.5 }) }),
+      defineLatency("d_seconds", {
+        help: "D.",
+        histogram: () => ({
+          buckets: [{ latencyMsMax: 2.5, count: 1 }, { latencyMsMax: Infinity, count: 2 }],
+          count: 2,
+          sumMs: 30,
+        }),
+      }),
     ],
   });
   return registry;
@@ -31,15 +38,20 @@ Deno.test("formatMetrics() writes each metric that has samples, as text and as J
       "# TYPE up gauge",
       'up{topic="a\\\\b\\"c"} 1',
       "# HELP d_seconds D.",
-      "# TYPE d_seconds summary",
-      'd_seconds{quantile="0.5"} 0.0015',
+      "# TYPE d_seconds histogram",
+      'd_seconds_bucket{le="0.0025"} 1',
+      'd_seconds_bucket{le="+Inf"} 2',
+      "d_seconds_sum 0.03",
+      "d_seconds_count 2",
       "",
     ],
   );
   assert.deepEqual(JSON.parse(await formatMetrics(tables, { format: JSON_FORMAT, scheduler })), {
     a_total: 7,
     up: [{ topic: 'a\\b"c', value: 1 }],
-    d_seconds: [{ quantile: "0.5", value: 0.0015 }],
+    d_seconds_bucket: [{ le: "0.0025", value: 1 }, { le: "+Inf", value: 2 }],
+    d_seconds_sum: 0.03,
+    d_seconds_count: 2,
   });
 });
 
@@ -58,7 +70,14 @@ Deno.test("MetricRegistry describes metrics without samples, and rejects a dupli
   const registry = registryOf([]);
   assert.deepEqual(
     registry.describe().find(({ name }) => name === "up"),
-    { name: "up", type: "gauge", labels: ["topic"], help: "C." },
+    {
+      name: "up",
+      type: "gauge",
+      labels: ["topic"],
+      help: "C.",
+      isUnstable: false,
+      unstableLabels: [],
+    },
   );
   const again = defineMetrics({ up: gauge("E.", () => 1) });
   assert.throws(() => registry.register({ metrics: [again] }), /declared once/);

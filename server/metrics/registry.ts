@@ -25,20 +25,18 @@ export type LimitReport = Omit<Limit, "use"> & LimitUse;
 export interface MetricDescription extends Pick<Metric<never>, "help" | "type"> {
   readonly name: string;
   readonly labels: readonly string[];
+  readonly isUnstable: boolean;
+  readonly unstableLabels: readonly string[];
 }
 
 /** Owns the metric and limit declarations of all components. The node creates it, and the broker reads it. */
 export class MetricRegistry {
   readonly #limits: Limit[] = [];
   readonly #groups: MetricGroup[] = [
-    defineRowMetrics({ rows: () => this.limits(), labels: ["limit"] }, {
-      walrus_limit_used: gauge(
-        "Current usage of the resource named by the limit label, in bytes or as a count.",
-        ({ used }) => used,
-      ),
-      walrus_limit_max: gauge(
-        "Maximum allowed usage of the resource named by the limit label, in bytes or as a count.",
-        ({ max }) => max,
+    defineRowMetrics({ rows: () => this.limits(), labels: ["limit"], unstableLabels: ["limit"] }, {
+      walrus_limit_usage_ratio: gauge(
+        "Usage of a limit, where 1 means that it is reached. Above 0.5, `walrus cli check` prints the usage and the maximum.",
+        ({ max, used }) => max > 0 ? used / max : 1,
       ),
     }),
   ];
@@ -55,8 +53,15 @@ export class MetricRegistry {
 
   /** Describes all metrics, sorted by name, including those without samples. */
   describe(): MetricDescription[] {
-    return this.#groups.flatMap(({ labels = [], metrics }) =>
-      Object.entries(metrics).map(([name, { help, type }]) => ({ name, type, labels, help }))
+    return this.#groups.flatMap(({ labels = [], metrics, unstableLabels = [] }) =>
+      Object.entries(metrics).map(([name, { help, isUnstable = false, type }]) => ({
+        name,
+        type,
+        labels,
+        help,
+        isUnstable,
+        unstableLabels,
+      }))
     ).sort((a, b) => a.name < b.name ? -1 : 1);
   }
 

@@ -6,7 +6,14 @@
 
 import { MAX_SNAPSHOT_BYTES } from "../../raft/mod.ts";
 import { partitionsMaxForMemory } from "../common/mod.ts";
-import { defineMetrics, gauge, highestUse, type Limit, type Metrics } from "../metrics/mod.ts";
+import {
+  defineMetrics,
+  gauge,
+  highestUse,
+  type Limit,
+  type Metrics,
+  unstable,
+} from "../metrics/mod.ts";
 import {
   ACLS_MAX,
   CLUSTER_PARTITIONS_MAX,
@@ -93,10 +100,10 @@ export function metadataMetrics(state: () => MetadataState, memoryBytes: number)
       walrus_cluster_topics: gauge("Topics in the cluster.", () => state().topics.size),
       walrus_cluster_partitions: gauge("Partitions in the cluster.", () => state().partitions.size),
       walrus_cluster_segments: gauge("Segments in the cluster.", () => sum(totalSegmentsOf)),
-      walrus_metadata_segment_entries: gauge(
+      walrus_metadata_segment_entries: unstable(gauge(
         "Segment entries in metadata. One entry can represent a range of offloaded segments.",
         () => sum(({ segments }) => segments.length),
-      ),
+      )),
     }),
     ...limits.map((limit) => ({ ...limit, isClusterWide: true })),
   ];

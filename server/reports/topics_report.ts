@@ -90,7 +90,7 @@ export function partitionMetrics(
         "Segments with fewer replicas than the replication factor.",
         (row) => row.under_replicated_segments,
       ),
-      walrus_partition_unclean_segments: gauge(
+      walrus_partition_possible_loss_segments: gauge(
         "Segments that may have lost acknowledged records, as after an unclean leader election.",
         (row) => row.lossy_segments,
       ),

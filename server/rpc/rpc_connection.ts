@@ -26,7 +26,7 @@ import {
   RpcCode,
   RpcRejection,
 } from "../common/call_errors.ts";
-import { shareBytes } from "../common/mod.ts";
+import { poolBytes } from "../common/mod.ts";
 import { type FrameHeader, FrameKind, type FrameReader } from "./frame.ts";
 import { decodeRejection } from "./handshake.ts";
 import { FrameQueue, type LargeBody, outgoingBytesMax } from "./frame_queue.ts";
@@ -377,7 +377,7 @@ export class RpcConnection {
     if (this.#queue.push(header, body)) return;
     const { length } = body;
     const mayWait = length <= SMALL_RESPONSE_BYTES ||
-      this.#waitingBytes + length <= (this.#options.waitingBytesMax ?? shareBytes("peerResponses"));
+      this.#waitingBytes + length <= (this.#options.waitingBytesMax ?? poolBytes("peerResponses"));
     if (mayWait) this.#queueLater(header, body.slice());
   }
 

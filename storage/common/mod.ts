@@ -7,7 +7,7 @@
 
 export * from "./crc32c.ts";
 export * from "./errors.ts";
-export * from "./latency_window.ts";
+export * from "./latency_buckets.ts";
 export * from "./lists.ts";
 export * from "./record_batch.ts";
 export * from "./types.ts";

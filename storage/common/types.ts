@@ -4,6 +4,7 @@
  * @module
  */
 
+import type { LatencyHistogram } from "./latency_buckets.ts";
 import type { RecordBatch } from "./record_batch.ts";
 
 /**
@@ -223,9 +224,10 @@ export interface StoreStats {
   nextLogId: number;
   /** Bytes waiting to be committed. */
   pendingBytes: number;
-  /** Write and sync latency of recent commits, in milliseconds. */
-  commitLatencyMsP50: number;
-  commitLatencyMsP99: number;
+  /** Memory that the tail cache has allocated, in bytes. */
+  tailCacheBytes: number;
+  /** Write and sync latency of all commits. */
+  commitLatency: LatencyHistogram;
 }
 
 /** Per-log options. */

@@ -14,7 +14,7 @@ import type { DataFile } from "../layout/mod.ts";
 import {
   DiskFullError,
   emptyList,
-  LatencyWindow,
+  LatencyBuckets,
   type RecordBatch,
   storeFailure,
 } from "../common/mod.ts";
@@ -32,7 +32,7 @@ const FEW_WAITERS = 4;
 
 /** Runs the commit cycles of one store, and owns its failure state. The store submits all appends and syncs to it. */
 export class GroupCommit {
-  readonly latency = new LatencyWindow();
+  readonly latency = new LatencyBuckets();
   readonly counts = { appends: 0, records: 0, payloadBytes: 0, commits: 0, syncs: 0 };
   /** Bytes of frames written since the store was opened. */
   frameBytes = 0;

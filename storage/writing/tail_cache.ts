@@ -86,6 +86,11 @@ export class TailCache {
     this.#deps = deps;
   }
 
+  /** Size of the ring, which is allocated and freed as a whole. */
+  get allocatedBytes(): number {
+    return this.#ring.length * this.#deps.limits.tailBufferBytes;
+  }
+
   /** Must be called at the start of a cycle, when no write is in flight. */
   begin(): void {
     if (this.#ring.length === 0) return;

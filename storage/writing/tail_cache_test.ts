@@ -41,7 +41,7 @@ class Scene {
   readonly writes: DiskWrite[] = [];
   reads = 0;
   logs: Log[] = [];
-  #store!: LogStore;
+  store!: LogStore;
   #serial = 0;
 
   constructor(readonly limits: StorageLimits, seed: number | string) {
@@ -62,7 +62,7 @@ class Scene {
       write: (writes) => (this.writes.push(...writes), mounted.write(writes)),
       read: (reads) => (this.reads++, mounted.read(reads)),
     });
-    const store = this.#store = await openLogStore({ clock, disk, random }, { limits });
+    const store = this.store = await openLogStore({ clock, disk, random }, { limits });
     this.logs = this.acknowledged.map((_, index) =>
       store.get(`${index}`) ?? store.create(`${index}`)
     );
@@ -90,7 +90,7 @@ class Scene {
   async cutPower(): Promise<void> {
     this.drive.crash("sectors");
     await this.open();
-    assert.deepEqual(this.#store.recovery.damaged, []);
+    assert.deepEqual(this.store.recovery.damaged, []);
     for (const [index, payloads] of this.acknowledged.entries()) {
       payloads.push(...(await payloadsOf(this.logs[index])).slice(payloads.length));
     }
@@ -134,6 +134,7 @@ Deno.test("Busy logs are written once in whole blocks, and their tails are read 
     const buffers = new Set(scene.writes.map(({ buffer }) => buffer));
     const cached = [...buffers].filter(({ length }) => length === LIMITS.tailBufferBytes);
     assert.equal(cached.length * LIMITS.tailBufferBytes, LIMITS.tailCacheBytes);
+    assert.equal(scene.store.stats.tailCacheBytes, LIMITS.tailCacheBytes);
   }));
 
 for (const seed of testSeeds(3)) {

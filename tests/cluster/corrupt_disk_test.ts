@@ -139,7 +139,7 @@ Deno.test("The scrub detects and repairs bit flips in segments that no client re
 
     await running.restart();
     await until("the scrub has found both", async () => {
-      return await valueOf(third.options.clientPort, "walrus_scrub_corrupt_segments_total") === 2;
+      return await valueOf(third.options.clientPort, "walrus_scrub_corrupt_replicas_total") === 2;
     });
     await until(
       "the replicas are repaired",

@@ -40,11 +40,13 @@ Deno.test("Metrics and STATE have correct counts, and report missing replicas wh
       assert.ok(await valueOf(port, "walrus_produced_batches_total") > 0);
       assert.ok(await valueOf(port, "walrus_storage_fsyncs_total") > 0);
       for (
-        const name of ["walrus_produce_latency_seconds", "walrus_storage_flush_latency_seconds"]
+        const name of [
+          "walrus_produce_duration_seconds",
+          "walrus_storage_group_commit_duration_seconds",
+        ]
       ) {
-        const quantiles = await samplesOf(port, name);
-        assert.ok(quantiles[0]! > 0);
-        assert.deepEqual(quantiles, quantiles.toSorted((a, b) => a - b));
+        assert.ok(await valueOf(port, `${name}_sum`) > 0);
+        assert.ok(await valueOf(port, `${name}_bucket`, { le: "+Inf" }) > 0);
       }
     }
     await until(
@@ -85,7 +87,7 @@ Deno.test("Metrics and STATE have correct counts, and report missing replicas wh
       assert.equal(await requestOnce(port, `PUT ${TOPICS[0]} more`), "OK");
       const lags = (await Promise.all(
         clientPorts.slice(0, 2).map((port) =>
-          samplesOf(port, "walrus_replication_lag_records", { follower: "3" })
+          samplesOf(port, "walrus_replication_lag_records", { peer: "3" })
         ),
       )).flat();
       return lags.some((lag) => lag > 0);

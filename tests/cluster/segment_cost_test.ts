@@ -60,7 +60,7 @@ async function fill(running: RunningCluster, history: History, segments: number)
 async function untilCold({ clientPorts }: RunningCluster): Promise<void> {
   for (const port of clientPorts) {
     await until("sealed replicas are cold", async () => {
-      const cold = await valueOf(port, "walrus_storage_cold_segments");
+      const cold = await valueOf(port, "walrus_storage_cold_replicas");
       return cold >= COLD_SHARE_MIN * await valueOf(port, "walrus_segment_replicas");
     });
   }

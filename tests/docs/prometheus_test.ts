@@ -24,7 +24,7 @@ interface Rule {
   alert: string;
   expr: string;
   labels: { severity: string };
-  annotations: { summary: string; description: string; runbook: string };
+  annotations: { summary: string; description: string; runbook_url: string };
 }
 
 interface Panel {
@@ -59,13 +59,14 @@ function labelsIn(selector: string): string[] {
 }
 
 const known = new Map(metrics.map(({ labels, name }) => [name, labels]));
+for (const { name, type } of metrics) if (type === "histogram") known.set(`${name}_bucket`, ["le"]);
 
 Deno.test("Names of metrics follow Prometheus' conventions", () => {
   for (const { help, name, type } of metrics) {
     assert.match(name, /^(walrus|process)(_[a-z]+)+$/);
     assert.equal(name.endsWith("_total"), type === "counter", name);
     assert.doesNotMatch(name, /_(ms|percent|count|sum)(_|$)/);
-    if (/_(age|latency|timestamp)/.test(name)) assert.match(name, /_seconds$/);
+    if (/_(age|duration|timestamp)/.test(name)) assert.match(name, /_seconds$/);
     assert.match(help, /^[A-Z1].*\.$/, name);
   }
 });
@@ -104,9 +105,9 @@ Deno.test("Pages for operators name only metrics and alerts that exist", () => {
 Deno.test("Each alert has a runbook with the standard sections, and the index links to it", () => {
   for (const { alert, annotations } of rules) {
     const file = `${alert.replace("Walrus", "").replaceAll(/\B[A-Z]/g, "-$&").toLowerCase()}.md`;
-    assert.equal(annotations.runbook, `${RUNBOOKS}/${file}`);
+    assert.equal(annotations.runbook_url, `${RUNBOOKS}/${file}`);
     assert.deepEqual(
-      PAGES.get(annotations.runbook)?.match(/^##? .*$/gm)?.slice(0, 5),
+      PAGES.get(annotations.runbook_url)?.match(/^##? .*$/gm)?.slice(0, 5),
       [`# ${alert}`, "## Meaning", "## Impact", "## Diagnosis", "## Mitigation"],
     );
     assert.ok(PAGES.get(`${RUNBOOKS}/README.md`)!.includes(`[${alert}](${file})`), alert);
@@ -136,7 +137,7 @@ Deno.test("Each limit in sizing.md has a metric, and an alert that uses it", () 
 
 Deno.test("sizing.md has exactly the limits that nodes report, and their sizes", () => {
   const listed = sizingRows().flatMap(([, size, metric, warning]) => {
-    const [, name] = /^walrus_limit_used\{limit="(\w+)"\}$/.exec(metric!) ?? [];
+    const [, name] = /^walrus_limit_usage_ratio\{limit="(\w+)"\}$/.exec(metric!) ?? [];
     if (name === undefined) return [];
     assert.equal(warning, `WalrusNearLimit at ${100 * LIMIT_WARNING_RATIO} %`);
     const [, count, unit] = /^([\d,]+)( MiB)?/.exec(size!)!;
@@ -165,7 +166,7 @@ function unitOf(expr: string): string {
   const isRate = expr.startsWith("rate(");
   if (name.endsWith("_bytes_total")) return isRate ? "Bps" : "bytes";
   if (name.endsWith("_bytes")) return "bytes";
-  if (name.endsWith("_seconds")) return "s";
+  if (/_seconds(_bucket)?$/.test(name)) return "s";
   return isRate && name.startsWith("walrus") ? "cps" : "short";
 }
 
@@ -186,7 +187,7 @@ Deno.test("unknownIn() finds wrong metrics and labels", () => {
     [`walrus_peer_up{topic="a"}`, [], ["walrus_peer_up{topic}"]],
     ["max by (topic) (walrus_peer_up)", [], ["topic"]],
     ["sum by (job) (walrus_partition_offline)", ["topic"], ["topic"]],
-    [`walrus_peer_up{node="1", job="a"}`, ["node"], []],
+    [`walrus_peer_up{peer="1", job="a"}`, ["peer"], []],
   ];
   for (const [expr, shown, found] of wrong) assert.deepEqual(unknownIn(expr, shown), found, expr);
 });

@@ -117,14 +117,14 @@ Deno.test("limits.md has the limits that the code has", () => {
   );
 });
 
-Deno.test("memory.md has the memory shares that the code has", () => {
+Deno.test("memory.md has the memory pools that the code has", () => {
   const mib = 1024 ** 2, clock = new SimClock();
   const budgets = [256, 512, 1024, 4096].map((total) => new MemoryBudget(clock, total * mib));
-  const expected = budgets[0]!.shares.map(({ share: name }, row) => [
+  const expected = budgets[0]!.pools.map(({ pool: name }, row) => [
     `\`${name}\``,
-    ...budgets.map(({ shares }) => `${shares[row]!.limitBytes / mib}`),
+    ...budgets.map(({ pools }) => `${pools[row]!.limitBytes / mib}`),
   ]);
-  const listed = rowsIn("operating/memory.md", "Memory shares").map((row) => row.slice(0, 5));
+  const listed = rowsIn("operating/memory.md", "Memory pools").map((row) => row.slice(0, 5));
   assert.deepEqual(listed, expected);
 });
 

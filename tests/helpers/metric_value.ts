@@ -28,3 +28,12 @@ export function partValue(part: { metrics: Metrics }, name: string): Promise<num
   registry.register(part);
   return metricValue({ metrics: () => registry.collect() }, name);
 }
+
+/** Returns the usage of one of a component's limits, in the limit's unit. */
+export async function limitUsage(part: { metrics: Metrics }, name: string): Promise<number> {
+  const limit = part.metrics.filter((entry) => "limit" in entry).find(({ limit }) =>
+    limit === name
+  );
+  assert.ok(limit, `there is no limit ${name}`);
+  return (await limit.use()).used;
+}

@@ -8,7 +8,7 @@ import { BufferPool } from "../../server/common/mod.ts";
 import { RangeCache, ReadBuffers, type ReadMemory } from "../../server/partitions/cache/mod.ts";
 import { SimClock } from "../sim/world/mod.ts";
 
-/** Returns an empty cache of `bytesMax` bytes. The default is the cache's default memory share. */
+/** Returns an empty cache of `bytesMax` bytes. The default is the cache's default memory pool. */
 export function newReadMemory(clock: SimClock = new SimClock(), bytesMax?: number): ReadMemory {
   return {
     cache: new RangeCache(clock, bytesMax),

@@ -112,7 +112,7 @@ Deno.test("A large queue message stays leased if the attempt to return it is rej
 
 Deno.test("Idle event streams do not delay other requests", async () => {
   const small = await SmallNode.start(1000), { clock } = small;
-  // Their combined estimate exceeds the memory share for request state.
+  // Their combined estimate exceeds the memory pool for request state.
   const line = "GET /v1/topics/busy/messages/live?partition=0";
   for (let i = 0; i < 12; i++) await stall(small, { line });
   assert.ok(!small.hasWaiters);

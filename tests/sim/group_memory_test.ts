@@ -66,7 +66,7 @@ Deno.test("An idle group keeps its offsets and continues after new groups have f
   assert.equal(await metric("walrus_group_limit_rejections_total"), 2);
   const limit = { limit: "group_bytes" };
   assert.ok(
-    await metric("walrus_limit_used", limit) > 0.99 * await metric("walrus_limit_max", limit),
+    await metric("walrus_limit_usage_ratio", limit) > 0.99,
   );
 
   assert.equal(await clock.settle(kafka.committed("job", "busy")), 7);

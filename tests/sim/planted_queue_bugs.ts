@@ -276,7 +276,7 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: "Infinity",
   }),
   jobMemoryStopsQueue: tested("QS4: a partition may always have one pending message", {
-    name: "within its memory share",
+    name: "within its fair share of memory",
     of: STORAGE_TEST,
     file: "server/features/queues/pending_message_memory.ts",
     from: "held === 0 ? 1 : 0",

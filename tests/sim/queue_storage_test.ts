@@ -6,7 +6,7 @@
 
 import assert from "node:assert/strict";
 import type { Broker } from "../../server/broker/mod.ts";
-import { NO_QUOTA, shareBytes } from "../../server/common/mod.ts";
+import { NO_QUOTA, poolBytes } from "../../server/common/mod.ts";
 import { openSegmentOf, STATE_BYTES_RETAINED } from "../../server/metadata/mod.ts";
 import { type Acknowledgement, PENDING_MESSAGE_BYTES } from "../../server/features/queues/mod.ts";
 import { OVERDRAFT_MS } from "../../server/quotas/mod.ts";
@@ -258,7 +258,7 @@ Deno.test("A queue whose state refers to a compacted delay list redelivers messa
   finish();
 });
 
-Deno.test("A user's pending messages stay within its memory share, and its queues make progress", async () => {
+Deno.test("A user's pending messages stay within its fair share of memory, and its queues make progress", async () => {
   const cluster = await setUp("memory", "", { ...LONG_SEGMENTS, nodes: 1, memoryBytes: 256 * MIB });
   const { call, delay, finish, say, take, wait } = cluster;
   await delay(...Array(2000).fill(0));
@@ -271,7 +271,7 @@ Deno.test("A user's pending messages stay within its memory share, and its queue
   };
   const counts: number[] = [];
   for (let index = 0; index < 12; index++) counts.push(await takeAs("eve", `eve${index}`));
-  const bytesMax = shareBytes("queues", 256 * MIB);
+  const bytesMax = poolBytes("queues", 256 * MIB);
   assert.ok(
     counts.reduce((sum, count) => sum + count) * PENDING_MESSAGE_BYTES < bytesMax,
     `${counts}`,

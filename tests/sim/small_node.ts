@@ -62,7 +62,7 @@ export class SmallNode {
       disk: new SimDrive({ clock, random }).mount(),
       logger: silentLogger,
     }));
-    // Not over HTTP, because a client's memory share on this node is too small for the largest topic.
+    // Not over HTTP, because a client's fair share of memory on this node is too small for the largest topic.
     const spec = { partitions, settings: { "cleanup.policy": "compact" } };
     small.topicId = (await clock.settle(small.node.broker.createTopic("busy", spec))).topicId;
     // The first request loads modules, and simulated time doesn't wait for that.
@@ -74,11 +74,11 @@ export class SmallNode {
     await this.clock.settle(this.node.broker.openAppends().append("busy", batch));
   }
 
-  /** The memory shares from which requests reserve. */
+  /** The memory pools from which requests reserve. */
   get requestShares(): ShareReport[] {
-    const { shares } = this.node.inspect().memory;
+    const { pools } = this.node.inspect().memory;
     return REQUEST_SHARES.map((name) =>
-      shares.find(({ share }) => share === name) ?? assert.fail(`unknown memory share: ${name}`)
+      pools.find(({ pool }) => pool === name) ?? assert.fail(`unknown memory pool: ${name}`)
     );
   }
 
@@ -91,7 +91,7 @@ export class SmallNode {
   async finish(): Promise<void> {
     await this.clock.runFor(61_000);
     const shares = this.requestShares;
-    assert.deepEqual(shares.filter((share) => share.usedBytes !== 0 || share.waiting > 0), []);
+    assert.deepEqual(pools.filter((pool) => share.usedBytes !== 0 || share.waiting > 0), []);
     assert.equal(
       await this.clock.settle(
         metricValue(this.node.broker, "walrus_request_internal_errors_total"),

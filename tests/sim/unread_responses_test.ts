@@ -30,8 +30,8 @@ const LATE_SAMPLES = [
   /^(DELETE \/v1\/topics\/\{topic\}|DeleteTopics)$/,
 ];
 
-/** The memory shares to which an unread response may be charged. */
-const RESPONSE_SHARES = /^(connections|request_state|responses)$/;
+/** The memory pools to which an unread response may be charged. */
+const RESPONSE_POOLS = /^(connections|request_state|responses)$/;
 /** Maximum number of bytes of an unread response that the simulated network buffers. */
 const SOCKET_BYTES_MAX = 300_000;
 
@@ -133,7 +133,7 @@ async function waitsForState(small: SmallNode, { name, requests }: Requests): Pr
   const hasWaited = pool.waiting > 0;
   others.release();
   await clock.runFor(STEPS_MS.at(-1)!);
-  const countedBytes = memory.shares.filter(({ share }) => RESPONSE_SHARES.test(share))
+  const countedBytes = memory.pools.filter(({ pool }) => RESPONSE_POOLS.test(pool))
     .reduce((sum, share) => sum + share.usedBytes!, 0);
   const response = lengthOfRest(client);
   await clock.runFor(100);
@@ -186,7 +186,7 @@ for (const codec of ["zstd", "none"] as const) {
 
 Deno.test("No request retains the state of 10,000 partitions per client that does not read", async () => {
   const small = await SmallNode.start(PARTITIONS_MAX);
-  // The node has memory for one queue of this size, which exceeds a client's memory share.
+  // The node has memory for one queue of this size, which exceeds a client's fair share of memory.
   const queue = { queue: "q0", topic: "busy" };
   await small.clock.settle(small.node.broker.queues.create(queue, { isShareGroup: true }));
   // The topic rejects a record without a key. Opening 10,000 logs on the simulated disk would take 20 s.

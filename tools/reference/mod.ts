@@ -72,8 +72,10 @@ function metricTable(metrics: readonly MetricDescription[]): string {
   const rows = metrics.toSorted((a, b) => a.name < b.name ? -1 : 1).map((metric) => [
     code(metric.name),
     metric.type,
-    metric.labels.map(code).join(", "),
-    sentence(metric.help),
+    metric.labels.map((label) =>
+      code(label) + (metric.unstableLabels.includes(label) ? " (unstable values)" : "")
+    ).join(", "),
+    (metric.isUnstable ? "**Unstable.** " : "") + sentence(metric.help),
   ]);
   return table(["Metric", "Type", "Labels", "Description"], rows);
 }

@@ -98,7 +98,7 @@ export class Rebalancer {
   constructor(deps: RebalancerDeps) {
     this.#deps = deps;
     this.job = deps.jobs.register({
-      name: "rebalance",
+      name: "replica-move",
       impact: "sealed segments are not rebalanced across zones and nodes",
       advice: "Moves are retried automatically. Check for a full target disk or a corrupt replica",
       severity: "note",

@@ -99,17 +99,17 @@ export class Repair {
       ),
     }),
     defineRowMetrics({ rows: () => [this.rebalance] }, {
-      walrus_rebalance_moves_in_progress: gauge("Segment replicas being moved.", (r) => r.running),
-      walrus_rebalance_moves_pending: gauge(
+      walrus_replica_moves_in_progress: gauge("Segment replicas being moved.", (r) => r.running),
+      walrus_replica_moves_pending: gauge(
         "Planned replica moves that have not started.",
         (r) => r.planned,
       ),
-      walrus_rebalance_moves_total: counter("Replicas moved to another node.", (r) => r.moved),
-      walrus_rebalance_moved_bytes_total: counter(
+      walrus_replica_moves_total: counter("Replicas moved to another node.", (r) => r.moved),
+      walrus_replica_moved_bytes_total: counter(
         "Bytes copied for replica moves.",
         (r) => r.movedBytes,
       ),
-      walrus_rebalance_imbalance_ratio: gauge(
+      walrus_disk_imbalance_ratio: gauge(
         "Disk usage imbalance: 1 - (usage of the emptiest node / usage of the fullest node).",
         (r) => r.imbalance,
       ),

@@ -271,7 +271,7 @@ Deno.test("Repair adds no copy that differs from its source, and reports the fai
     },
   });
   await clock.runFor(120_000);
-  assert.deepEqual([replicas(), warnings], [[1, 2, 3], ["rebalance"]]);
+  assert.deepEqual([replicas(), warnings], [[1, 2, 3], ["replica-move"]]);
   repair.stop();
 });
 

@@ -7,7 +7,7 @@
  */
 
 import { StateShares } from "../../quotas/mod.ts";
-import { shareBytes } from "../../common/mod.ts";
+import { poolBytes } from "../../common/mod.ts";
 import { OpenTransactionShares } from "./open_transaction_shares.ts";
 import type { TransactionalId } from "./transactional_id.ts";
 
@@ -31,7 +31,7 @@ export class IdTable {
   /** The idle ids by fair share, longest idle first. */
   readonly #idle: Map<string, Set<TransactionalId>> = new Map();
 
-  constructor({ memoryBytesMax = shareBytes("transactionalIds"), openTransactionsMax }: IdLimits) {
+  constructor({ memoryBytesMax = poolBytes("transactionalIds"), openTransactionsMax }: IdLimits) {
     this.shares = new StateShares(memoryBytesMax);
     this.openShares = new OpenTransactionShares(openTransactionsMax);
   }

@@ -16,7 +16,7 @@
  */
 
 import type { Clock, Timer } from "../../../world/mod.ts";
-import { shareBytes } from "../../common/mod.ts";
+import { poolBytes } from "../../common/mod.ts";
 
 /**
  * Limits by load priority. `fraction` is the part of its kind's size limit that a load may fill. `idleMs` is how long
@@ -111,7 +111,7 @@ export class RangeCache {
   #expiryTimer: Timer | null = null;
   #isStopped = false;
 
-  constructor(clock: Pick<Clock, "after" | "nowMs">, bytesMax: number = shareBytes("readCache")) {
+  constructor(clock: Pick<Clock, "after" | "nowMs">, bytesMax: number = poolBytes("readCache")) {
     this.#clock = clock;
     this.#bytesMax = bytesMax;
   }

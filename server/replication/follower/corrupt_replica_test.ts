@@ -231,7 +231,7 @@ Deno.test("Replicas reports a missing replica that no other node has", async () 
   holder.replicas.stop();
 });
 
-Deno.test("Replicas.copySlice() prefetches no more chunks than its memory share allows", async () => {
+Deno.test("Replicas.copySlice() prefetches no more chunks than its memory pool allows", async () => {
   for (const [mib, expected] of [[3, 1], [12, 3], [32, 8]] as const) {
     const holder = await TestFollower.start();
     await holder.store.close();

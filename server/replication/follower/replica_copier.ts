@@ -14,9 +14,9 @@
 import { DiskFullError, type Log } from "../../../storage/mod.ts";
 import { type Clock, Semaphore, sleep } from "../../../world/mod.ts";
 import {
+  poolBytes,
   READ_BYTES_MAX,
   RemoteCorruptionError,
-  shareBytes,
   UnavailableError,
 } from "../../common/mod.ts";
 import { type MetadataState, type SegmentInfo, segmentOf } from "../../metadata/mod.ts";
@@ -86,7 +86,7 @@ export class ReplicaCopier {
   constructor(deps: Omit<ReplicasDeps, "fences">) {
     this.#deps = deps;
     // Slices get up to half of the memory. Background copies get the remainder.
-    const chunks = Math.floor((deps.copyBytesMax ?? shareBytes("copies")) / READ_BYTES_MAX);
+    const chunks = Math.floor((deps.copyBytesMax ?? poolBytes("copies")) / READ_BYTES_MAX);
     this.#inFlightMax = Math.max(1, Math.floor(chunks / 2 / SLOTS_PER_NODE));
     this.#limiter = new CopyLimiter(deps.clock, chunks - SLOTS_PER_NODE * this.#inFlightMax);
   }

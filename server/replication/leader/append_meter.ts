@@ -4,8 +4,9 @@
  * @module
  */
 
-import { LatencyWindow } from "../../../storage/mod.ts";
+import { LatencyBuckets } from "../../../storage/mod.ts";
 import { counter, defineLatency, defineMetrics, type Metrics } from "../../metrics/mod.ts";
+import { LatencyWindow } from "./latency_window.ts";
 
 /** Interval between history samples, in milliseconds. */
 const HISTORY_STEP_MS = 30_000;
@@ -15,6 +16,7 @@ const HISTORY_MAX = 120;
 /** Owns the node's produce counters and latencies. Segment writers update it once per batch, not per message. */
 export class AppendMeter {
   readonly #latency = new LatencyWindow();
+  readonly #buckets = new LatencyBuckets();
   #batches = 0;
   #entries = 0;
   #bytes = 0;
@@ -35,16 +37,16 @@ export class AppendMeter {
         () => this.#batches,
       ),
     }),
-    defineLatency("walrus_produce_latency_seconds", {
-      help: "Time from accepting a batch until it is committed, over the last 1,024 batches.",
-      quantilesMs: () =>
-        Object.fromEntries([0.5, 0.99, 0.999].map((q) => [q, this.#latency.quantileMs(q)])),
+    defineLatency("walrus_produce_duration_seconds", {
+      help: "Time from accepting a batch until it is committed.",
+      histogram: () => this.#buckets.snapshot(),
     }),
   ];
 
   /** Records a batch that was committed `latencyMs` after it was accepted. */
   add(batch: { entries: number; lengthBytes: number }, latencyMs: number): void {
     this.#latency.add(latencyMs);
+    this.#buckets.add(latencyMs);
     this.#batches++;
     this.#entries += batch.entries;
     this.#bytes += batch.lengthBytes;

@@ -26,7 +26,7 @@ import {
 } from "../segment/mod.ts";
 import { openWriter } from "../../../tests/helpers/replication/mod.ts";
 import { sleep } from "../../../world/mod.ts";
-import { partValue } from "../../../tests/helpers/metric_value.ts";
+import { limitUsage, partValue } from "../../../tests/helpers/metric_value.ts";
 import { BatchAppender, TAGS_SAVE_MS_MIN, UNTAGGED_PRODUCERS_MAX } from "./batch_appender.ts";
 import { ProducerBudget, TABLE_IDLE_MS_MIN } from "./producer_budget.ts";
 import type { SegmentWriter } from "./segment_writer.ts";
@@ -416,7 +416,7 @@ Deno.test("BatchAppender detects duplicates and gaps after its table was evicted
   assert.deepEqual([repeated, next], [BASE + 1, BASE + 2]);
   assert(gap instanceof OutOfOrderSequenceError);
   assert.deepEqual([
-    await partValue(budget, "walrus_limit_used"),
+    await limitUsage(budget, "partition_producers"),
     await partValue(budget, "walrus_producer_state_evictions_total"),
   ], [1, 1]);
   batches.close();
@@ -540,7 +540,7 @@ Deno.test("BatchAppender.check() expires the producers of an idle partition", as
   await append(of(0), of(1));
   await clock.runFor(23 * HOUR_MS);
   batches.check();
-  assert.equal(await partValue(budget, "walrus_limit_used"), 1);
+  assert.equal(await limitUsage(budget, "partition_producers"), 1);
   await clock.runFor(2 * HOUR_MS);
   batches.check();
   assert.equal(budget.usedBytes, new ProducerTable().memoryBytes);

@@ -1,4 +1,4 @@
-import { partValue } from "../../../tests/helpers/metric_value.ts";
+import { limitUsage, partValue } from "../../../tests/helpers/metric_value.ts";
 import assert from "node:assert/strict";
 import { ProducerBudget, TABLE_IDLE_MS_MIN } from "./producer_budget.ts";
 
@@ -20,7 +20,7 @@ Deno.test("ProducerBudget evicts the least recently used tables, and only as man
   use(4, 1000);
   assert.deepEqual([dropped, budget.usedBytes], [[2, 3, 0], 1100]);
   assert.deepEqual([
-    await partValue(budget, "walrus_limit_used"),
+    await limitUsage(budget, "partition_producers"),
     await partValue(budget, "walrus_producer_state_evictions_total"),
   ], [10, 3]);
 });

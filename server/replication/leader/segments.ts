@@ -127,8 +127,8 @@ export class Segments {
       ),
     }),
     defineRowMetrics({
-      rows: () => Object.entries(this.replicationLag).map(([follower, lag]) => ({ follower, lag })),
-      labels: ["follower"],
+      rows: () => Object.entries(this.replicationLag).map(([peer, lag]) => ({ peer, lag })),
+      labels: ["peer"],
     }, {
       walrus_replication_lag_records: gauge(
         "Records by which a follower lags behind this node, in the partition with the highest lag.",

@@ -6,7 +6,7 @@
 
 import { type Digest, NO_TRANSACTIONS } from "../../../server/replication/segment/mod.ts";
 import { NO_JITTER } from "../no_jitter.ts";
-import { shareBytes } from "../../../server/common/mod.ts";
+import { poolBytes } from "../../../server/common/mod.ts";
 import { silentJobs } from "../silent_jobs.ts";
 import {
   crc32cByTables,
@@ -60,7 +60,7 @@ export class TestFollower {
     return holder;
   }
 
-  async open({ isReady = true, copyBytesMax = shareBytes("copies") } = {}): Promise<void> {
+  async open({ isReady = true, copyBytesMax = poolBytes("copies") } = {}): Promise<void> {
     const { clock, random, state } = this;
     this.store = await openLogStore({ disk: this.drive.mount(), clock, random });
     this.fences = await Fences.open(this.store);

@@ -45,7 +45,7 @@ export interface TablesDeps {
   watermarkWatcher: Pick<WatermarkWatcher, "isClosed" | "waitForAny">;
   clock: Clock;
   random: Random;
-  /** Memory limit for all tables, in bytes. Default: the `tables` memory share. */
+  /** Memory limit for all tables, in bytes. Default: the `tables` memory pool. */
   keyBytesMax?: number | undefined;
 }
 
@@ -74,7 +74,7 @@ export interface KeyLookupResult {
 
 /** The caller of a lookup. `authorizedBroker()` sets it. */
 interface Caller {
-  /** The user to whose memory share the table is charged. Default: none. */
+  /** The user to whose fair share of memory the table is charged. Default: none. */
   readonly owner?: string;
 }
 

@@ -5,7 +5,7 @@
  */
 
 import { StateShares } from "../../../quotas/mod.ts";
-import { shareBytes } from "../../../common/mod.ts";
+import { poolBytes } from "../../../common/mod.ts";
 import {
   type CommitMetadata,
   GROUP_STATE,
@@ -65,7 +65,7 @@ export class OffsetTable {
   readonly quotas: StateShares;
 
   /** @param bytesMax Memory limit for committed offsets on every node, plus member state on the coordinator. */
-  constructor(bytesMax: number = shareBytes("groups")) {
+  constructor(bytesMax: number = poolBytes("groups")) {
     this.quotas = new StateShares(bytesMax);
   }
 
