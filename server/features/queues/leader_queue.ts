@@ -24,13 +24,14 @@ import { GapScanner } from "./gap_scanner.ts";
 import { DelayListReader } from "./delay_list_reader.ts";
 import type { PartitionQueues } from "./partition_queues.ts";
 import { pendingMessages } from "./pending_messages.ts";
-import type {
-  AcquiredMessages,
-  AcquireRequest,
-  PartitionQueueReport,
-  PendingMessage,
-  RedriveOutcome,
-  RedriveResult,
+import {
+  type AcquiredMessages,
+  type AcquireRequest,
+  BLOCKED_REASONS,
+  type PartitionQueueReport,
+  type PendingMessage,
+  type RedriveOutcome,
+  type RedriveResult,
 } from "./queue_messages.ts";
 import {
   HELD_DATE_MS,
@@ -117,6 +118,7 @@ export class LeaderQueue {
     this.#info = info;
     this.quotaOwner = info.owner;
     this.#state = state;
+    state.onRedelivery = (count) => partition.deps.onRedelivery(info.id, count);
     this.lists = new DelayListReader(partition, {
       queue: info.name,
       state,
@@ -570,13 +572,30 @@ export class LeaderQueue {
       lost,
       deadLetters: pendingCountOf(deadLetterRanges),
       deadLetterRanges,
-      isFull: state.unacquired >= WAITING_MAX && !this.lists.needsList(at),
-      problem: this.#problem ?? this.lists.problem ?? this.#memoryProblem(end) ??
-        this.#timingProblem(at),
+      ...this.#faults(at, end),
       workers: [...workers].map(([worker, acquired]) => ({ worker, acquired })),
       oldestMs: oldest < end && (mayRead || this.#oldest.offset === oldest)
         ? await this.#timestampOf(oldest)
         : null,
+    };
+  }
+
+  #faults(
+    at: CurrentTime,
+    end: number,
+  ): Pick<PartitionQueueReport, "blockedBy" | "isFull" | "problem"> {
+    const isFull = this.#state.unacquired >= WAITING_MAX && !this.lists.needsList(at);
+    const memory = this.#memoryProblem(end), timing = this.#timingProblem(at);
+    const faults = {
+      full: isFull,
+      memory,
+      dead_letters: this.#problem,
+      delayed_messages: this.lists.problem ?? timing,
+    };
+    return {
+      isFull,
+      problem: this.#problem ?? this.lists.problem ?? memory ?? timing,
+      blockedBy: BLOCKED_REASONS.filter((reason) => faults[reason]),
     };
   }
 

@@ -78,6 +78,8 @@ class ReadyPartitions {
 export class LeaderQueues {
   /** Number of messages that queues on this node have lost. See `StoredQueue.lost`. */
   lost = 0;
+  /** Redeliveries on this node since it started, by queue id. A leader change doesn't reset them. */
+  readonly redeliveries: Map<number, number> = new Map();
   readonly #deps: QueueDeps;
   readonly #partitions: Map<string, PartitionQueues> = new Map();
   /** Empty partitions whose queues were requested but not opened. The first message opens them. */
@@ -91,7 +93,7 @@ export class LeaderQueues {
 
   constructor(
     deps:
-      & Omit<QueueDeps, "onLost" | "onWork" | "reads" | "scans" | "settingsOf" | `${string}Job`>
+      & Omit<QueueDeps, `on${string}` | "reads" | "scans" | "settingsOf" | `${string}Job`>
       & { jobs: BackgroundJobs },
   ) {
     // The severity is only "note", because a user's misconfiguration must not block a node restart.
@@ -113,8 +115,17 @@ export class LeaderQueues {
       reads: new QueueReads(deps),
       settingsOf: (queue) => this.settingsOf(queue),
       onLost: (count) => this.lost += count,
+      onRedelivery: (id, count) => this.#countRedeliveries(id, count),
       onWork: (id, partition) => this.#ready.get(id)?.add(partition),
     };
+  }
+
+  #countRedeliveries(id: number, count: number): void {
+    const { redeliveries } = this, { byId } = this.#deps.metadata.state.queues;
+    redeliveries.set(id, (redeliveries.get(id) ?? 0) + count);
+    // Forget deleted queues once they are the majority.
+    if (redeliveries.size <= 2 * byId.size) return;
+    for (const each of redeliveries.keys()) if (!byId.has(each)) redeliveries.delete(each);
   }
 
   /** Returns the queue's effective settings. */

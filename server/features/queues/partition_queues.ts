@@ -69,6 +69,8 @@ export interface QueueDeps extends DeadLetterDeps {
   readonly settingsOf: (queue: QueueInfo) => QueueSettings;
   /** Reports messages that were deleted or became unreadable before they were acknowledged. */
   readonly onLost: (count: number) => void;
+  /** Reports messages of a queue that failed and will be delivered again. */
+  readonly onRedelivery: (id: number, count: number) => void;
   /** Reports that the queue may have messages available in the partition. */
   readonly onWork: (id: number, partition: string) => void;
 }

@@ -116,6 +116,8 @@ export interface QueueNumbers {
   readonly isFull: boolean;
   /** A problem that blocks dead letters, or makes delayed messages late or lost. `null` if there is none. */
   readonly problem: string | null;
+  /** The kinds of all current faults. */
+  readonly blockedBy: readonly typeof BLOCKED_REASONS[number][];
   readonly workers: readonly { readonly worker: string; readonly acquired: number }[];
 }
 
@@ -128,3 +130,6 @@ export interface PartitionQueueReport extends QueueNumbers {
   readonly end: number;
   readonly deadLetterRanges: readonly DeadLetterRange[];
 }
+
+/** The values of the label `reason` in `walrus_queue_blocked`. Each has its own remedy. */
+export const BLOCKED_REASONS = ["full", "memory", "dead_letters", "delayed_messages"] as const;

@@ -17,6 +17,7 @@ import {
 } from "../../metrics/mod.ts";
 import type { LeaderQueues } from "./leader_queues.ts";
 import { DELAYED_MAX } from "./delay_lists.ts";
+import { BLOCKED_REASONS } from "./queue_messages.ts";
 import { type QueueReport, queueReport } from "./queue_reports.ts";
 
 /** Cache lifetime of the statistics, and maximum time that a caller waits for a refresh, in milliseconds. */
@@ -29,13 +30,15 @@ const ROWS_MAX = 1000;
 export interface QueueRow extends
   Pick<
     QueueReport,
-    "acquired" | "delayed" | "isFull" | "problem" | "queue" | "retried" | "topic" | "waiting"
+    "acquired" | "blockedBy" | "delayed" | "isFull" | "problem" | "queue" | "topic" | "waiting"
   > {
   /** The largest number of delayed messages in any one partition. */
   delayedMax: number;
   /** Number of workers that hold leases, up to 100. */
   workers: number;
   deadLetters: number;
+  /** Redeliveries on this node since it started. */
+  redeliveries: number;
   /** Age of the first available message, or 0 if there is none. */
   oldestMs: number;
 }
@@ -44,7 +47,7 @@ export interface QueueRow extends
 export interface QueueMeterDeps {
   readonly clock: Clock;
   readonly metadata: Pick<Metadata, "state">;
-  readonly leader: Pick<LeaderQueues, "lost" | "report">;
+  readonly leader: Pick<LeaderQueues, "lost" | "redeliveries" | "report">;
 }
 
 /** Caches the queue statistics. The metrics and the node's status report read it. */
@@ -64,9 +67,9 @@ export class QueueMeter {
       walrus_queue_in_flight_messages: gauge("Messages leased to workers.", (row) => row.acquired),
       walrus_queue_delayed_messages: gauge("Messages that are not due yet.", (row) => row.delayed),
       walrus_queue_workers: gauge("Workers that hold leases, up to 100.", (row) => row.workers),
-      walrus_queue_redeliveries: gauge(
-        "Redeliveries since the queue was created. Each node counts the partitions it leads, so sum over all nodes.",
-        (row) => row.retried,
+      walrus_queue_redeliveries_total: counter(
+        "Messages that this node scheduled for redelivery after a failed attempt.",
+        (row) => row.redeliveries,
       ),
       walrus_queue_dead_letter_messages: gauge(
         "Dead-lettered messages that were not redriven.",
@@ -76,9 +79,14 @@ export class QueueMeter {
         "Age of the oldest available message.",
         (row) => row.oldestMs / 1000,
       ),
+    }),
+    defineRowMetrics({
+      rows: async () => (await this.now()).flatMap(reasonRows),
+      labels: ["queue", "topic", "reason"],
+    }, {
       walrus_queue_blocked: gauge(
-        "1 if the queue has stopped delivering new messages, can't write dead letters, or may lose delayed messages.",
-        isBlocked,
+        "1 if the queue is `full`, lacks `memory`, can't write `dead_letters`, or has a problem with `delayed_messages`.",
+        (row) => row.isBlocked,
       ),
     }),
     {
@@ -125,12 +133,13 @@ export class QueueMeter {
         acquired: report.acquired,
         delayed: report.delayed,
         delayedMax: reports.reduce((most, { delayed }) => Math.max(most, delayed), 0),
-        retried: report.retried,
+        redeliveries: leader.redeliveries.get(id) ?? 0,
         workers: report.workers.length,
         deadLetters: report.deadLetters + report.archiving,
         oldestMs: oldestMs === null ? 0 : Math.max(0, Math.round(clock.wallMs() - oldestMs)),
         isFull: report.isFull,
         problem: report.problem,
+        blockedBy: report.blockedBy,
       };
     });
     rows.sort((a, b) => urgencyOf(b) - urgencyOf(a) || b.waiting - a.waiting);
@@ -138,10 +147,15 @@ export class QueueMeter {
   }
 }
 
-function isBlocked({ isFull, problem }: QueueRow): boolean {
-  return isFull || problem !== null;
+function reasonRows({ blockedBy, queue, topic }: QueueRow) {
+  return BLOCKED_REASONS.map((reason) => ({
+    queue,
+    topic,
+    reason,
+    isBlocked: blockedBy.includes(reason),
+  }));
 }
 
 function urgencyOf(row: QueueRow): number {
-  return Number(isBlocked(row) || row.delayedMax > DELAYED_MAX / 2);
+  return Number(row.blockedBy.length > 0 || row.delayedMax > DELAYED_MAX / 2);
 }

@@ -53,6 +53,7 @@ export function queueReport(
     oldestMs: oldestMs === Infinity ? null : oldestMs,
     isFull: partitions.some(({ isFull }) => isFull),
     problem: partitions.find(({ problem }) => problem !== null)?.problem ?? null,
+    blockedBy: [...new Set(partitions.flatMap(({ blockedBy }) => blockedBy))],
     workers: [...workers].sort((a, b) => b[1] - a[1]).slice(0, WORKERS_MAX)
       .map(([worker, acquired]) => ({ worker, acquired })),
   };
@@ -76,6 +77,7 @@ export function emptyReport(id: number, partition: number): PartitionQueueReport
     oldestMs: null,
     isFull: false,
     problem: null,
+    blockedBy: NONE,
     workers: NONE,
     deadLetterRanges: NONE,
   };

@@ -108,6 +108,8 @@ const NO_RUN = { attempts: 0, dateMs: 0, lease: null, cause: null } as const;
 
 /** Owns the runs and leases of one queue in one partition. `LeaderQueue` calls it. */
 export class QueueState {
+  /** Called with the number of messages that failed and will be delivered again. */
+  onRedelivery: ((count: number) => void) | null = null;
   readonly stored: StoredQueue;
   /** Maximum number of messages in runs that the node's memory allows (`pending_message_memory.ts`). */
   pendingMax: number = Infinity;
@@ -466,6 +468,7 @@ export class QueueState {
     if (!isLast && attempts < policy.attemptsMax) {
       this.stored.retried += run.end - run.first;
       const delayMs = ms ?? policy.delayMs(attempts);
+      this.onRedelivery?.(run.end - run.first);
       return [{ ...failed, dateMs: delayMs > 0 ? wallTimeAfter(at, delayMs) : 0 }];
     }
     this.stored.dead += run.end - run.first;
