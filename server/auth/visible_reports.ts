@@ -107,7 +107,7 @@ export function visibleOpenTransactions(
     groups: row.groups.filter(canDescribeGroup),
     waiting: row.waiting.filter(({ partition }) => canDescribeTopic(partition))
       .map((each) => ({ ...each, groups: each.groups && each.groups.filter(canDescribeGroup) })),
-  })).filter(({ id, partitions }) =>
+  })).filter(({ partitions, transactionalId: id }) =>
     id === null ? partitions.length > 0 : authorizer.may("describe", "transactionalId", id)
   );
 }

@@ -133,7 +133,7 @@ export interface UserReport {
 
 /** The open and completing transactions, oldest first. `Transaction` in the HTTP API documents the fields. */
 export type TransactionsReport = readonly {
-  id: string | null;
+  transactionalId: string | null;
   producerId: string;
   owner: string | null;
   state: "open" | "committing" | "aborting" | "hanging";

@@ -68,7 +68,7 @@ Deno.test("limitProblems() counts delayed messages by partition", async () => {
     startStates: [],
   });
   const reports = [12e6, 4e6].map((delayed, index) => ({ ...emptyReport(1, index), delayed }));
-  const leader = { lost: 0, report: () => Promise.resolve(reports) };
+  const leader = { lost: 0, redeliveries: new Map(), report: () => Promise.resolve(reports) };
   const meter = new QueueMeter({ clock: new SimClock(), metadata: { state }, leader });
   assert.match((await problemsOf(meter.metrics)).join(), /75 % .* delayed .*, topic t, queue q$/);
 });

@@ -154,7 +154,8 @@ export function transactionProblems(report: TransactionsReport): ClusterProblem[
 }
 
 function problemOf(row: Row): ClusterProblem {
-  const { id, openMs, owner, partitions, producerId, state, timeoutMs, waiting } = row;
+  const { transactionalId: id, openMs, owner, partitions, producerId, state, timeoutMs, waiting } =
+    row;
   const user = owner ? ` of user ${owner}` : "";
   const subject = id === null ? `of producer ${producerId}` : `${id}${user}`;
   const groups = [...new Set(waiting.flatMap(({ groups }) => groups ?? []))];

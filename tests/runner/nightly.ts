@@ -63,10 +63,10 @@ export const PARTS: Readonly<Record<string, Part>> = {
     ...clusterFiles("queue_kills", "delays"),
     ...clusterFiles("restore", "tiered_storage", "backup_misconfiguration", "check_bucket"),
   ]),
-  protocols: filePart("ports, logins, proxies, bad clients and the web console", [
+  protocols: filePart("ports, logins, proxies, bad clients, Prometheus and the web console", [
     ...clusterFiles("one_port", "mixed_protocols", "batch", "partitions", "listeners", "serve"),
     ...clusterFiles("access", "users", "secret_rotation", "inter_node_port", "proxy"),
-    ...clusterFiles("bad_clients", "http_fuzz"),
+    ...clusterFiles("bad_clients", "http_fuzz", "prometheus"),
     "tests/console/proxy_test.ts",
     "tests/console/worker_test.ts",
   ]),

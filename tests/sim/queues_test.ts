@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { metricValue } from "../helpers/metric_value.ts";
 import type { Broker, ClusterBroker } from "../../server/broker/mod.ts";
 import { batchesIn, BatchReader, messagesOf } from "../../server/records/mod.ts";
 import { openSegmentOf, TOPIC_QUEUES_MAX } from "../../server/metadata/mod.ts";
@@ -169,6 +170,28 @@ Deno.test("A message that is deleted before it is acknowledged counts as lost", 
   assert.deepEqual(await take("a"), [5]);
   assert.ok(await say("a", "accept", 1));
   assert.equal((await report()).lost, 3);
+  finish();
+});
+
+Deno.test("Queue metrics name the fault, and redeliveries don't move to the next leader", async () => {
+  const { ask, clock, finish, leader, put, say, take, wait } = await setUp("metrics");
+  const metric = (name: string, labels = {}) =>
+    clock.settle(metricValue(leader().node!.broker, name, labels));
+  assert.equal(await ask("REGISTER dlq.t.q"), "OK");
+  await put(4);
+  await take("a", 3);
+  assert.ok(await say("a", "release", 0, 2));
+  assert.ok(await say("a", "reject", 2));
+  await wait(15_000);
+  assert.equal(await metric("walrus_queue_redeliveries_total"), 2);
+  assert.equal(await metric("walrus_queue_blocked"), 1);
+  assert.equal(await metric("walrus_queue_blocked", { reason: "dead_letters" }), 1);
+  leader().kill();
+  await wait(3000);
+  assert.ok((await take("b")).includes(3));
+  assert.ok(await say("b", "release", 3));
+  await wait(6000);
+  assert.equal(await metric("walrus_queue_redeliveries_total"), 1);
   finish();
 });
 

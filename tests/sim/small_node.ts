@@ -9,7 +9,7 @@ import { MAX_FRAME_BYTES_MAX, MEMORY_BYTES_MIN } from "../../server/common/mod.t
 import { type Node, startNode } from "../../server/mod.ts";
 import { silentLogger } from "../../world/mod.ts";
 import { metricValue } from "../helpers/metric_value.ts";
-import type { ShareReport } from "../../server/common/mod.ts";
+import type { PoolReport } from "../../server/common/mod.ts";
 import { sendHttp } from "./http_client.ts";
 import { CLIENT_PORT } from "./machine.ts";
 import { SeededRandom, SimClock, SimDrive, SimNetwork } from "./world/mod.ts";
@@ -75,7 +75,7 @@ export class SmallNode {
   }
 
   /** The memory pools from which requests reserve. */
-  get requestShares(): ShareReport[] {
+  get requestPools(): PoolReport[] {
     const { pools } = this.node.inspect().memory;
     return REQUEST_SHARES.map((name) =>
       pools.find(({ pool }) => pool === name) ?? assert.fail(`unknown memory pool: ${name}`)
@@ -84,14 +84,14 @@ export class SmallNode {
 
   /** Whether a request waits for memory. */
   get hasWaiters(): boolean {
-    return this.requestShares.some(({ waiting }) => waiting > 0);
+    return this.requestPools.some(({ waiting }) => waiting > 0);
   }
 
   /** Checks that no request has leaked a reservation, and stops the node. */
   async finish(): Promise<void> {
     await this.clock.runFor(61_000);
-    const shares = this.requestShares;
-    assert.deepEqual(pools.filter((pool) => share.usedBytes !== 0 || share.waiting > 0), []);
+    const pools = this.requestPools;
+    assert.deepEqual(pools.filter((pool) => pool.usedBytes !== 0 || pool.waiting > 0), []);
     assert.equal(
       await this.clock.settle(
         metricValue(this.node.broker, "walrus_request_internal_errors_total"),

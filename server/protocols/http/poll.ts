@@ -18,7 +18,7 @@ import { partitionName } from "../../metadata/mod.ts";
 import type { DataWait, Readiness } from "../../partitions/mod.ts";
 import { type Admission, PARTITION_STATE_BYTES, REQUEST_CLASSES } from "../mod.ts";
 import { readBatches, WAIT_MS_MAX } from "./batches.ts";
-import { STATUSES } from "./problems.ts";
+import { httpCodeOf, STATUSES } from "./problems.ts";
 import { BYTES_TYPE } from "./request_body.ts";
 import { BINARY_CONTENT, type Route, route, type RouteCall } from "./routes.ts";
 import { integer, only, PARTITION_MAX, TopicPath } from "./schemas.ts";
@@ -234,7 +234,7 @@ class Poll {
     error: unknown,
     { offset, partition }: { offset: number; partition: number },
   ): Promise<void> {
-    const code = errorCodeOf(error);
+    const code = httpCodeOf(errorCodeOf(error));
     if ([503, 504].includes(STATUSES[code])) return this.#markUnavailable(partition);
     if (code !== "offsetOutOfRange" || this.#isComplete) throw error;
     const { startOffset = 0 } = await this.#localOffsets(partition);
