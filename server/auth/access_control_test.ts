@@ -13,7 +13,7 @@ import {
   UnauthenticatedError,
   UnavailableError,
 } from "../common/mod.ts";
-import { ANONYMOUS, MetadataState, type UserCommand } from "../metadata/mod.ts";
+import { ANONYMOUS, EVERYONE, MetadataState, type UserCommand } from "../metadata/mod.ts";
 import { type Access, AccessControl, CLUSTER_OWNER, LOCAL_OWNER } from "./mod.ts";
 import { ScramClient } from "../../tests/helpers/users/mod.ts";
 
@@ -246,7 +246,7 @@ Deno.test("An ACL change applies immediately, even to a broker that is already i
   await fetchLogs(broker);
   world.apply({ kind: "alterAcls", user: "alice", add: [], remove: [READ] });
   await assert.rejects(fetchLogs(broker), ForbiddenError);
-  world.grant(ANONYMOUS, ALTER);
+  world.grant(EVERYONE, ALTER);
   await fetchLogs(broker);
 });
 

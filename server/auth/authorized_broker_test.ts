@@ -96,13 +96,19 @@ const RESULTS: Readonly<Record<string, unknown>> = {
   "transactionCalls.list": Promise.resolve(TRANSACTIONS),
   openTransactions: Promise.resolve([
     {
-      id: "app",
+      transactionalId: "app",
       partitions: ["logs", "secret"],
       groups: ["billing", "secret"],
       waiting: [{ partition: "logs", groups: ["billing", "secret"] }, { partition: "secret" }],
     },
-    { id: "secret", partitions: ["logs"], groups: [], waiting: [] },
-    { id: null, producerId: "secret", partitions: ["secret"], groups: [], waiting: [] },
+    { transactionalId: "secret", partitions: ["logs"], groups: [], waiting: [] },
+    {
+      transactionalId: null,
+      producerId: "secret",
+      partitions: ["secret"],
+      groups: [],
+      waiting: [],
+    },
   ]),
   "transactionCalls.pendingOf": Promise.resolve(["logs", "secret"]),
   "transactions.addPartitions": Promise.resolve([null]),

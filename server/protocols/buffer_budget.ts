@@ -1,13 +1,13 @@
 /**
- * Optional uses of the `connections` share, such as read buffers that are retained for the next large frame. Nothing
- * waits for this share.
+ * Optional uses of the `connections` pool, such as read buffers that are retained for the next large frame. Nothing
+ * waits for this pool.
  *
  * @module
  */
 
 import type { Claimant, MemoryPool, Reservation } from "../common/mod.ts";
 
-/** Fraction of the share that reservations leave free, because session buffers grow without one. */
+/** Fraction of the pool that reservations leave free, because session buffers grow without one. */
 const HEADROOM_FRACTION = 1 / 4;
 /**
  * Limit on the buffer that one connection retains: a fraction of the budget, within bounds. A full request of a default

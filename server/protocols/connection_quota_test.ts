@@ -48,10 +48,10 @@ function make(quotas: Record<string, Quota>) {
 }
 
 Deno.test("ClientConnection enforces a user's quota across all its connections", async () => {
-  for (const way of ["in", "out"] as const) {
-    const limit = `${way}BytesPerSecond` as const;
+  for (const way of ["producer", "consumer"] as const) {
+    const limit = `${way}ByteRate` as const;
     const { connect, serve } = make({ alice: { ...NO_QUOTA, [limit]: 10_000 } });
-    const bytes = way === "in" ? { requestBytes: 1000 } : { responseBytes: 1000 };
+    const bytes = way === "producer" ? { requestBytes: 1000 } : { responseBytes: 1000 };
     // Ten seconds of quota, plus the burst allowance.
     const count = await serve([connect("alice"), connect("alice")], bytes);
     assert.ok(count >= 100 && count <= 115, `${count}`);

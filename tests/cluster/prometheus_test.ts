@@ -11,7 +11,7 @@ import { WalrusClient } from "../../client/mod.ts";
 import { findFreePorts } from "../../tools/local/mod.ts";
 import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { inFolder, testThatNeeds } from "../helpers/world/mod.ts";
-import { openTransaction, startProgram, until, withCluster } from "./mod.ts";
+import { openTransaction, startProgram, until, valueOf, withCluster } from "./mod.ts";
 
 const FILES = fileURLToPath(new URL("../../packaging/files", import.meta.url));
 const test = testThatNeeds("prometheus", "promtool");
@@ -74,7 +74,7 @@ test("promtool accepts the alerting rules", () => {
 
 test("Prometheus scrapes a cluster", (t) =>
   inFolder(async (folder) => {
-await Deno.mkdir(`${folder}/bucket`);
+    await Deno.mkdir(`${folder}/bucket`);
     const environment = {
       WALRUS_BUCKET: `file://${folder}/bucket`,
       WALRUS_BACKUP_INTERVAL_MS: "1000",
@@ -87,7 +87,7 @@ await Deno.mkdir(`${folder}/bucket`);
       await using client = await WalrusClient.connect(targets[0]!, LONG_TIMEOUT);
       await client.register("orders");
       await client.http("PUT /v1/topics/orders/queues/mail", { settings: {} });
-      for (let i = 0; i < 20; i++) await client.put("orders", "x".repeat(500_000));
+      for (let i = 0; i < 20; i++) await client.put("orders", `${i}`);
       await client.commit("orders", 1, { group: "billing" });
       await openTransaction(clientPorts[0]!, { id: "slow", topic: "orders" });
 
@@ -104,8 +104,19 @@ await Deno.mkdir(`${folder}/bucket`);
           }
         });
       }
-      await t.step("The tail cache reports its usage", () =>
-        prometheus.untilData('walrus_memory_pool_used_bytes{pool="tail_cache"} > 0'));
+      await t.step("The tail cache reports its usage", async () => {
+        // Only a group commit with several busy partitions uses the cache.
+        const topics = Array.from({ length: 12 }, (_, i) => `busy-${i}`);
+        for (const topic of topics) await client.register(topic);
+        await until("the cache is in use", async () => {
+          await Promise.all(
+            topics.map((topic) => client.produce(topic, Array(50).fill("x".repeat(10_000)))),
+          );
+          return await valueOf(clientPorts[0]!, "walrus_memory_pool_used_bytes", {
+            pool: "tail_cache",
+          }) > 0;
+        });
+      });
       await t.step("promtool accepts the metrics of each node", async () => {
         await prometheus.untilData("walrus_queue_blocked", ["reason"]);
         for (const target of targets) {
@@ -114,9 +125,7 @@ await Deno.mkdir(`${folder}/bucket`);
       });
       await t.step("Each alerting rule is evaluated without an error", async () => {
         assert.deepEqual(
-          (await prometheus.rules()).filter(({ health }) =>
-            health !== "ok"
-          ),
+          (await prometheus.rules()).filter(({ health }) => health !== "ok"),
           [],
         );
       });

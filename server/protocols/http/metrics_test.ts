@@ -21,7 +21,7 @@ Deno.test("/metrics and /v1/metrics have the same samples, and METRICS has only 
   assert.doesNotMatch(text, /walrus_backup|walrus_peer_up/);
   assert.deepEqual(
     Object.keys(json),
-    [...text.matchAll(/^# TYPE (\w+)/gm)].map(([, name]) => name),
+    [...new Set(text.match(/^\w+/gm))],
   );
   assert.equal(json.walrus_produced_records_total, 2);
   assert.equal(

@@ -9,7 +9,7 @@ const SEGMENT_MS = 1000;
 /** A partition whose segment n was sealed at n seconds. Each segment has the given number of 10-byte messages. */
 function partitionWith(counts: readonly number[], retention: Partial<Retention>) {
   const limits = Object.entries(retention).filter(([, limit]) => limit !== null)
-    .map(([name, limit]) => [`retention.${name}`, `${limit}`]);
+    .map(([name, limit]) => [`retention.${name === "entries" ? "messages" : name}`, `${limit}`]);
   const settings = Object.fromEntries(limits);
   const state = stateAfter([
     creation([1], { settings }),

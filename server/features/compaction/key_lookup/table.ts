@@ -20,7 +20,7 @@ export class Table {
   indexes: KeyIndex[] = [];
   /** Memory used by the indexes, in bytes. */
   usedBytes = 0;
-  /** Users that have queried the table. It counts toward the fair share of memory of each. */
+  /** Users that have queried the table. It counts toward the fair share of each. */
   readonly users: Set<string> = new Set();
   /** Incremented after each read of messages. */
   version = 0;
