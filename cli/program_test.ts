@@ -326,9 +326,16 @@ testCli("walrus cli groups shows lag, resets offsets and deletes groups", async 
 });
 
 Deno.test("offsetsTable() shows the member of each partition", () => {
-  const position = { topic: "t", partition: 1, committed: 1000, end: 3500, lag: 2500, member: "m" };
+  const position = {
+    topic: "t",
+    partition: 1,
+    committedOffset: 1000,
+    endOffset: 3500,
+    lag: 2500,
+    member: "m",
+  };
   const committedTime = new Date(2026, 0, 5, 10, 30).toISOString();
-  const members = [{ id: "m", client: "app", host: "::1", partitions: 1 }];
+  const members = [{ id: "m", clientId: "app", host: "::1", partitionCount: 1 }];
   deepStrictEqual(offsetsTable({ members, offsets: [{ ...position, committedTime }] }), [
     "partition  committed    end    lag  last commit          member",
     "t/1            1,000  3,500  2,500  2026-01-05 10:30:00  app at ::1",

@@ -50,8 +50,14 @@ export async function restoreIntoCluster(
   const { clusterId: runningId } = await client.http<LocalNode>("GET /v1/node");
   return await withPlan({ ...flags, runningId }, deps, async (plan) => {
     output.out([restorePointLine(plan), ...warningsOf(plan)].join(""));
-    const { partitions } = plan, settings = settingsOf(partitions[0]!.info.topic);
-    const topic = { name, partitions: partitions.length, settings };
+    const { partitions } = plan;
+    const { "replication.factor": factor, ...settings } = settingsOf(partitions[0]!.info.topic);
+    const topic = {
+      name,
+      partitions: partitions.length,
+      replicationFactor: Number(factor),
+      settings,
+    };
     const { id } = await client.http<Import>("POST /v1/imports", topic).catch((error) => {
       throw error.code === "topicExists" ? topicExistsError(name) : error;
     });

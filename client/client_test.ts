@@ -3,6 +3,7 @@ import { RealNetwork } from "../world/real/network.ts";
 import { sleep } from "../world/clock.ts";
 import { WalrusClient } from "./client.ts";
 import {
+  BufferFullError,
   ClientClosedError,
   ConnectError,
   InvalidRequestError,
@@ -10,7 +11,6 @@ import {
   ProtocolError,
   RequestTimeoutError,
   ServerError,
-  TooManyRequestsError,
   UnavailableError,
   UnknownTopicError,
 } from "./errors.ts";
@@ -59,7 +59,7 @@ Deno.test("WalrusClient rejects requests beyond maxWaiting", async () => {
   const bench = await Bench.make();
   const client = await bench.connect({ maxWaiting: 2 });
   const calls = [client.register("t"), client.put("t", "1"), client.put("t", "2")];
-  await rejects(bench.run(calls[2]!), TooManyRequestsError);
+  await rejects(bench.run(calls[2]!), BufferFullError);
   await bench.run(Promise.all(calls.slice(0, 2)));
   deepStrictEqual(bench.a.texts("t"), ["1"]);
 });

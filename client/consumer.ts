@@ -42,17 +42,19 @@ export interface Fetched {
 export interface PartitionOffsets {
   partition: number;
   /** The log start offset. Earlier messages have been deleted. */
-  startOffset: number;
+  logStartOffset: number;
   /** The last stable offset, at which `read_committed` consumers stop. */
-  endOffset: number;
+  lastStableOffset: number;
   /** The group's committed offset, or `null` if it has none. */
   committedOffset: number | null;
   /** The topic id. It changes if the topic is deleted and re-created. */
   topicId: string;
 }
 
-/** Like {@link PartitionOffsets}, but `endOffset` is `null` if the partition leader is unavailable. */
-export type ListedOffsets = Omit<PartitionOffsets, "endOffset"> & { endOffset: number | null };
+/** Like {@link PartitionOffsets}, but `lastStableOffset` is `null` if the partition leader is unavailable. */
+export type ListedOffsets = Omit<PartitionOffsets, "lastStableOffset"> & {
+  lastStableOffset: number | null;
+};
 
 /** The body of an offset commit request. */
 export interface OffsetCommit {
@@ -118,7 +120,8 @@ export class Consumer {
       `GET /v1/topics/${topic}/offsets?${queryOf({ partition, group })}`,
       {
         signal: this.closed,
-        isPartialFailure: ({ partitions }) => partitions.some((each) => each.endOffset === null),
+        isPartialFailure: ({ partitions }) =>
+          partitions.some((each) => each.lastStableOffset === null),
       },
     );
     return partitions.map((offsets) => ({ ...offsets, topicId }));
@@ -130,9 +133,11 @@ export class Consumer {
   }
 }
 
-/** Returns the offsets if the end offset is known. @throws {UnavailableError} otherwise. */
-export function requireEndOffset({ endOffset, ...offsets }: ListedOffsets): PartitionOffsets {
-  if (endOffset !== null) return { ...offsets, endOffset };
+/** Returns the offsets if the last stable offset is known. @throws {UnavailableError} otherwise. */
+export function requireLastStableOffset(
+  { lastStableOffset, ...offsets }: ListedOffsets,
+): PartitionOffsets {
+  if (lastStableOffset !== null) return { ...offsets, lastStableOffset };
   const text = `unavailable: the leader of partition ${offsets.partition} is not responding`;
   throw new UnavailableError(text);
 }

@@ -96,8 +96,8 @@ export class ClientClosedError extends ClientError {
 }
 
 /** The request was not sent because `maxWaiting` requests are already queued. Await some of them first. */
-export class TooManyRequestsError extends ClientError {
-  override readonly name: string = "TooManyRequestsError";
+export class BufferFullError extends ClientError {
+  override readonly name: string = "BufferFullError";
   constructor(maxWaiting: number) {
     super(
       `${maxWaiting} requests are already queued: await some of them before sending more.`,

@@ -38,10 +38,18 @@ const FAILOVER_STATUSES: readonly number[] = [408, 429, 503];
 /** Statuses that mean a proxy received no response from the node. */
 const LOST_RESPONSE_STATUSES: readonly number[] = [502, 504];
 
-/** Method and path, such as `GET /v1/topics?limit=10`. */
+/**
+ * Method and path, such as `GET /v1/topics?limit=10`.
+ *
+ * @experimental
+ */
 export type HttpRequest = `${"GET" | "POST" | "PUT" | "PATCH" | "DELETE"} /${string}`;
 
-/** Options of an HTTP request. */
+/**
+ * Options of an HTTP request.
+ *
+ * @experimental
+ */
 export interface HttpOptions {
   headers?: Readonly<Record<string, string>>;
   /** Cancels the wait for the response. The request may still take effect. */

@@ -10,7 +10,7 @@ import type { Message } from "./message_types.ts";
 /**
  * A message that this worker has acquired. No other worker receives it while this worker holds the lease.
  *
- * Only the first call to `accept`, `release`, `reject` or `giveBack` takes effect. Each resolves to whether a node
+ * Only the first call to `accept`, `release` or `reject` takes effect. Each resolves to whether a node
  * confirmed the result. They never reject: errors go to `QueueOptions.onError`.
  */
 export interface Job extends Message {
@@ -21,19 +21,21 @@ export interface Job extends Message {
   readonly lost: AbortSignal;
   /** Acknowledges the job as successfully processed. */
   accept(): Promise<boolean>;
-  /** Marks this attempt as failed. `delayMs` overrides the queue's backoff before the next attempt. */
-  release(options?: { delayMs?: number; reason?: string }): Promise<boolean>;
+  /**
+   * Marks this attempt as failed. `delayMs` overrides the queue's backoff before the next attempt.
+   *
+   * With `started: false`, returns an unstarted job instead. No delivery attempt is counted, and no backoff applies.
+   */
+  release(options?: { delayMs?: number; reason?: string; started?: boolean }): Promise<boolean>;
   /** Dead-letters the job. */
   reject(reason?: string): Promise<boolean>;
-  /** Returns an unstarted job to the queue, without counting a delivery attempt. */
-  giveBack(): Promise<boolean>;
 }
 
-/** A job in the response to a `take` request. */
+/** A job in the response to an `acquire` request. */
 export interface JobJson {
   partition: number;
   offset: number;
-  time: string | null;
+  timestamp: string | null;
   key: JsonBytes;
   value: JsonBytes;
   headers: { name: string; value: JsonBytes }[];
@@ -50,12 +52,12 @@ export interface JobResult {
   readonly fields: object;
 }
 
-/** State shared by all jobs of one `take` response. */
+/** State shared by all jobs of one `acquire` response. */
 export interface Delivery {
   readonly topic: string;
   readonly leaseMs: number;
-  readonly attemptsMax: number;
-  /** See `TakeResponse`. */
+  readonly maxAttempts: number;
+  /** See `AcquireResponse`. */
   readonly afterExpiry: boolean;
   readonly receivedMs: number;
   /** Sends the result. Resolves to whether it was confirmed. */
@@ -63,7 +65,6 @@ export interface Delivery {
 }
 
 const ACCEPTED: JobResult = { kind: "accepted", action: "accept", fields: {} };
-const RETURNED: JobResult = { kind: "returned", action: "release", fields: { started: false } };
 /** Nodes truncate a reason to this length. */
 const REASON_CHARS_MAX = 200;
 
@@ -87,7 +88,7 @@ export class AcquiredJob {
   }
 
   get isLastAttempt(): boolean {
-    return this.job.attempt >= this.delivery.attemptsMax;
+    return this.job.attempt >= this.delivery.maxAttempts;
   }
 
   /** Whether an earlier attempt failed. If so, the job may have crashed its previous worker. */
@@ -111,11 +112,6 @@ export class AcquiredJob {
     return this.#lost ??= new AbortController();
   }
 
-  /** Returns the job without counting an attempt. It becomes available again after `delayMs`. */
-  postpone(delayMs: number): void {
-    this.end({ ...RETURNED, fields: { ...RETURNED.fields, delayMs } });
-  }
-
   /** Sends the job's result. Only the first call takes effect. */
   end(result: JobResult): Promise<boolean> {
     return this.#result ??= this.delivery.acknowledge(this, result);
@@ -137,7 +133,7 @@ class HandlerJob implements Job {
     this.topic = taken.delivery.topic;
     this.partition = json.partition;
     this.offset = json.offset;
-    this.timestampMs = json.time === null ? null : Date.parse(json.time);
+    this.timestampMs = json.timestamp === null ? null : Date.parse(json.timestamp);
     this.key = decodeJsonBytes(json.key);
     this.value = decodeJsonBytes(json.value);
     this.headers = json.headers.map(({ name, value }) => ({ name, value: decodeJsonBytes(value) }));
@@ -151,14 +147,14 @@ class HandlerJob implements Job {
 
   // These are arrow functions, so that a handler can destructure its job.
   readonly accept: Job["accept"] = () => this.#taken.end(ACCEPTED);
-  readonly giveBack: Job["giveBack"] = () => this.#taken.end(RETURNED);
-  readonly release: Job["release"] = ({ delayMs, reason } = {}) => {
+  readonly release: Job["release"] = ({ delayMs, reason, started = true } = {}) => {
     // Round up, because a jittered delay can be fractional and nodes accept only integers.
     const fields = {
       delayMs: delayMs && Math.ceil(delayMs),
       reason: reason?.slice(0, REASON_CHARS_MAX),
+      ...!started && { started },
     };
-    return this.#taken.end({ kind: "released", action: "release", fields });
+    return this.#taken.end({ kind: started ? "released" : "returned", action: "release", fields });
   };
   readonly reject: Job["reject"] = (reason) => {
     const fields = { reason: reason?.slice(0, REASON_CHARS_MAX) };

@@ -93,7 +93,7 @@ export class LeaseRenewer {
     let timer = clock.after(TIMEOUT_MS_MIN, checkExpiry);
     // Ignore errors here. A persistent error is reported with the job's result.
     const results = await requests.update(jobs, {
-      action: "extend",
+      action: "renew",
       fields: { leaseMs },
       timeoutMs,
     })

@@ -16,7 +16,11 @@ export interface ClientTls {
   authority?: string;
 }
 
-/** Opens connections through `node:net`, with or without TLS. */
+/**
+ * Opens connections through `node:net`, with or without TLS.
+ *
+ * @experimental
+ */
 export class NodeNetwork implements Pick<Network, "connect"> {
   readonly #authorities: readonly string[] | null;
 

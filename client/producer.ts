@@ -6,12 +6,7 @@
  */
 
 import { BatchSender, type BatchSenderDeps } from "./batch_sender.ts";
-import {
-  InvalidRequestError,
-  ServerError,
-  TooManyRequestsError,
-  UnavailableError,
-} from "./errors.ts";
+import { BufferFullError, InvalidRequestError, ServerError, UnavailableError } from "./errors.ts";
 import { isRetriable } from "./http_transport.ts";
 import { parseTopicPartition, recordOf } from "./message.ts";
 import type { Bytes, MessagePosition, NewMessage, NewRecord } from "./message_types.ts";
@@ -90,7 +85,7 @@ export class Producer {
         `The batch for ${name} has ${lengthBytes} bytes, but the limit is ${maxFrameBytes} bytes.`,
       );
     }
-    if (this.#calls >= maxWaiting) throw new TooManyRequestsError(maxWaiting);
+    if (this.#calls >= maxWaiting) throw new BufferFullError(maxWaiting);
     this.#calls++;
     try {
       const { leaders, partitionCount, producerId } = await this.#metadataOf(topic);

@@ -55,9 +55,13 @@ export class Queue implements AsyncIterable<Job> {
   readonly #requests: QueueRequests;
   readonly #total = emptyReport();
 
-  /** Use `client.queue()`. */
+  /**
+   * Use `client.queue()` instead.
+   *
+   * @experimental
+   */
   constructor(options: QueueOptions & { topic: string; name: string }, deps: QueueDeps) {
-    validateRange("prefetchMax", options.prefetchMax ?? 0, { min: 0, max: REQUEST_JOBS_MAX });
+    validateRange("maxPrefetch", options.maxPrefetch ?? 0, { min: 0, max: REQUEST_JOBS_MAX });
     validateRange("drainMs", options.drainMs ?? 0, { min: 0, max: DRAIN_MS_MAX });
     this.#topic = options.topic;
     this.#options = options;
@@ -152,12 +156,13 @@ export class Queue implements AsyncIterable<Job> {
    * @throws {ServerError} as for {@link purge}.
    */
   async *deadLetters(): AsyncGenerator<DeadLetter, void, undefined> {
-    for (let from: number | null = 0; from !== null;) {
+    for (let query = "";;) {
       const page: { deadLetters: DeadLetter[]; next: number | null } = await this.#deps.http(
-        `GET ${this.#requests.path}/dead-letters?from=${from}`,
+        `GET ${this.#requests.path}/dead-letters${query}`,
       );
       yield* page.deadLetters;
-      from = page.next;
+      if (page.next === null) return;
+      query = `?after=${page.next}`;
     }
   }
 

@@ -16,7 +16,7 @@ export interface QueueOptions {
   /** Name of this worker in queue reports. Default: its address. */
   readonly worker?: string;
   /** Maximum number of jobs to prefetch, from 0 to 1,000. Default: 250. Slow handlers prefetch fewer. */
-  readonly prefetchMax?: number;
+  readonly maxPrefetch?: number;
   /**
    * Maximum time that `client.close()` waits for this worker, in milliseconds. Default: 30,000. A handler that runs
    * longer keeps its lease, and its result is still sent.

@@ -12,14 +12,14 @@ import type { QueueOptions } from "./queue_options.ts";
 export const REQUEST_JOBS_MAX = 1000;
 /** Backoff after a request that no node served. */
 export const RETRY_MS = 250;
-/** Long-poll time of a `take` request. It is short because a stopping worker waits for the response. */
-const TAKE_WAIT_MS = 2000;
+/** Long-poll time of an `acquire` request. It is short because a stopping worker waits for the response. */
+const ACQUIRE_WAIT_MS = 2000;
 
-/** The response to a `take` request. */
-export interface TakeResponse {
+/** The response to an `acquire` request. */
+export interface AcquireResponse {
   jobs: JobJson[];
   leaseMs: number;
-  attemptsMax: number;
+  maxAttempts: number;
   /** Whether the response contains a single job whose previous lease expired. */
   afterExpiry: boolean;
 }
@@ -43,22 +43,22 @@ export class QueueRequests {
   ) {
     this.#transport = transport;
     this.path = `/v1/topics/${encodeURIComponent(topic)}/queues/${encodeURIComponent(name)}`;
-    const query = new URLSearchParams({ waitMs: `${TAKE_WAIT_MS}` });
+    const query = new URLSearchParams({ waitMs: `${ACQUIRE_WAIT_MS}` });
     if (leaseMs !== undefined) query.set("leaseMs", `${leaseMs}`);
     if (worker !== undefined) query.set("worker", worker);
     this.#query = `${query}`;
   }
 
   /** Acquires jobs. ⛔ Never cancel this request: each job in an unread response would use up a delivery attempt. */
-  take(count: number): Promise<TakeResponse> {
-    return this.#transport.send(`POST ${this.path}/take?count=${count}&${this.#query}`);
+  acquire(count: number): Promise<AcquireResponse> {
+    return this.#transport.send(`POST ${this.path}/acquire?limit=${count}&${this.#query}`);
   }
 
   /** Acknowledges jobs or renews their leases. Idempotent. Returns one result per job, in order. */
   async update(
     jobs: readonly AcquiredJob[],
     { action, fields, ...limit }: {
-      action: JobResult["action"] | "extend";
+      action: JobResult["action"] | "renew";
       fields: object;
       timeoutMs?: number;
     },

@@ -37,7 +37,7 @@ export interface DeadLetter {
   /** The reason why the message was dead-lettered. */
   readonly reason: string;
   /** Time at which the dead letter was written, in ISO 8601. */
-  readonly time: string | null;
+  readonly timestamp: string | null;
   /** The start of the value. `null` if it has none, or if the user isn't authorized to read the dead-letter topic. */
   readonly preview: string | null;
 }

@@ -2,7 +2,7 @@
  * A queue worker. It acquires jobs in batches, and passes them to its handlers one at a time.
  *
  * ```text
- *        take              next()             finish()
+ *       acquire            next()             finish()
  * node ────────► prefetched ──────► running ───────────► result ──► Acknowledger
  *                    └──── stop, or held too long: returned ───┘
  * ```
@@ -27,10 +27,10 @@ import { LeaseRenewer } from "./lease_renewer.ts";
 import { Prefetch } from "./prefetch.ts";
 import { emptyReport, type QueueOptions, type WorkerReport } from "./queue_options.ts";
 import {
+  type AcquireResponse,
   type QueueRequests,
   REQUEST_JOBS_MAX,
   RETRY_MS,
-  type TakeResponse,
 } from "./queue_requests.ts";
 
 const PREFETCH_MAX_DEFAULT = 250;
@@ -85,10 +85,10 @@ export class QueueWorker {
   /** Handlers that are waiting for a job. */
   readonly #idle: ((job: RunningJob | null) => void)[] = [];
   #isTaking = false;
-  /** Suspends `take` requests until the timer fires, or until the last of `jobs` finishes. */
+  /** Suspends `acquire` requests until the timer fires, or until the last of `jobs` finishes. */
   #pause: { timer: Timer; jobs: Set<RunningJob> } | null = null;
   /** The queue's `share.delivery.count.limit`, from the latest response. */
-  #attemptsMax = 1;
+  #maxAttempts = 1;
   #isOutageReported = false;
   #isStopping = false;
   #failure: { error: unknown } | null = null;
@@ -97,7 +97,7 @@ export class QueueWorker {
   constructor(deps: QueueWorkerDeps, options: QueueOptions) {
     this.#deps = deps;
     this.#options = options;
-    const countMax = options.prefetchMax ?? PREFETCH_MAX_DEFAULT;
+    const countMax = options.maxPrefetch ?? PREFETCH_MAX_DEFAULT;
     this.#prefetch = new Prefetch({ concurrency: deps.concurrency, countMax });
     this.#leases = new LeaseRenewer(deps);
     this.#acknowledger = new Acknowledger({
@@ -202,7 +202,7 @@ export class QueueWorker {
     const isBlocked = this.#isTaking || this.#pause !== null ||
       this.#acknowledger.unsettled >= UNSETTLED_MAX;
     // ⛔ Acquire only if a handler is idle, because the response may contain a final attempt, which must start at once.
-    if (this.#idle.length > 0 && !isBlocked) this.#take();
+    if (this.#idle.length > 0 && !isBlocked) this.#acquire();
   }
 
   #begin(running: RunningJob): void {
@@ -214,41 +214,41 @@ export class QueueWorker {
   }
 
   #drain(): void {
-    this.#giveBack(this.#prefetched.splice(0));
+    this.#releaseUnstarted(this.#prefetched.splice(0));
     this.#endHold();
     for (const resolve of this.#idle.splice(0)) resolve(null);
     const isBusy = this.#isTaking || this.#running.size > 0 || this.#acknowledger.unsettled > 0;
     if (!isBusy) this.#onDrained();
   }
 
-  async #take(): Promise<void> {
-    const prefetchCount = this.#attemptsMax > 1 ? this.#prefetch.count : 0;
+  async #acquire(): Promise<void> {
+    const prefetchCount = this.#maxAttempts > 1 ? this.#prefetch.count : 0;
     this.#isTaking = true;
     try {
       // Let other handlers become idle in this event loop turn.
       await Promise.resolve();
       const count = Math.min(this.#idle.length + prefetchCount, REQUEST_JOBS_MAX);
-      if (!this.#isStopping) this.#receive(await this.#deps.requests.take(count));
+      if (!this.#isStopping) this.#receive(await this.#deps.requests.acquire(count));
     } catch (error) {
-      this.#handleTakeError(error);
+      this.#handleAcquireError(error);
     }
     this.#isTaking = false;
     this.#advance();
   }
 
-  #handleTakeError(error: unknown): void {
+  #handleAcquireError(error: unknown): void {
     if (!isRetriable(error)) return this.#fail(error);
     if (!this.#isOutageReported) this.#notify(error as Error);
     this.#isOutageReported = true;
     if (!this.#isStopping) this.#backOff(RETRY_MS, []);
   }
 
-  #receive({ afterExpiry, attemptsMax, jobs, leaseMs }: TakeResponse): void {
+  #receive({ afterExpiry, maxAttempts, jobs, leaseMs }: AcquireResponse): void {
     const { clock, topic } = this.#deps;
     const delivery: Delivery = {
       topic,
       leaseMs,
-      attemptsMax,
+      maxAttempts,
       afterExpiry,
       receivedMs: clock.nowMs(),
       acknowledge: (taken, result) => {
@@ -257,12 +257,12 @@ export class QueueWorker {
       },
     };
     this.#isOutageReported = false;
-    this.#attemptsMax = attemptsMax;
+    this.#maxAttempts = maxAttempts;
     const all = jobs.map((json) => new AcquiredJob(json, delivery));
     // There are more final attempts than idle handlers only if `share.delivery.count.limit` was just lowered.
     const isLeftOver = (taken: AcquiredJob, at: number) =>
       at >= this.#idle.length && taken.isLastAttempt;
-    this.#giveBack(all.filter(isLeftOver));
+    this.#releaseUnstarted(all.filter(isLeftOver));
     this.#separateRetries(all.filter(({ hasResult, isRetry }) => isRetry && !hasResult));
     this.#prefetched = all.filter(({ hasResult }) => !hasResult).reverse();
     if (this.#prefetched.length <= this.#idle.length) return;
@@ -279,26 +279,26 @@ export class QueueWorker {
     if (retries.length === 0) return;
     const running = [...this.#running];
     if (running.some(({ taken }) => taken.isLastRetry)) {
-      // Add a delay. Otherwise the next `take` request would acquire them again.
-      for (const taken of retries) taken.postpone(ISOLATION_MS_MAX);
+      // Add a delay. Otherwise the next `acquire` request would acquire them again.
+      for (const taken of retries) taken.job.release({ started: false, delayMs: ISOLATION_MS_MAX });
     } else if (retries.some(({ isLastRetry }) => isLastRetry)) {
       const isolationMs = isolationMsOf(retries[0]!),
         sinceMs = this.#deps.clock.nowMs() - isolationMs;
       const suspects = running.filter(({ startedMs }) => startedMs > sinceMs);
       if (suspects.length === 0) return;
-      this.#giveBack(retries);
+      this.#releaseUnstarted(retries);
       this.#backOff(isolationMs, suspects);
     }
   }
 
   #releaseStale(): void {
     this.#prefetch.reset();
-    this.#giveBack(this.#prefetched.splice(0));
+    this.#releaseUnstarted(this.#prefetched.splice(0));
     this.#endHold();
   }
 
-  #giveBack(jobs: readonly AcquiredJob[]): void {
-    for (const { job } of jobs) job.giveBack();
+  #releaseUnstarted(jobs: readonly AcquiredJob[]): void {
+    for (const { job } of jobs) job.release({ started: false });
   }
 
   #endHold(): void {

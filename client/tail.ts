@@ -7,7 +7,7 @@
 
 import { type Clock, sleep } from "../world/clock.ts";
 import { untilReturned } from "../world/until_returned.ts";
-import { type Consumer, type ListedOffsets, requireEndOffset } from "./consumer.ts";
+import { type Consumer, type ListedOffsets, requireLastStableOffset } from "./consumer.ts";
 import { OffsetOutOfRangeError } from "./errors.ts";
 import { isRetriable } from "./http_transport.ts";
 import { parseTopicPartition } from "./message.ts";
@@ -32,11 +32,11 @@ const PROBE_INTERVAL_MS = 1000;
 const FETCH_BYTES_MAX = 1024 * 1024;
 
 /** The start in each partition: an offset, −n for the last n messages, or an array with one offset per partition. */
-export type TailStart = "beginning" | "end" | number | readonly number[];
+export type TailStart = "earliest" | "latest" | number | readonly number[];
 
 /** Options of `WalrusClient.tail`. */
 export interface TailOptions {
-  /** Where to start. Ignored if the group has any committed offset in the topic. Default: `"beginning"`. */
+  /** Where to start. Ignored if the group has any committed offset in the topic. Default: `"latest"`. */
   from?: TailStart;
   /** The group whose offsets the tail reads and commits. It must have no active members. Default: none. */
   group?: string | undefined;
@@ -158,20 +158,20 @@ class Tail {
   }
 
   async #begin(): Promise<void> {
-    const { follow = true, from = "beginning", group, name, topicId } = this.#options;
+    const { follow = true, from = "latest", group, name, topicId } = this.#options;
     const positions = await this.#retry(async () => {
       const all = await this.#deps.consumer.offsets(name, group);
       this.#topicId = topicId ?? all[0]!.topicId;
       // ⛔ Apply `from` only to a new group. Otherwise it would skip messages in a partition added between two runs.
-      const start = all.some((each) => each.committedOffset !== null) ? "beginning" : from;
+      const start = all.some((each) => each.committedOffset !== null) ? "earliest" : from;
       return all.map((listed) => {
         const { partition } = listed, offset = listed.committedOffset ?? startOf(start, listed);
         // ⛔ Don't commit an out-of-range start offset: mark it as already committed. A committed offset would take
         // precedence over a corrected `from` on the next run.
-        const isInRange = offset >= listed.startOffset &&
-          offset <= (listed.endOffset ?? listed.startOffset);
+        const isInRange = offset >= listed.logStartOffset &&
+          offset <= (listed.lastStableOffset ?? listed.logStartOffset);
         const committedOffset = isInRange ? listed.committedOffset : offset;
-        const endOffset = follow ? Infinity : listed.endOffset ?? Infinity;
+        const endOffset = follow ? Infinity : listed.lastStableOffset ?? Infinity;
         return { partition, endOffset, fetchOffset: offset, offset, committedOffset };
       });
     });
@@ -193,7 +193,7 @@ class Tail {
       const listed = await this.#deps.consumer.offsets(this.#options.name, undefined);
       for (const [i, position] of this.#positions.entries()) {
         if (position.endOffset < Infinity || listed[i] === undefined) continue;
-        position.endOffset = requireEndOffset(listed[i]).endOffset;
+        position.endOffset = requireLastStableOffset(listed[i]).lastStableOffset;
         this.#fetcherOf(position).poll?.abort();
       }
     });
@@ -236,9 +236,9 @@ class Tail {
     if (unavailable.length > 0) {
       this.#maybeProbe(positions.get(unavailable[0]!)!).catch((error) => this.#fail(error));
     }
-    const skips = trimmed.map(({ partition, startOffset }) => ({
+    const skips = trimmed.map(({ partition, logStartOffset }) => ({
       partition,
-      nextOffset: startOffset,
+      nextOffset: logStartOffset,
     }));
     const deliveries = [...partitions, ...skips].map((result) => {
       const { nextOffset, partition } = result, position = positions.get(partition)!;
@@ -383,11 +383,11 @@ function moveToBack({ positions }: Fetcher, partition: number): void {
 }
 
 function startOf(from: TailStart, listed: ListedOffsets): number {
-  if (from === "beginning") return listed.startOffset;
-  if (typeof from === "object") return from[listed.partition] ?? listed.startOffset;
-  if (from !== "end" && from >= 0) return from;
+  if (from === "earliest") return listed.logStartOffset;
+  if (typeof from === "object") return from[listed.partition] ?? listed.logStartOffset;
+  if (from !== "latest" && from >= 0) return from;
   return Math.max(
-    listed.startOffset,
-    requireEndOffset(listed).endOffset + (from === "end" ? 0 : from),
+    listed.logStartOffset,
+    requireLastStableOffset(listed).lastStableOffset + (from === "latest" ? 0 : from),
   );
 }

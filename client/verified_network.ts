@@ -40,7 +40,11 @@ export interface VerifiedNetworkOptions {
   clock: Clock;
 }
 
-/** Authenticates or probes each new connection, and returns the connection after the node responds. */
+/**
+ * Authenticates or probes each new connection, and returns the connection after the node responds.
+ *
+ * @experimental
+ */
 export class VerifiedNetwork implements Pick<Network, "connect"> {
   readonly #network: Pick<Network, "connect">;
   readonly #clock: Clock;

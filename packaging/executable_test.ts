@@ -208,8 +208,8 @@ executableTest("The executable compacts a topic on a worker thread", async (plac
       await new Promise((resolve) => setTimeout(resolve, 200));
     }
     assert.equal((await ask("/t/keys/a")).value, "2");
-    assert.equal((await ask("/t/keys/YQ?encoding=base64url&wait=9000&seen=0:0")).value, "2");
-    const waiting = ask("/t/keys/a?wait=60000&seen=0:1");
+    assert.equal((await ask("/t/keys/YQ?encoding=base64url&waitMs=9000&seen=0:0")).value, "2");
+    const waiting = ask("/t/keys/a?waitMs=60000&seen=0:1");
     await ask("/t/messages", { key: "a", value: null });
     assert.equal((await waiting).code, "unknownKey");
   } finally {

@@ -7,7 +7,11 @@
 import type { EventLoop } from "./event_loop.ts";
 import type { Scheduler } from "./scheduler.ts";
 
-/** The only source of time in Walrus. Implementations: `RealClock` and `SimClock`. */
+/**
+ * The only source of time in Walrus. Implementations: `RealClock` and `SimClock`.
+ *
+ * @experimental
+ */
 export interface Clock extends EventLoop {
   /** Unix time in milliseconds, for logs, display and message age. It may jump, so never use it for ordering. */
   wallMs(): number;

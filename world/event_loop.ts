@@ -4,7 +4,11 @@
  * @module
  */
 
-/** A scheduled call that can be cancelled. */
+/**
+ * A scheduled call that can be cancelled.
+ *
+ * @experimental
+ */
 export interface Timer {
   /** Prevents the task from running. Does nothing if it already ran. */
   cancel(): void;

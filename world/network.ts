@@ -11,7 +11,11 @@ export interface Address {
   port: number;
 }
 
-/** One established byte stream. It allows one read and one write at a time. */
+/**
+ * One established byte stream. It allows one read and one write at a time.
+ *
+ * @experimental
+ */
 export interface Connection {
   /** The remote address as `host:port`, for logs. */
   readonly remote: string;
@@ -54,7 +58,11 @@ export type PacketMac = (
   mac: Uint8Array,
 ) => void;
 
-/** A listening socket. */
+/**
+ * A listening socket.
+ *
+ * @experimental
+ */
 export interface Listener {
   /** The bound address, with the actual port. */
   readonly address: Address;
@@ -66,6 +74,8 @@ export interface Listener {
 /**
  * The only interface to other processes. Implementations: `SimNetwork`, and `RealNetwork`, which adds TLS on top of
  * `NativeNetwork` or `TcpNetwork`.
+ *
+ * @experimental
  */
 export interface Network {
   /** Whether connections are encrypted. Default: false. */

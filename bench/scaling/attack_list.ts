@@ -53,7 +53,7 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
     const bytes = new Uint8Array(2 * count);
     for (let i = 1; i < bytes.length; i += 2) bytes[i] = 1;
     await attacker.produce(zstdBatchOf({ headers: { count, bytes } }));
-    return () => attacker.http("GET", `${topic}/messages?offset=0&count=1`);
+    return () => attacker.http("GET", `${topic}/messages?offset=0&limit=1`);
   },
   "100 batches that decompress to 16 MB each, read as batches and as JSON": async (attacker) => {
     const value = new Uint8Array(16_000_000), topic = await attacker.createTopic();
@@ -61,7 +61,7 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
     await attacker.produce(zstdBatchOf({ headers: { count: 1, bytes } }), { count: 100 });
     return async () => {
       await attacker.http("GET", `${topic}/batches?offset=0`);
-      await attacker.http("GET", `${topic}/messages?count=100`);
+      await attacker.http("GET", `${topic}/messages?limit=100`);
     };
   },
   "100 batches that decompress to 31 MB each, over the limit": async (attacker) => {
@@ -172,7 +172,7 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
   },
   "300 long polls for a key in 5,000 partitions": async (attacker) => {
     const topic = await attacker.createTopic({ isCompacted: true, partitions: 5000 });
-    return () => times(300, (i) => attacker.http("GET", `${topic}/keys/k${i}?wait=5000`));
+    return () => times(300, (i) => attacker.http("GET", `${topic}/keys/k${i}?waitMs=5000`));
   },
   "60 unread values and 60 unread lists of keys, of 15 MB": async (attacker) => {
     const topic = await attacker.createTopic({ isCompacted: true });
@@ -190,14 +190,14 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
     const queue = `${await attacker.createTopic()}/queues/${attacker.name}`;
     await attacker.produce(zstdBatchOf({ value: letters(LONG_BYTES) }), { count: 60 });
     await attacker.http("PUT", queue, { settings: {} });
-    return () => attacker.httpUnread(60, { method: "POST", path: `${queue}/take` });
+    return () => attacker.httpUnread(60, { method: "POST", path: `${queue}/acquire` });
   },
   "32 queue messages of 15 MB, rejected together": async (attacker) => {
     const queue = `${await attacker.createTopic()}/queues/${attacker.name}`,
       receipts: string[] = [];
     await attacker.produce(zstdBatchOf({ value: letters(LONG_BYTES) }), { count: 32 });
     for (let i = 0; i < 32; i++) {
-      receipts.push(...await attacker.take(`${queue}/take?leaseMs=${HOUR_MS}`));
+      receipts.push(...await attacker.take(`${queue}/acquire?leaseMs=${HOUR_MS}`));
     }
     return async () => {
       await attacker.http("POST", `${queue}/reject`, { receipts });
@@ -222,12 +222,12 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
     );
     let receipts: string[] = [];
     for (let i = 0; i < 16; i++) {
-      receipts = await attacker.take(`${queues}-${i >> 1}/take?count=1000&leaseMs=${HOUR_MS}`);
-      await attacker.http("POST", `${queues}-${i >> 1}/extend`, { receipts, leaseMs: HOUR_MS });
+      receipts = await attacker.take(`${queues}-${i >> 1}/acquire?limit=1000&leaseMs=${HOUR_MS}`);
+      await attacker.http("POST", `${queues}-${i >> 1}/renew`, { receipts, leaseMs: HOUR_MS });
     }
     return async () => {
       const one = { receipts: receipts.slice(0, 1), leaseMs: HOUR_MS };
-      for (let i = 0; i < 300; i++) await attacker.http("POST", `${queues}-7/extend`, one);
+      for (let i = 0; i < 300; i++) await attacker.http("POST", `${queues}-7/renew`, one);
       await attacker.http("POST", `${queues}-7/release`, { receipts, delayMs: 365 * 24 * HOUR_MS });
     };
   },

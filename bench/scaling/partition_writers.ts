@@ -4,7 +4,7 @@
  * @module
  */
 
-import { FrameReader, RequestWriter } from "../../client/mod.ts";
+import { FrameReader, RequestWriter } from "../../client/wire/mod.ts";
 import { concatBytes, type Connection, parseAddress } from "../../world/mod.ts";
 import { RealNetwork } from "../../world/real/mod.ts";
 

@@ -6,7 +6,7 @@
  * @module
  */
 
-import { FrameReader } from "../../client/mod.ts";
+import { FrameReader } from "../../client/wire/mod.ts";
 import type { Clock, Connection } from "../../world/mod.ts";
 import { closedError, type LatencySink, type LoadRequest, repeated } from "./load.ts";
 

@@ -49,7 +49,7 @@ export function nodesTable(
   const head = ["node", "role", "live", "address", "raft", "leaders", "replicas", ...placementKeys];
   const rows = nodes.map((node) => [
     String(node.id),
-    `${node.role}${node.isDraining ? ", draining" : ""}${node.isDeclaredLost ? ", lost" : ""}`,
+    `${node.raftRole}${node.isDraining ? ", draining" : ""}${node.isDeclaredLost ? ", lost" : ""}`,
     node.isLive ? "yes" : "NO",
     node.address,
     node.raftAddress,
@@ -89,10 +89,10 @@ export function topicsTable(topics: readonly Topic[], columns?: number): string[
     topic.name,
     topic.leaders.length > 1 ? `${topic.leaders.length} nodes` : `node ${topic.leaders[0]}`,
     String(topic.partitionCount),
-    String(topic.segments),
+    String(topic.segmentCount),
     // Compaction leaves gaps, so only the range of offsets is known.
-    countText(topic.messages) + (topic.isCompacted && topic.messages ? " offsets" : ""),
-    countText(topic.unread),
+    countText(topic.messageCount) + (topic.isCompacted && topic.messageCount ? " offsets" : ""),
+    countText(topic.sharedCursorLag),
     (topic.bytes / MEGABYTE).toFixed(1),
     String(topic.replicationFactor),
     topic.fsync ?? "default",
@@ -141,7 +141,7 @@ export function clusterLine({ now, before }: ClusterChange): string {
   const failed = nodes.filter((node) => node.storageFailure !== null)
     .map(({ id }) => `STORAGE FAILED on node ${id}, `).join("");
   const live = nodes.filter((node) => node.isLive).length;
-  const leader = nodes.find((node) => node.role === "leader")?.id ?? "none";
+  const leader = nodes.find((node) => node.raftRole === "leader")?.id ?? "none";
   const rates = nodes.map((node) => rateOf(node, { now, before })).filter((rate) => rate !== null);
   const rate = rates.length === 0
     ? NONE
@@ -164,9 +164,9 @@ function countsOf(node: Node, change: ClusterChange): string[] {
 
 /** Returns the appends per second, or `null` if the node is missing from a snapshot or has restarted. */
 function rateOf({ appended, id }: Node, { now, before }: ClusterChange): number | null {
-  const from = before?.cluster.nodes.find((node) => node.id === id)?.appended?.messages;
+  const from = before?.cluster.nodes.find((node) => node.id === id)?.appended?.messageCount;
   const seconds = (Date.parse(now.cluster.time) - Date.parse(before?.cluster.time ?? "")) / 1000;
-  const to = appended?.messages;
+  const to = appended?.messageCount;
   if (from === undefined || to === undefined || to < from || !(seconds > 0)) return null;
   return (to - from) / seconds;
 }

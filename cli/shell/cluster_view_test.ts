@@ -18,7 +18,7 @@ function node(id: number, more: Partial<Node> = {}): Node {
     raftAddress: `10.0.0.${id}:6000`,
     zone: null,
     machine: null,
-    role: id === 1 ? "leader" : "voter",
+    raftRole: id === 1 ? "leader" : "voter",
     isLive: true,
     isDraining: false,
     isDeclaredLost: false,
@@ -45,10 +45,10 @@ function topic(name: string, more: Partial<Topic> = {}): Topic {
     leaders: [1],
     replicationFactor: 3,
     fsync: null,
-    messages: null,
+    messageCount: null,
     appended: null,
-    unread: null,
-    segments: 3,
+    sharedCursorLag: null,
+    segmentCount: 3,
     bytes: 2_500_000,
     retention: { ms: null, bytes: null, messages: null },
     underReplicatedSegments: 0,
@@ -63,7 +63,7 @@ function topic(name: string, more: Partial<Topic> = {}): Topic {
 function snapshot(atMs: number, appended: Record<number, number>): ClusterSnapshot {
   const known = (id: number): Partial<Node> =>
     appended[id] === undefined ? {} : {
-      appended: { messages: appended[id], bytes: 0 },
+      appended: { messageCount: appended[id], bytes: 0 },
       commitMs: { p50: 1, p99: 3.14159 },
       replicationLag: 1700,
     };
@@ -89,7 +89,7 @@ Deno.test("nodesTable() and topicsTable() align their columns", () => {
   ]);
   const lost = node(3, { isLive: false, isDraining: true, isDeclaredLost: true });
   match(nodesTable([lost], { paint })[1]!, /^3 +voter, draining, lost +NO /);
-  const led = { messages: 1500, unread: 10 };
+  const led = { messageCount: 1500, sharedCursorLag: 10 };
   deepStrictEqual(
     topicsTable([
       topic("logs", led),
@@ -146,5 +146,8 @@ Deno.test("clusterScreen() truncates long topic names, so that the numbers stay 
 });
 
 Deno.test("topicsTable() shows the count of a compacted topic as offsets", () => {
-  match(topicsTable([topic("t", { messages: 5001, isCompacted: true })])[1]!, / 5,001 offsets /);
+  match(
+    topicsTable([topic("t", { messageCount: 5001, isCompacted: true })])[1]!,
+    / 5,001 offsets /,
+  );
 });

@@ -49,8 +49,8 @@ Deno.test("walrus cli says how many messages a command would delete, and asks fi
   assert.match(await ask("queues seek t q --to 2"), /skips up to 2 messages/);
   assert.match(await ask("queues delete t q"), /with 3 unacknowledged/);
   assert.match(await ask("nodes remove 9 --accept-loss"), /unknown number/);
-  const { messages, partitionCount, retention } = await client.http<Topic>("GET /v1/topics/t");
-  assert.deepEqual([messages, partitionCount, retention.ms], [3, 1, 86_400_000]);
+  const { messageCount, partitionCount, retention } = await client.http<Topic>("GET /v1/topics/t");
+  assert.deepEqual([messageCount, partitionCount, retention.ms], [3, 1, 86_400_000]);
 
   assert.equal(await ask("topics trim t 1 --yes"), "");
   assert.equal(await ask("register t --partitions 2 --yes"), "");

@@ -22,7 +22,7 @@ import {
   type YesFlag,
 } from "./parts.ts";
 import { counted, grouped } from "../../world/units.ts";
-import { changesTable, type ResetFlags, TARGET_NOTE, targetParser } from "./offset_reset.ts";
+import { changesTable, parseTarget, type ResetFlags, TARGET_NOTE } from "./offset_reset.ts";
 
 function pathOf(group: string): `/v1/groups/${string}` {
   return `/v1/groups/${encodeURIComponent(group)}`;
@@ -74,13 +74,13 @@ export function offsetsTable(
   const byId = new Map(members.map((member) => [member.id, member]));
   const counts = ["committed", "end", "lag"];
   const rows = offsets.map(
-    ({ committed, committedTime, end, lag, member: id, ...topicPartition }) => {
+    ({ committedOffset, committedTime, endOffset, lag, member: id, ...topicPartition }) => {
       const member = byId.get(id ?? "");
       return [
         `${topicPartition.topic}/${topicPartition.partition}`,
-        ...[committed, end, lag].map(countText),
+        ...[committedOffset, endOffset, lag].map(countText),
         isoTimeText(committedTime),
-        member === undefined ? NONE : `${member.client} at ${member.host}`,
+        member === undefined ? NONE : `${member.clientId} at ${member.host}`,
       ];
     },
   );
@@ -104,7 +104,7 @@ function resetCommand(deps: ShellDeps): Command {
     .requiredOption(
       "--to <target>",
       "where the group resumes consuming",
-      targetParser("first", "end"),
+      parseTarget,
     )
     .option("--dry-run", "show the new offsets without applying them")
     .option("--json", "print JSON")

@@ -64,8 +64,8 @@ function acquireCommand(deps: ShellDeps): Command {
     .option("--json", "print JSON with more details")
     .clientAction(async (client, topic: string, queue: string, flags: AcquireFlags) => {
       const { count, json, lease, within } = flags;
-      const query = `count=${count}&waitMs=${within}${lease ? `&leaseMs=${lease}` : ""}`;
-      const acquired = await client.http<Jobs>(`POST ${queuePath(topic, queue)}/take?${query}`);
+      const query = `limit=${count}&waitMs=${within}${lease ? `&leaseMs=${lease}` : ""}`;
+      const acquired = await client.http<Jobs>(`POST ${queuePath(topic, queue)}/acquire?${query}`);
       printTable(deps, acquired, { json, table: jobsTable });
       return acquired.jobs.length === 0 ? EXIT.empty : EXIT.ok;
     });

@@ -50,11 +50,13 @@ function encodeKey(key: string): string {
   return /^\.\.?$/.test(key) ? `${btoa(key)}?encoding=base64url` : encodeURIComponent(key);
 }
 
-function decodeMessage({ headers, key, offset, partition, time, value }: Message): PrintedMessage {
+function decodeMessage(
+  { headers, key, offset, partition, timestamp, value }: Message,
+): PrintedMessage {
   return {
     partition,
     offset,
-    timestampMs: time === null ? null : Date.parse(time),
+    timestampMs: timestamp === null ? null : Date.parse(timestamp),
     key: decodeJsonBytes(key),
     value: decodeJsonBytes(value),
     headers: headers.map(({ name, value }) => ({ name, value: decodeJsonBytes(value) })),

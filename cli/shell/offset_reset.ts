@@ -24,18 +24,15 @@ export interface ResetFlags extends JsonFlag {
   dryRun?: boolean;
 }
 
-/** Returns the parser of `--to`. `earliest` and `latest` are the API's names for these two targets. */
-export function targetParser(earliest: string, latest: string): (text: string) => Target {
-  return (text) => {
-    if (text === "earliest") return { to: earliest };
-    if (text === "latest") return { to: latest };
-    if (/^\d{1,15}$/.test(text)) return { offset: Number(text) };
-    const time = parseTime(text, Date.now());
-    if (time !== null) return { time: new Date(time).toISOString() };
-    throw new InvalidArgumentError(
-      `Expected earliest, latest, an offset, or a time in the past: ${TIME_FORMS}.`,
-    );
-  };
+/** Parses the value of `--to`. */
+export function parseTarget(text: string): Target {
+  if (text === "earliest" || text === "latest") return { to: text };
+  if (/^\d{1,15}$/.test(text)) return { offset: Number(text) };
+  const time = parseTime(text, Date.now());
+  if (time !== null) return { time: new Date(time).toISOString() };
+  throw new InvalidArgumentError(
+    `Expected earliest, latest, an offset, or a time in the past: ${TIME_FORMS}.`,
+  );
 }
 
 /** Returns a table of each partition's offset before and after the reset. */

@@ -37,7 +37,7 @@ import {
   type YesFlag,
 } from "./parts.ts";
 import { counted, grouped } from "../../world/units.ts";
-import { changesTable, type ResetFlags, TARGET_NOTE, targetParser } from "./offset_reset.ts";
+import { changesTable, parseTarget, type ResetFlags, TARGET_NOTE } from "./offset_reset.ts";
 
 const COUNTS = ["available", "in flight", "delayed", "retried", "dead letters", "lost"];
 const ONE_REDRIVEN: RedriveResult = { redriven: 1, deleted: 0, remaining: 0 };
@@ -76,12 +76,22 @@ export function queuesCommand(deps: ShellDeps): Command {
 
 function queuesTable(queues: readonly Queue[], columns?: number): string[] {
   const rows = queues.map((queue) => {
-    const { deadLetters, delayed, archiving, lost, oldestTime, retried, acquired, waiting } = queue;
+    const {
+      deadLetters,
+      delayed,
+      deadLettersPending,
+      lostTotal,
+      oldestTime,
+      retriedTotal,
+      acquired,
+      available,
+    } = queue;
     const unavailableCount = queue.unavailablePartitions;
     return [
       queue.topic,
       queue.name,
-      ...[waiting, acquired, delayed, retried, deadLetters + archiving, lost].map(grouped),
+      ...[available, acquired, delayed, retriedTotal, deadLetters + deadLettersPending, lostTotal]
+        .map(grouped),
       isoTimeText(oldestTime),
       unavailableCount > 0
         ? `${counted(unavailableCount, "partition")} unavailable`
@@ -168,7 +178,7 @@ function seekCommand(deps: ShellDeps): Command {
     .requiredOption(
       "--to <target>",
       "where the queue resumes delivery",
-      targetParser("earliest", "latest"),
+      parseTarget,
     )
     .option("--dry-run", "show the new offsets without applying them")
     .option("--json", "print JSON")
@@ -208,32 +218,33 @@ function deadLettersCommand(deps: ShellDeps): Command {
     name: "dead-letters",
     summary: "List dead letters that have not been redriven.",
     note: "Lists up to 50 dead letters, oldest first.",
-    examples: ["queues dead-letters mails senders", "queues dead-letters mails senders --from 50"],
+    examples: ["queues dead-letters mails senders", "queues dead-letters mails senders --after 50"],
   }).argument("<topic>").argument("<queue>")
-    .option("--from <id>", "start at this dead letter", deadLetterOffset)
+    .option("--after <id>", "start after this dead letter", deadLetterOffset)
     .option("--json", "print JSON, including a preview of each value")
     .clientAction(
       async (
         client,
         topic: string,
         queue: string,
-        { from = 0, json }: { from?: number; json?: boolean },
+        { after, json }: { after?: number; json?: boolean },
       ) => {
+        const query = after === undefined ? "" : `?after=${after}`;
         const page = await client.http<DeadLetterPage>(
-          `GET ${queuePath(topic, queue)}/dead-letters?from=${from}`,
+          `GET ${queuePath(topic, queue)}/dead-letters${query}`,
         );
         const rows = page.deadLetters.map((
-          { attempts, deadLetterOffset, offset, partition, reason, time },
+          { attempts, deadLetterOffset, offset, partition, reason, timestamp },
         ) => [
           ...[deadLetterOffset, partition, offset, attempts].map(String),
-          isoTimeText(time),
+          isoTimeText(timestamp),
           reason,
         ]);
         const counts = ["id", "partition", "offset", "attempts"];
         const table = (_: unknown, columns?: number) =>
           alignedTable([...counts, "time", "reason"], rows, { columns, right: counts });
         printTable(deps, page, { json, table });
-        if (page.next !== null) deps.warn(`For the next page, add --from ${Number(page.next)}`);
+        if (page.next !== null) deps.warn(`For the next page, add --after ${Number(page.next)}`);
       },
     );
 }

@@ -7,7 +7,8 @@
 import * as readline from "node:readline";
 import process from "node:process";
 import { Command, CommanderError } from "commander";
-import { isTopicName, type WalrusClient } from "../../client/mod.ts";
+import type { WalrusClient } from "../../client/mod.ts";
+import { isTopicName } from "../../client/wire/mod.ts";
 import type { TopicPage } from "../../server/protocols/http/api.ts";
 import { printableText } from "../../world/mod.ts";
 import {

@@ -144,7 +144,7 @@ test("walrus cli on a terminal has completion, help, error messages and history"
     await second.shows("sttae x");
     await second.type("\x15quit\r");
     strictEqual(await second.exitCode(), 0);
-    strictEqual((await client.offsets("web-logs"))[0]!.endOffset, 2);
+    strictEqual((await client.offsets("web-logs"))[0]!.lastStableOffset, 2);
   });
 });
 

@@ -3,7 +3,7 @@ import { outageWarner, tailStart } from "./tail.ts";
 
 Deno.test("tailStart() parses the start position", () => {
   const starts = ["earliest", "latest", "42", "-5", "0", "-0"].map(tailStart);
-  deepStrictEqual(starts, ["beginning", "end", 42, -5, "beginning", "end"]);
+  deepStrictEqual(starts, ["earliest", "latest", 42, -5, "earliest", "latest"]);
   for (const text of ["", "start", "1.5", "--1", "1e3"]) throws(() => tailStart(text));
 });
 

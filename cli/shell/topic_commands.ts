@@ -132,8 +132,15 @@ function createCommand(deps: ShellDeps): Command {
       "topics create prices --config cleanup.policy=compact",
     ],
   })).clientAction(async (client, name: string, flags: CreateFlags) => {
-    const settings = { "replication.factor": flags.replicationFactor, ...flags.config };
-    await client.http("POST /v1/topics", { name, partitions: flags.partitions, settings });
+    const { "replication.factor": factor = flags.replicationFactor, ...settings } = flags.config ??
+      {};
+    const replicationFactor = factor === undefined ? undefined : Number(factor);
+    await client.http("POST /v1/topics", {
+      name,
+      partitions: flags.partitions,
+      replicationFactor,
+      settings,
+    });
     printOk(deps.output);
   });
 }
@@ -160,8 +167,8 @@ function detailsTables(details: TopicDetails, columns?: number): string[] {
     String(each.leader ?? NONE),
     each.replicas.join() || NONE,
     each.liveReplicas.join() || NONE,
-    countText(each.firstOffset),
-    countText(each.nextOffset),
+    countText(each.logStartOffset),
+    countText(each.endOffset),
   ]);
   const settings = details.settings.filter((each) => each.value !== each.default)
     .map((each) => [each.name, each.value, each.default]);
@@ -218,11 +225,11 @@ function deleteCommand(deps: ShellDeps): Command {
   }).argument("<topic>", "", topicName)
     .option("-y, --yes", "don't prompt for confirmation")
     .clientAction(async (client, topic: string, { yes }: YesFlag) => {
-      const { id, isCompacted, messages } = await client.http<TopicDetails>(
+      const { id, isCompacted, messageCount } = await client.http<TopicDetails>(
         `GET /v1/topics/${topic}`,
       );
       // The message count is unknown if a partition has no leader, but the topic can still be deleted.
-      const count = messageCountText({ count: messages, isUpperBound: isCompacted });
+      const count = messageCountText({ count: messageCount, isUpperBound: isCompacted });
       const question = `Delete ${topic} with ${count}?`;
       await requireConfirmation(deps, { question, cancelMessage: "Nothing was deleted.", yes });
       // Pass the topic id, so that a re-created topic with the same name isn't deleted.
@@ -249,12 +256,12 @@ function trimCommand(deps: ShellDeps): Command {
       const { partition, topic } = splitPartition(name)!;
       const path = `/v1/topics/${topic}` as const;
       const startOffsetOf = ({ partitions }: TopicDetails) =>
-        partitions[partition ?? 0]!.firstOffset;
+        partitions[partition ?? 0]!.logStartOffset;
       const details = await client.http<TopicDetails>(`GET ${path}`);
       const before = startOffsetOf(details);
       // The node rejects a request that names none of several partitions.
       if (offset > before && (partition !== null || details.partitionCount === 1)) {
-        const end = details.partitions[partition ?? 0]!.nextOffset ?? 0;
+        const end = details.partitions[partition ?? 0]!.endOffset ?? 0;
         const isUpperBound = details.isCompacted || offset > end;
         const count = messageCountText({ count: offset - before, isUpperBound });
         const question = `Delete ${count} of ${name}?`;

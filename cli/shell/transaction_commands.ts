@@ -47,7 +47,7 @@ function transactionsTable({ transactions }: TransactionList, columns?: number):
     state,
     seconds(openMs),
     seconds(timeoutMs),
-    grouped(waiting.reduce((sum, { messages }) => sum + messages, 0)),
+    grouped(waiting.reduce((sum, { messageCount }) => sum + messageCount, 0)),
     more.partitions.join(", ") || NONE,
     [...new Set(waiting.flatMap(({ groups }) => groups ?? []))].join(", ") || NONE,
   ]);

@@ -19,9 +19,23 @@ const HARMFUL = /[^\P{Cc}\n]|\u202e/u;
 
 /** The response to every HTTP request. It has the fields of all routes. */
 const HTTP_RESPONSE = {
-  deadLetters: [{ deadLetterOffset: HARM, reason: HARM, time: null }],
-  nodes: [{ id: 1, address: HARM, raftAddress: HARM, role: HARM, leaderCount: HARM, isLive: true }],
-  topics: [{ name: HARM, leaders: [HARM], segments: 1, bytes: 1, fsync: HARM, messages: null }],
+  deadLetters: [{ deadLetterOffset: HARM, reason: HARM, timestamp: null }],
+  nodes: [{
+    id: 1,
+    address: HARM,
+    raftAddress: HARM,
+    raftRole: HARM,
+    leaderCount: HARM,
+    isLive: true,
+  }],
+  topics: [{
+    name: HARM,
+    leaders: [HARM],
+    segmentCount: 1,
+    bytes: 1,
+    fsync: HARM,
+    messageCount: null,
+  }],
   groups: [{ name: HARM, state: HARM, topics: [HARM] }],
   members: [],
   next: null,
@@ -30,7 +44,7 @@ const HTTP_RESPONSE = {
   users: [{ name: HARM, canLogIn: true, quota: {}, acls: [{ name: HARM }] }],
   quota: {},
   problems: [{ severity: "error", text: HARM, advice: HARM }],
-  partitions: [{ firstOffset: 0, partition: 0, startOffset: 0, endOffset: 1 }],
+  partitions: [{ partition: 0, logStartOffset: 0, endOffset: 1, lastStableOffset: 1 }],
   topicId: "id",
   producerId: "1",
   partitionCount: 1,

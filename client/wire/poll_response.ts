@@ -29,7 +29,7 @@ export interface PollResponse {
   readonly partitionCount: number;
   readonly partitions: PolledBatches[];
   /** Partitions whose requested offset is below the log start offset. */
-  readonly trimmed: { partition: number; startOffset: number }[];
+  readonly trimmed: { partition: number; logStartOffset: number }[];
   /** Partitions that the node cannot read now. */
   readonly unavailable: number[];
   /** A partition whose read was abandoned, because it delayed the others. The client should poll it separately. */

@@ -17,7 +17,7 @@ export function useClusterHistory(cluster: Cluster | null): void {
   const atMs = Date.now();
   for (const { appended, commitMs, id, lastHour } of cluster?.nodes ?? []) {
     if (history.samplesOf(`node ${id} messages`).length === 0) addLastHour(history, id, lastHour);
-    history.add(`node ${id} messages`, appended?.messages ?? null, atMs);
+    history.add(`node ${id} messages`, appended?.messageCount ?? null, atMs);
     history.add(`node ${id} bytes`, appended?.bytes ?? null, atMs);
     history.add(`node ${id} latency`, commitMs?.p99 ?? null, atMs);
   }

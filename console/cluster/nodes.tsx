@@ -15,10 +15,10 @@ export function Nodes({ nodes }: { nodes: readonly Node[] }): JSX.Element {
 }
 
 const COLUMNS: readonly Column<Node>[] = [
-  ["Node", ({ id, role }) => (
+  ["Node", ({ id, raftRole }) => (
     <>
       <NodeMark id={id} />
-      {role === "leader" && (
+      {raftRole === "leader" && (
         <span class="badge quiet-badge" title="Leader of the metadata Raft group">controller</span>
       )}
     </>

@@ -101,7 +101,7 @@ function Lanes(
 }
 
 function titleOf(
-  { leader, messages, number, replicas, state }: Partition["segments"][number],
+  { leader, messageCount, number, replicas, state }: Partition["segments"][number],
 ): string {
   return [
     `Segment ${number}, ${state}`,
@@ -110,6 +110,6 @@ function titleOf(
       : `led by node ${leader}, on ${replicas.length === 1 ? "node" : "nodes"} ${
         replicas.join(", ")
       }`,
-    ...(messages === null ? [] : [`${count(messages)} offsets`]),
+    ...(messageCount === null ? [] : [`${count(messageCount)} offsets`]),
   ].join("\n");
 }

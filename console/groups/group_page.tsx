@@ -87,14 +87,14 @@ export function GroupPage({ name }: { name: string }): JSX.Element {
 
 function offsetColumns({ members, offsets }: GroupDetails): Column<GroupOffset>[] {
   const lagMax = Math.max(1, ...offsets.map(({ lag }) => lag ?? 0));
-  const clients = new Map(members.map(({ client, id }) => [id, client]));
-  const linkOf = ({ committed, partition, topic }: GroupOffset) =>
-    linkTo(["topics", topic], { partition, from: committed ?? "oldest" });
+  const clients = new Map(members.map(({ clientId, id }) => [id, clientId]));
+  const linkOf = ({ committedOffset, partition, topic }: GroupOffset) =>
+    linkTo(["topics", topic], { partition, from: committedOffset ?? "oldest" });
   return [
     ["Topic", (row) => <a href={linkOf(row)}>{row.topic}</a>],
     ["Partition", ({ partition }) => partition, "number"],
-    ["Committed offset", ({ committed }) => count(committed), "number"],
-    ["End offset", ({ end }) => count(end), "number"],
+    ["Committed offset", ({ committedOffset }) => count(committedOffset), "number"],
+    ["End offset", ({ endOffset }) => count(endOffset), "number"],
     ["Lag", ({ lag }) => <Lag lag={lag} ratio={(lag ?? 0) / lagMax} />, "number"],
     [
       "Consumer",
@@ -105,9 +105,9 @@ function offsetColumns({ members, offsets }: GroupDetails): Column<GroupOffset>[
 }
 
 const MEMBER_COLUMNS: readonly Column<GroupMember>[] = [
-  ["Client", ({ client }) => client],
+  ["Client", ({ clientId }) => clientId],
   ["Host", ({ host }) => host],
-  ["Partitions", ({ partitions }) => partitions, "number"],
+  ["Partitions", ({ partitionCount }) => partitionCount, "number"],
   ["Member ID", ({ id }) => id, "mono"],
 ];
 

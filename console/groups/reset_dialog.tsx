@@ -28,7 +28,6 @@ export function ResetDialog(
   const path = ["groups", group.name, "reset"];
   const { body, fields, preview } = useOffsetReset<GroupChanges>({
     label: "Reset to",
-    ends: ["first", "end"],
     path,
     topic,
     partitions: group.offsets.filter((position) => position.topic === topic),

@@ -38,7 +38,7 @@ export interface MessageDetailsProps {
 /** Shows a message's timestamp, key, headers and value. */
 export function MessageDetails(props: MessageDetailsProps): JSX.Element {
   const { hasPartitions, message, onClose, onFilter, onSend, topic } = props;
-  const { headers, key, offset, partition, time, value } = message;
+  const { headers, key, offset, partition, timestamp, value } = message;
   return (
     <aside class="message-details" aria-label="Message">
       <header>
@@ -56,7 +56,7 @@ export function MessageDetails(props: MessageDetailsProps): JSX.Element {
       <div class="message-content">
         <dl class="facts">
           <dt>Timestamp</dt>
-          <dd>{time === null ? "unknown" : <Timestamp time={time} />}</dd>
+          <dd>{timestamp === null ? "unknown" : <Timestamp time={timestamp} />}</dd>
           <dt>Key</dt>
           <dd class="mono">
             {key === null ? <span class="quiet">none</span> : preview(key, 1000)}

@@ -30,7 +30,7 @@ export function MessageList(props: MessageListProps): JSX.Element {
   const { base, messages } = window;
   const now = new Date();
   const hasKeys = messages.some(({ key }) => key !== null);
-  const oldest = messages[0]?.time ?? null;
+  const oldest = messages[0]?.timestamp ?? null;
   const showsDates = oldest !== null && !isSameDay(new Date(oldest), now);
   const index = selected === null
     ? -1
@@ -78,7 +78,7 @@ export function MessageList(props: MessageListProps): JSX.Element {
               aria-selected={at === index}
               onClick={() => onChoose(message)}
             >
-              <Time time={message.time} now={now} />
+              <Time time={message.timestamp} now={now} />
               {hasPartitions && (
                 <span role="gridcell" class="number partition">{message.partition}</span>
               )}

@@ -131,7 +131,7 @@ export class MessageWindow {
     const { fields, filter, partition, topic } = this.#view;
     const cursor = direction === "older" ? this.#pages[0]?.before : this.after;
     const query: Query = {
-      count,
+      limit: count,
       filter,
       field: fields,
       ...(cursor !== undefined && cursor !== null

@@ -19,7 +19,7 @@ class FakeTopic {
     this.requests.push(path);
     const query = new URLSearchParams(path.split("?")[1]);
     const number = (name: string) => query.has(name) ? Number(query.get(name)) : null;
-    const limit = number("count")!;
+    const limit = number("limit")!;
     const start = number("after") ?? number("offset");
     const end = start === null
       ? number("before") ?? this.count
@@ -38,7 +38,7 @@ class FakeTopic {
 }
 
 function messageAt(offset: number): Message {
-  return { partition: 0, offset, time: null, key: null, value: `${offset}`, headers: [] };
+  return { partition: 0, offset, timestamp: null, key: null, value: `${offset}`, headers: [] };
 }
 
 function rangeOf({ messages }: MessageWindow): [number | undefined, number | undefined] {

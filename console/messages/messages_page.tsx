@@ -108,7 +108,7 @@ export function MessagesPage({ topic }: { topic: TopicDetails }): JSX.Element {
       </div>
       <div class="message-area">
         {window.messages.length === 0
-          ? <NoMessages window={window} total={topic.messages} isLive={isLive} />
+          ? <NoMessages window={window} total={topic.messageCount} isLive={isLive} />
           : (
             <MessageList
               window={window}

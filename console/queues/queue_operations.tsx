@@ -74,7 +74,6 @@ function SeekDialog({ onClose, queue }: { queue: QueueDetails; onClose: () => vo
   const path = pathOf(queue, "seek");
   const { body, fields, preview } = useOffsetReset<QueueChanges>({
     label: "Seek to",
-    ends: ["earliest", "latest"],
     path,
     partitions: queue.partitions,
   });
@@ -110,9 +109,9 @@ const CHANGE_COLUMNS: readonly Column<QueueChanges["changes"][number]>[] = [
 
 /** Shows one page of dead letters, each with a redrive button. */
 export function DeadLetters({ onChange, queue }: Props): JSX.Element {
-  const [from, setFrom] = useState(0);
+  const [after, setAfter] = useState<number>();
   const page = usePolled<DeadLetterPage>(
-    apiPath(pathOf(queue, "dead-letters"), { from }),
+    apiPath(pathOf(queue, "dead-letters"), { after }),
     REFRESH_MS,
   );
   const [selected, choose] = useState<DeadLetter | null>(null);
@@ -128,8 +127,10 @@ export function DeadLetters({ onChange, queue }: Props): JSX.Element {
       {page.error !== null && <Notice isWarning>{page.error.message}</Notice>}
       <Table kind="jobs" columns={deadLetterColumns(topic, choose)} rows={deadLetters} />
       <div class="queue-actions">
-        {from > 0 && <button type="button" onClick={() => setFrom(0)}>Oldest</button>}
-        {next !== null && <button type="button" onClick={() => setFrom(next)}>Newer</button>}
+        {after !== undefined && (
+          <button type="button" onClick={() => setAfter(undefined)}>Oldest</button>
+        )}
+        {next !== null && <button type="button" onClick={() => setAfter(next)}>Newer</button>}
       </div>
       {selected !== null && (
         <RequestDialog
@@ -157,7 +158,7 @@ function deadLetterColumns(
     ["Value", ({ preview }) => preview ?? <span class="quiet">none</span>],
     ["Reason", ({ reason }) => reason],
     ["Attempts", ({ attempts }) => count(attempts), "number"],
-    ["Time", ({ time }) => ago(time), "quiet"],
+    ["Time", ({ timestamp }) => ago(timestamp), "quiet"],
     [
       "Action",
       (deadLetter) => <button type="button" onClick={() => choose(deadLetter)}>Redrive…</button>,

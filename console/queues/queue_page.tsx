@@ -76,7 +76,7 @@ function jobColumns(topic: string, choose: (choice: Choice) => void): Column<Pen
     dueTime !== null ? `due ${ago(dueTime)}` : worker ? `acquired by ${worker}` : state;
   const actions = (job: PendingMessage) => (
     <>
-      {job.state !== "waiting" && (
+      {job.state !== "available" && (
         <button
           type="button"
           onClick={() => choose({ job, action: "release" })}
@@ -92,7 +92,7 @@ function jobColumns(topic: string, choose: (choice: Choice) => void): Column<Pen
     ["Value", ({ preview }) => preview ?? <span class="quiet">none</span>],
     ["State", stateOf],
     ["Failed attempts", ({ attempts }) => count(attempts), "number"],
-    ["Produced", ({ time }) => ago(time), "quiet"],
+    ["Produced", ({ timestamp }) => ago(timestamp), "quiet"],
     ["Action", actions],
   ];
 }

@@ -77,11 +77,15 @@ export function QueuesPage(): JSX.Element {
 
 /** The message counts of a queue. */
 export const COUNT_COLUMNS: readonly Column<Queue>[] = [
-  ["Available", ({ waiting }) => count(waiting), "number"],
+  ["Available", ({ available }) => count(available), "number"],
   ["In flight", ({ acquired }) => count(acquired), "number"],
   ["Delayed", ({ delayed }) => count(delayed), "number"],
-  ["Retried", ({ retried }) => count(retried), "number"],
-  ["Dead letters", ({ deadLetters, archiving }) => count(deadLetters + archiving), "number"],
+  ["Retried", ({ retriedTotal }) => count(retriedTotal), "number"],
+  [
+    "Dead letters",
+    ({ deadLetters, deadLettersPending }) => count(deadLetters + deadLettersPending),
+    "number",
+  ],
 ];
 
 /** Returns the segments of an API path below a queue. */
@@ -124,12 +128,12 @@ function columnsOf(choose: (choice: Choice) => void): Column<Queue>[] {
 
 /** Returns the queue's warnings. */
 export function warningsOf(
-  { isFull, lost, problem, unavailablePartitions: unavailableCount }: Queue,
+  { isFull, lostTotal, problem, unavailablePartitions: unavailableCount }: Queue,
 ): string[] {
   return [
     unavailableCount > 0 && `${counted(unavailableCount, "partition")} unavailable`,
     isFull && "too many delayed messages; newer messages are blocked",
-    lost > 0 && `${count(lost)} deleted before acknowledgement`,
+    lostTotal > 0 && `${count(lostTotal)} deleted before acknowledgement`,
     problem,
   ].flatMap((text) => text || []);
 }

@@ -43,7 +43,7 @@ export function Keys({ topic: { name } }: { topic: TopicDetails }): JSX.Element 
       "mono",
     ],
     ["Value", (message) => preview(message.value!, VALUE_CHARACTERS), "mono"],
-    ["Updated", ({ time }) => ago(time), "quiet"],
+    ["Updated", ({ timestamp }) => ago(timestamp), "quiet"],
   ];
   return (
     <div class="scroll keys">

@@ -173,8 +173,8 @@ function ChangeDialog({ body: { settings = {} }, topic, warnings, ...props }: {
 function DeleteTopicDialog(
   { onClose, topic }: { topic: TopicDetails; onClose: () => void },
 ): JSX.Element {
-  const { isCompacted, messages, name } = topic;
-  const count = messageCountText({ count: messages, isUpperBound: isCompacted });
+  const { isCompacted, messageCount, name } = topic;
+  const count = messageCountText({ count: messageCount, isUpperBound: isCompacted });
   const [confirmation, setConfirmation] = useState("");
   return (
     <DeleteDialog

@@ -54,9 +54,11 @@ export function TopicPage({ name, tab }: { name: string; tab: string }): JSX.Ele
   );
 }
 
-function summaryOf({ bytes: size, isCompacted, messages, partitionCount }: TopicDetails): string {
+function summaryOf(
+  { bytes: size, isCompacted, messageCount, partitionCount }: TopicDetails,
+): string {
   return [
-    messages === null ? "" : counted(messages, isCompacted ? "offset" : "message"),
+    messageCount === null ? "" : counted(messageCount, isCompacted ? "offset" : "message"),
     size === 0 ? "" : bytesText(size),
     partitionCount === 1 ? "" : counted(partitionCount, "partition"),
   ].filter((text) => text !== "").join(" · ");
@@ -69,7 +71,7 @@ function Partitions({ topic }: { topic: TopicDetails }): JSX.Element {
   );
   const range: Column<Partition> = [
     topic.isCompacted ? "Offsets" : "Messages",
-    ({ firstOffset, nextOffset }) => count(nextOffset && nextOffset - firstOffset),
+    ({ logStartOffset, endOffset }) => count(endOffset && endOffset - logStartOffset),
     "number",
   ];
   return (
@@ -80,10 +82,10 @@ function Partitions({ topic }: { topic: TopicDetails }): JSX.Element {
 }
 
 const COLUMNS: readonly Column<Partition>[] = [
-  ["Start offset", ({ firstOffset }) => count(firstOffset), "number"],
-  ["End offset", ({ nextOffset }) => count(nextOffset), "number"],
+  ["Start offset", ({ logStartOffset }) => count(logStartOffset), "number"],
+  ["End offset", ({ endOffset }) => count(endOffset), "number"],
   ["Size", ({ bytes }) => bytesText(bytes), "number"],
-  ["Segments", ({ segments }) => segments, "number"],
+  ["Segments", ({ segmentCount }) => segmentCount, "number"],
   ["Leader", ({ leader }) => leader === null ? "none" : `Node ${leader}`],
   [
     "Replicas",

@@ -32,7 +32,7 @@ export function TopicsPage({ canDescribeAll }: { canDescribeAll: boolean }): JSX
     itemsOf: ({ topics }: TopicPage) => topics,
     onRead: ({ appended, name }: Topic) => history.add(`topic ${name}`, appended),
     orders: {
-      messages: ({ messages }: Topic) => messages ?? -1,
+      messages: ({ messageCount }: Topic) => messageCount ?? -1,
       rate: ({ name }: Topic) => history.rateOf(`topic ${name}`) ?? -1,
       size: ({ bytes }: Topic) => bytes,
     },
@@ -78,8 +78,8 @@ export function TopicsPage({ canDescribeAll }: { canDescribeAll: boolean }): JSX
 }
 
 /** Compaction leaves gaps, so only the range of offsets is known for a compacted topic. */
-function messagesText({ isCompacted, messages }: Topic): string {
-  return count(messages) + (isCompacted && messages ? " offsets" : "");
+function messagesText({ isCompacted, messageCount }: Topic): string {
+  return count(messageCount) + (isCompacted && messageCount ? " offsets" : "");
 }
 
 function Rate({ perSecond }: { perSecond: number | null }): JSX.Element | null {

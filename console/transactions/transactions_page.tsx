@@ -85,10 +85,10 @@ function Waiting({ waiting }: Pick<Transaction, "waiting">): JSX.Element {
   const sorted = waiting.toSorted((a, b) => a.partition.localeCompare(b.partition));
   return (
     <ul>
-      {sorted.slice(0, SHOWN_MAX).map(({ groups, messages, partition }) => (
+      {sorted.slice(0, SHOWN_MAX).map(({ groups, messageCount, partition }) => (
         <li key={partition}>
           <a href={linkTo(["topics", partition.split("/")[0]!])}>{partition}</a>
-          <span class="quiet">{` · ${counted(messages, "unstable message")}`}</span>
+          <span class="quiet">{` · ${counted(messageCount, "unstable message")}`}</span>
           {groups?.map((group, i) => (
             <span key={group}>
               <span class="quiet">{i === 0 ? ", blocking " : ", "}</span>

@@ -16,8 +16,6 @@ const TARGETS = ["Earliest", "Latest", "Timestamp", "Offset"] as const;
 export interface OffsetResetOptions {
   /** Label of the target position. */
   label: string;
-  /** The API's names for the earliest and the latest offset. */
-  ends: readonly [earliest: string, latest: string];
   path: readonly string[];
   /** The topic, if the path doesn't specify it. */
   topic?: string;
@@ -26,7 +24,7 @@ export interface OffsetResetOptions {
 
 /** Returns the form fields, the request body (`null` while a value is missing), and the result of its dry run. */
 export function useOffsetReset<Changes>(
-  { ends, label, partitions, path, topic }: OffsetResetOptions,
+  { label, partitions, path, topic }: OffsetResetOptions,
 ): { fields: JSX.Element; body: object | null; preview: DryRun<Changes> } {
   const [partition, setPartition] = useState("");
   const [target, setTarget] = useState<typeof TARGETS[number]>("Earliest");
@@ -66,8 +64,8 @@ export function useOffsetReset<Changes>(
     </>
   );
   const positions = {
-    "Earliest": { to: ends[0] },
-    "Latest": { to: ends[1] },
+    "Earliest": { to: "earliest" },
+    "Latest": { to: "latest" },
     "Timestamp": time === "" ? null : { time: new Date(time).toISOString() },
     "Offset": /^\d+$/.test(offset) ? { offset: Number(offset) } : null,
   };

@@ -19,11 +19,11 @@ export function messageCountText({ count, isUpperBound }: MessageCount, noun = "
   return `${isUpperBound && count > 0 ? "up to " : ""}${counted(count, noun)}`;
 }
 
-type QueueCounts = Record<"acquired" | "delayed" | "unavailablePartitions" | "waiting", number>;
+type QueueCounts = Record<"acquired" | "delayed" | "unavailablePartitions" | "available", number>;
 
 /** Returns the number of messages that a purge of the queue discards. */
 export function purgedCountOf(queue: QueueCounts): MessageCount {
-  return { count: queue.unavailablePartitions > 0 ? null : queue.waiting + queue.delayed };
+  return { count: queue.unavailablePartitions > 0 ? null : queue.available + queue.delayed };
 }
 
 /** Returns the number of messages that are available, delayed or in flight in the queue. */

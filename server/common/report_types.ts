@@ -42,7 +42,7 @@ export interface NodeReport {
   /** The node's host, or `null` if it is unknown. */
   machine: string | null;
   /** The node's role in the metadata Raft group. */
-  role: "leader" | "voter" | "learner" | "none";
+  raftRole: "leader" | "voter" | "learner" | "none";
   /** Whether the responding node can reach it. */
   isLive: boolean;
   /** Whether the node is being drained for removal. */
@@ -66,7 +66,7 @@ export interface TopicPartition {
 export interface GroupReport {
   group: string;
   /** The group type, as in Kafka. `null` if the group has only committed offsets and never had members. */
-  kind: "classic" | "consumer" | "share" | null;
+  type: "classic" | "consumer" | "share" | null;
   /** `joining` and `syncing` are phases of a rebalance. In `reconciling`, members keep consuming while it runs. */
   state: "empty" | "joining" | "syncing" | "stable" | "reconciling";
   members: readonly GroupMember[];
@@ -80,7 +80,7 @@ export interface GroupReport {
 export interface GroupMember {
   id: string;
   /** The consumer's client id. */
-  client: string;
+  clientId: string;
   /** The consumer's address. */
   host: string;
 }
@@ -88,11 +88,11 @@ export interface GroupMember {
 /** A group's committed offset and lag in one partition. */
 export interface GroupOffset extends TopicPartition {
   /** The committed offset, or `null` if there is none. */
-  committed: number | null;
+  committedOffset: number | null;
   /** Time of the commit, as Unix time in milliseconds. `null` unless a Kafka client committed the offset. */
   committed_ms: number | null;
   /** The high watermark, or `null` if the partition's leader does not respond. */
-  end: number | null;
+  endOffset: number | null;
   /** Number of retained messages that the group has not consumed, or `null` if it is unknown. */
   lag: number | null;
   /** Id of the member that the partition is assigned to, or `null`. */
@@ -102,10 +102,10 @@ export interface GroupOffset extends TopicPartition {
 /** The target of an offset reset. An explicit offset applies to a single partition. */
 export interface ResetTarget {
   /**
-   * `first` is the log start offset, and `end` the high watermark. `time` (Unix time in milliseconds) selects the first
-   * message at or after that time, or the high watermark if there is none.
+   * `earliest` is the log start offset, and `latest` the high watermark. `time` (Unix time in milliseconds) selects the
+   * first message at or after that time, or the high watermark if there is none.
    */
-  to: { offset: number } | { time: number } | "first" | "end";
+  to: { offset: number } | { time: number } | "earliest" | "latest";
   /** Only report the changes, without applying them. */
   isDryRun: boolean;
   topic: string;
@@ -144,7 +144,7 @@ export type TransactionsReport = readonly {
   waiting: readonly {
     partition: string;
     lastStableOffset: number;
-    messages: number;
+    messageCount: number;
     groups: readonly string[] | null;
   }[];
 }[];

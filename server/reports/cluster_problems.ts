@@ -73,7 +73,7 @@ function diskProblems(statuses: readonly NodeStatus[]): ClusterProblem[] {
 /** Returns the problems of the nodes, from the view of node `queriedId`. */
 export function nodeProblems(nodes: readonly NodeReport[], queriedId: number): ClusterProblem[] {
   const problems: ClusterProblem[] = [];
-  if (!nodes.some((node) => node.role === "leader")) {
+  if (!nodes.some((node) => node.raftRole === "leader")) {
     problems.push({
       severity: "error",
       text: `node ${queriedId} has no Raft leader: ` +
@@ -82,7 +82,9 @@ export function nodeProblems(nodes: readonly NodeReport[], queriedId: number): C
     });
   }
   const voters = targetVoters(nodes);
-  for (const { replicaCount, id, isDraining, isDeclaredLost, isLive, leaderCount, role } of nodes) {
+  for (
+    const { replicaCount, id, isDraining, isDeclaredLost, isLive, leaderCount, raftRole } of nodes
+  ) {
     if (!isLive) {
       problems.push({
         severity: "error",
@@ -100,7 +102,7 @@ export function nodeProblems(nodes: readonly NodeReport[], queriedId: number): C
         advice: "Wait while they move to other nodes. The node leaves the cluster when it is empty",
       });
     }
-    if (isLive && role === "learner" && voters.includes(id)) {
+    if (isLive && raftRole === "learner" && voters.includes(id)) {
       problems.push({
         severity: "warning",
         text: `node ${id} is still catching up with the metadata log`,
@@ -122,7 +124,7 @@ function targetVoters(nodes: readonly NodeReport[]): number[] {
   );
   const candidates = ["leader", "voter", "learner"].flatMap((role) =>
     nodes.filter((node) =>
-      node.role === role && !node.isDraining && (node.isLive || role !== "learner")
+      node.raftRole === role && !node.isDraining && (node.isLive || role !== "learner")
     )
   );
   return chooseVoters(topology, candidates.map(({ id }) => id));

@@ -14,7 +14,7 @@ function node(
 ): NodeReport {
   const addresses = { raftAddress: "h:1", address: "h:2" };
   const well = {
-    role: "voter",
+    raftRole: "voter",
     isLive: true,
     isDraining: false,
     leaderCount: 0,
@@ -24,12 +24,12 @@ function node(
 }
 
 Deno.test("nodeProblems() finds nodes that are down, being removed, or still joining", () => {
-  deepStrictEqual(nodeProblems([node(1, { role: "leader" }), node(2)], 1), []);
+  deepStrictEqual(nodeProblems([node(1, { raftRole: "leader" }), node(2)], 1), []);
   const problems = nodeProblems([
     node(1),
     node(2, { isLive: false }),
     node(3, { isDraining: true }),
-    node(4, { role: "learner" }),
+    node(4, { raftRole: "learner" }),
   ], 1).map(({ advice, text }) => `${text}. ${advice}`);
   strictEqual(problems.length, 4);
   match(problems[0]!, /node 1 has no Raft leader/);
@@ -37,11 +37,11 @@ Deno.test("nodeProblems() finds nodes that are down, being removed, or still joi
   match(problems[2]!, /node 3 is being removed.*has 2 replicas/);
   match(problems[3]!, /node 4 is still catching up/);
   const lost = node(3, { isDraining: true, isDeclaredLost: true });
-  const [first] = nodeProblems([node(1, { role: "leader" }), lost], 1);
+  const [first] = nodeProblems([node(1, { raftRole: "leader" }), lost], 1);
   match(first!.text, /node 3 is being removed, and was declared lost/);
   const eight = Array.from(
     { length: 8 },
-    (_, i) => node(i + 1, { role: i === 0 ? "leader" : i < 7 ? "voter" : "learner" }),
+    (_, i) => node(i + 1, { raftRole: i === 0 ? "leader" : i < 7 ? "voter" : "learner" }),
   );
   deepStrictEqual(nodeProblems(eight, 1), [], "the eighth stays a learner");
 });

@@ -104,14 +104,14 @@ export function lagsOf(
 ): GroupLagList {
   const rows: GroupLagList["lags"] = reports.flatMap(({ group, members, positions }) => {
     const byTopic = new Map<string, GroupLagList["lags"][number]>();
-    for (const { committed, end, lag, topic } of positions) {
+    for (const { committedOffset, endOffset, lag, topic } of positions) {
       if (lag === null) continue;
       const row = byTopic.get(topic) ??
         { group, topic, lag: 0, missed: skipped(group, topic), members: members.length };
       byTopic.set(topic, row);
       row.lag += lag;
       // The lag excludes records below the log start offset.
-      row.missed += Math.max(0, end! - committed! - lag);
+      row.missed += Math.max(0, endOffset! - committedOffset! - lag);
     }
     return [...byTopic.values()];
   });

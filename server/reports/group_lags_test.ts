@@ -3,8 +3,14 @@ import type { GroupReport } from "../common/mod.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
 import { GroupLags, LAGS_MAX, lagsOf } from "./group_lags.ts";
 
-const NOBODY = { kind: null, state: "empty", members: [], lag: null } as const;
-const UNKNOWN = { committed: 0, committed_ms: null, end: null, lag: null, member: null };
+const NOBODY = { type: null, state: "empty", members: [], lag: null } as const;
+const UNKNOWN = {
+  committedOffset: 0,
+  committed_ms: null,
+  endOffset: null,
+  lag: null,
+  member: null,
+};
 
 function groupWith(group: string, lags: readonly (number | null)[]): GroupReport {
   const positions = lags.map((lag, partition) => ({ ...UNKNOWN, topic: "t", partition, lag }));

@@ -77,15 +77,15 @@ export async function groupsReport(view: GroupsView): Promise<GroupReport[]> {
     if (++rowCount % ROWS_PER_CHECK === 0) await maybeYield();
     if (partitionNow(partition.name)?.topicEpoch !== partition.topicEpoch) continue;
     const committed_ms = commitMetadata?.committedMs ?? null;
-    put(groupId, partition.name, { committed: offset, committed_ms, member: null });
+    put(groupId, partition.name, { committedOffset: offset, committed_ms, member: null });
   }
   const summaries = new Map<string, Omit<GroupReport, "positions" | "lag">>();
   for (const { group, members: each, ...summary } of members) {
     for (const { id, partitions } of each) {
       for (const name of namesOf(partitions)) {
         if (++rowCount % ROWS_PER_CHECK === 0) await maybeYield();
-        const { committed = null, committed_ms = null } = rows.get(group)?.get(name) ?? {};
-        put(group, name, { committed, committed_ms, member: id });
+        const { committedOffset = null, committed_ms = null } = rows.get(group)?.get(name) ?? {};
+        put(group, name, { committedOffset, committed_ms, member: id });
       }
     }
     summaries.set(group, {
@@ -97,7 +97,7 @@ export async function groupsReport(view: GroupsView): Promise<GroupReport[]> {
   const reports: GroupReport[] = [];
   for (const group of [...new Set([...rows.keys(), ...summaries.keys()])].sort()) {
     const groupRows = [...rows.get(group)?.values() ?? []].sort(byPartition);
-    const summary = summaries.get(group) ?? { group, kind: null, state: "empty", members: [] };
+    const summary = summaries.get(group) ?? { group, type: null, state: "empty", members: [] };
     reports.push({ ...summary, positions: groupRows, lag: totalLagOf(groupRows) });
     if ((rowCount += groupRows.length) < ROWS_PER_CHECK) continue;
     await maybeYield();
@@ -106,21 +106,29 @@ export async function groupsReport(view: GroupsView): Promise<GroupReport[]> {
   return reports;
 }
 
-type Position = Pick<GroupOffset, "committed" | "committed_ms" | "member">;
+type Position = Pick<GroupOffset, "committedOffset" | "committed_ms" | "member">;
 
 function rowOf(partition: PartitionInfo, end: number | null, position: Position): GroupOffset {
-  const { committed } = position;
+  const { committedOffset } = position;
   // A group behind the log start offset resumes there.
-  const next = committed === null ? null : Math.max(committed, logStartOffsetOf(partition));
+  const next = committedOffset === null
+    ? null
+    : Math.max(committedOffset, logStartOffsetOf(partition));
   const lag = next === null || end === null ? null : Math.max(0, end - next);
-  return { topic: partition.topic.name, partition: partition.index, ...position, end, lag };
+  return {
+    topic: partition.topic.name,
+    partition: partition.index,
+    ...position,
+    endOffset: end,
+    lag,
+  };
 }
 
 /** Returns a group's total lag, or `null` if the lag of any partition is unknown. */
 export function totalLagOf(rows: readonly GroupOffset[]): number | null {
   let sum = 0;
-  for (const { committed, lag } of rows) {
-    if (committed === null) continue;
+  for (const { committedOffset, lag } of rows) {
+    if (committedOffset === null) continue;
     if (lag === null) return null;
     sum += lag;
   }

@@ -24,7 +24,7 @@ function position(groupId: string, name: string, offset: number): StoredOffset {
   return { groupId, partition: { name, topicEpoch }, offset, commitMetadata: null, storedAt: 0 };
 }
 
-const MEMBER = { id: "m", client: "app", host: "::1" };
+const MEMBER = { id: "m", clientId: "app", host: "::1" };
 
 Deno.test("groupsReport() counts retained, unconsumed messages as lag", async () => {
   const positions = [position("g", "t", 4), position("g", "t/1", 2)];
@@ -42,25 +42,28 @@ Deno.test("groupsReport() includes assigned partitions without a committed offse
   const members: MembersReport[] = [
     {
       group: "g",
-      kind: "classic",
+      type: "classic",
       state: "stable",
       members: [{ ...MEMBER, partitions: [["t", [0, 1]], ["gone", [0]]] }],
     },
-    { group: "idle", kind: "classic", state: "empty", members: [] },
+    { group: "idle", type: "classic", state: "empty", members: [] },
   ];
   const positions = [position("g", "t", 4), position("cursor", "t", 1), position("g", "gone", 1)];
   assert.deepEqual([...reportedPartitions({ members, positions })], ["t", "gone", "t/1"]);
   const groups = await groupsReport({ ...view({ ends: { t: 4, "t/1": 8 } }), positions, members });
-  assert.deepEqual(groups.map(({ group, kind }) => [group, kind]), [
+  assert.deepEqual(groups.map(({ group, type }) => [group, type]), [
     ["cursor", null],
     ["g", "classic"],
     ["idle", "classic"],
   ]);
   const [, own] = groups;
-  assert.deepEqual(own!.positions.map(({ committed, lag, member }) => [committed, lag, member]), [
-    [4, 0, "m"],
-    [null, null, "m"],
-  ]);
+  assert.deepEqual(
+    own!.positions.map(({ committedOffset, lag, member }) => [committedOffset, lag, member]),
+    [
+      [4, 0, "m"],
+      [null, null, "m"],
+    ],
+  );
   assert.equal(own!.lag, 0);
 });
 

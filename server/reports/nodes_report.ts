@@ -22,7 +22,7 @@ export function nodesReport(
     raftAddress: formatAddress({ host: node.raftHost, port: node.raftPort }),
     zone: node.zone ?? null,
     machine: node.machine ?? null,
-    role: roleOf(node.id, raft),
+    raftRole: roleOf(node.id, raft),
     isLive: isLive(node.id),
     isDraining: state.draining.has(node.id),
     isDeclaredLost: state.declaredLost.has(node.id),
@@ -46,7 +46,7 @@ function countSegments(
   return { leaderCount, replicaCount };
 }
 
-function roleOf(id: number, raft: RaftStatus): NodeReport["role"] {
+function roleOf(id: number, raft: RaftStatus): NodeReport["raftRole"] {
   if (raft.leader === id) return "leader";
   if ([...raft.config.voters].includes(id)) return "voter";
   return [...raft.config.learners].includes(id) ? "learner" : "none";

@@ -109,7 +109,7 @@ export async function transactionsReport(view: TransactionsView): Promise<Transa
     rows.set(key, {
       ...row,
       partitions: [...new Set([...row.partitions, partition])],
-      waiting: [...row.waiting, { partition, lastStableOffset, messages, groups }],
+      waiting: [...row.waiting, { partition, lastStableOffset, messageCount: messages, groups }],
     });
   }
   return [...rows.values()].sort((a, b) => b.openMs - a.openMs);

@@ -38,7 +38,7 @@ interface LeaderFailure {
 
 interface JobRecord {
   readonly holds: Delivery[];
-  /** The job's `deliver-after` time. */
+  /** The job's `walrus-deliver-after` time. */
   dateMs: number;
   isStored: boolean;
   /** Time at which the queue confirmed the accept. */
@@ -91,7 +91,7 @@ export class JobHistory {
     { action, respondedMs, requestedMs, code, isLate, leaseMs }: Acknowledgement,
   ): void {
     const record = this.#of(hold.job);
-    if (action !== "extend") hold.untilMs = Math.min(hold.untilMs, requestedMs);
+    if (action !== "renew") hold.untilMs = Math.min(hold.untilMs, requestedMs);
     else if (code === "done") hold.untilMs = requestedMs + leaseMs;
     if (isLate && code === "done") this.count("late acknowledgements that succeeded");
     if (code === "leaseLost") return this.count("acknowledgements that were rejected");

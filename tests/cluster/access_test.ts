@@ -42,7 +42,7 @@ async function withGuardedCluster(
 }
 
 async function readAll(client: WalrusClient): Promise<string[]> {
-  const next = (await client.offsets("logs"))[0]!.endOffset;
+  const next = (await client.offsets("logs"))[0]!.lastStableOffset;
   const texts: string[] = [];
   for await (const { offset, value } of client.tail("logs", { from: 0 })) {
     texts.push(new TextDecoder().decode(value!));

@@ -204,7 +204,12 @@ Deno.test({
       try {
         await killAlternately(running, clients);
         await clients.stop("SIGTERM");
-        for await (const { offset, partition, value } of client.tail(TOPIC, { follow: false })) {
+        for await (
+          const { offset, partition, value } of client.tail(TOPIC, {
+            from: "earliest",
+            follow: false,
+          })
+        ) {
           clients.read.set(`${partition}/${offset}`, new TextDecoder().decode(value!));
         }
       } finally {

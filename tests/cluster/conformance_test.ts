@@ -38,7 +38,7 @@ async function fetchNewest(running: RunningCluster): Promise<void> {
   for (const port of running.clientPorts) {
     try {
       const response = await fetch(`http://127.0.0.1:${port}/v1/topics/${TOPIC}/offsets`);
-      const next: number = (await response.json()).partitions[0].endOffset ?? 0;
+      const next: number = (await response.json()).partitions[0].lastStableOffset ?? 0;
       for (let offset = next - FETCHED; offset < next; offset++) {
         await fetchValues(port, TOPIC, { offset, query: "maxBytes=500" });
       }

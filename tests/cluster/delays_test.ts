@@ -37,11 +37,11 @@ Deno.test("Delayed messages don't block others, are never delivered early, and s
         "mails",
         duesMs.map((ms) => ({
           value: `${ms}`,
-          headers: [{ name: "deliver-after", value: `${ms}` }],
+          headers: [{ name: "walrus-deliver-after", value: `${ms}` }],
         })),
       );
     const take = async () =>
-      (await client.http<Jobs>(`POST ${PATH}/take?count=100&waitMs=1000`)).jobs;
+      (await client.http<Jobs>(`POST ${PATH}/acquire?limit=100&waitMs=1000`)).jobs;
     const accept = (jobs: Jobs["jobs"]) =>
       client.http(`POST ${PATH}/accept`, { receipts: jobs.map(({ receipt }) => receipt) });
     const inWeeks = () => Date.now() + Math.floor(DAY_MS * (1 + 27 * Math.random()));
@@ -94,8 +94,8 @@ Deno.test("Delayed messages don't block others, are never delivered early, and s
       );
     assert.ok(lateIn(0, Infinity).every((ms) => ms >= 0), "none is early");
     await until("the rest is still delayed", async () => {
-      const { delayed, lost } = await client.http<QueueDetails>(`GET ${PATH}`);
-      return delayed === later && lost === 0;
+      const { delayed, lostTotal } = await client.http<QueueDetails>(`GET ${PATH}`);
+      return delayed === later && lostTotal === 0;
     });
     // deno-lint-ignore no-console
     console.log([

@@ -93,7 +93,7 @@ Deno.test("No file contains a value that was removed by topic deletion, retentio
     await running.restart();
     for (const [offset, length] of LENGTHS.entries()) {
       await until(`message ${offset} of the other topic is whole`, async () => {
-        const request = `GET /v1/topics/kept/messages?partition=0&offset=${offset}&count=1`;
+        const request = `GET /v1/topics/kept/messages?partition=0&offset=${offset}&limit=1`;
         const { messages } = await requestHttp<{ messages: { value: string }[] }>(port, request);
         return messages[0]?.value === valueOf("kept", length);
       });

@@ -81,14 +81,14 @@ Deno.test("Every node serves the HTTP API for the whole cluster", async (t) => {
         assert.equal((await ask<TopicDetails>(port, "/v1/topics/orders")).status, 200);
         await until("all leaders say that it is empty", async () => {
           const { json: { topics } } = await ask<TopicPage>(port, "/v1/topics?search=ord");
-          return topics.length === 1 && topics[0]!.messages === 0;
+          return topics.length === 1 && topics[0]!.messageCount === 0;
         });
       }
       assert.equal((await ask(two, "/v1/topics", { body })).status, 409);
     });
 
     await step("Offsets can be reset before any group exists", async () => {
-      const body = { topic: "orders", to: "end", partition: 0 };
+      const body = { topic: "orders", to: "latest", partition: 0 };
       const { json, status } = await ask<GroupChanges>(two, "/v1/groups/first/reset", { body });
       assert.equal(status, 200, JSON.stringify(json));
       assert.equal((await ask(two, "/v1/groups/first", { method: "DELETE" })).status, 204);
@@ -109,7 +109,7 @@ Deno.test("Every node serves the HTTP API for the whole cluster", async (t) => {
       const all = await ask<MessagePage>(three, `${messages}?offset=0`);
       assert.deepEqual(all.json.messages.map(({ value }) => value).toSorted(), ["1", "2", "3"]);
       assert.equal(all.json.isEnd, true);
-      const last = await ask<MessagePage>(one, `${messages}?count=1`);
+      const last = await ask<MessagePage>(one, `${messages}?limit=1`);
       const before = encodeURIComponent(last.json.before);
       const rest = await ask<MessagePage>(two, `${messages}?before=${before}`);
       const values = [...rest.json.messages, ...last.json.messages].map(({ value }) => value);
@@ -150,6 +150,29 @@ Deno.test("Every node serves the HTTP API for the whole cluster", async (t) => {
         return nodes[2]?.isLive === false &&
           problems.some(({ text }) => text.includes("can't reach node 3"));
       });
+    });
+
+    await step(
+      "A new topic takes its replication factor from a field, not from a setting",
+      async () => {
+        const create = (fields: object) =>
+          ask<TopicDetails>(one, "/v1/topics", { body: { name: "dated", ...fields } });
+        assert.equal((await create({ settings: { "replication.factor": 2 } })).status, 400);
+        assert.equal((await create({ replicationFactor: 2 })).json.replicationFactor, 2);
+      },
+    );
+
+    await step("A message keeps its timestamp, and a retry must not change it", async () => {
+      const path = "/v1/topics/dated/messages", timestamp = "2020-01-02T03:04:05.678Z";
+      const post = async (timestamp: string) => {
+        const body = [{ value: "now", timestamp: null }, { value: "old", timestamp }];
+        return (await ask(one, path, { body, headers: { "idempotency-key": "dated" } })).status;
+      };
+      assert.deepEqual([await post(timestamp), await post(timestamp)], [200, 200]);
+      assert.equal(await post("2021-01-01T00:00:00Z"), 409);
+      assert.equal(await post("1969-01-01T00:00:00Z"), 400);
+      const { json } = await ask<MessagePage>(one, `${path}?offset=0`);
+      assert.deepEqual(json.messages.map((each) => each.timestamp === timestamp), [false, true]);
     });
   });
 });

@@ -207,7 +207,12 @@ Deno.test("HTTP and the TypeScript client write messages and commit offsets atom
       await client.put("orders", "d");
       const { transactions } = await client.http<TransactionList>("GET /v1/transactions");
       const waiting = [
-        { partition: "orders", lastStableOffset: 3, messages: 2, groups: ["billing", "copier"] },
+        {
+          partition: "orders",
+          lastStableOffset: 3,
+          messageCount: 2,
+          groups: ["billing", "copier"],
+        },
       ];
       assert.deepEqual(
         transactions.map(({ id, producerId, state, waiting }) => [id, producerId, state, waiting]),

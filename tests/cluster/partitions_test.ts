@@ -38,7 +38,7 @@ Deno.test("A topic with several partitions", async (t) => {
       for (const one of clients) await one.close();
       const found = new Map<string, Message[]>();
       let count = 0;
-      for await (const message of client.tail("orders")) {
+      for await (const message of client.tail("orders", { from: "earliest" })) {
         const key = textOf(message.key);
         found.set(key, [...found.get(key) ?? [], message]);
         if (++count === KEYS * ROUNDS) break;
@@ -62,7 +62,9 @@ Deno.test("A topic with several partitions", async (t) => {
           writer.close();
         }
         const after = await client.offsets("orders");
-        const grown = after.map(({ endOffset }, i) => endOffset - before[i]!.endOffset).filter((
+        const grown = after.map(({ lastStableOffset }, i) =>
+          lastStableOffset - before[i]!.lastStableOffset
+        ).filter((
           count,
         ) => count > 0);
         assert.ok(grown.every((count) => count % 3 === 0), grown.join());
@@ -85,7 +87,9 @@ Deno.test("A topic with several partitions", async (t) => {
         const ending = new AbortController();
         const until = seen.length + part;
         const options = { group: "billing", signal: ending.signal };
-        for await (const { partition, offset } of client.tail("orders", options)) {
+        for await (
+          const { partition, offset } of client.tail("orders", { from: "earliest", ...options })
+        ) {
           seen.push(`${partition}/${offset}`);
           if (seen.length === until) ending.abort();
         }

@@ -17,7 +17,7 @@ const PATH = "/v1/topics/mails/queues/senders";
 const PARTITIONS = ["mails", "mails/1", "mails/2"];
 const WORKERS = 50;
 const LEASE_MS = 3000;
-const TAKE = `POST ${PATH}/take?count=8&waitMs=1000` as const;
+const TAKE = `POST ${PATH}/acquire?limit=8&waitMs=1000` as const;
 /** Margin by which a late acknowledgement misses its lease, so that small clock skew doesn't matter. */
 const LATE_MS = 500;
 /** Jobs per partition before each fault. One partition also gets enough delayed jobs to require delay lists. */
@@ -77,7 +77,7 @@ class Clients {
         dateMs: index < FEED.jobs ? 0 : Date.now() + Math.ceil(Math.random() * FEED.delayMsMax),
       }));
       const messages = jobs.map(({ dateMs, job }) => (
-        { partition, value: job, headers: [{ name: "deliver-after", value: `${dateMs}` }] }
+        { partition, value: job, headers: [{ name: "walrus-deliver-after", value: `${dateMs}` }] }
       ));
       const isStored = await client.http("POST /v1/topics/mails/messages", messages)
         .then(() => true, () => false);
@@ -134,7 +134,7 @@ class Clients {
     }
     for (let parts = fate === "isSlow" ? 5 : 0; parts > 0; parts--) {
       await pause(LEASE_MS / 3);
-      await say("extend");
+      await say("renew");
     }
     await pause(Math.random() * LEASE_MS / 2);
     await say("release", holds.filter(isPoison));
@@ -207,16 +207,16 @@ async function untilEmpty(client: WalrusClient): Promise<QueueDetails> {
   await until("no job waits", async () => {
     await pause(200);
     queue = await client.http<QueueDetails>(`GET ${PATH}`);
-    const { delayed, archiving, acquired, unavailablePartitions, waiting } = queue;
-    return waiting + acquired + delayed + archiving + unavailablePartitions === 0;
+    const { delayed, deadLettersPending, acquired, unavailablePartitions, available } = queue;
+    return available + acquired + delayed + deadLettersPending + unavailablePartitions === 0;
   });
   return queue!;
 }
 
 async function deadLetters(client: WalrusClient): Promise<string[]> {
   const topic = "dlq.mails.senders", jobs: string[] = [];
-  const next = (await client.offsets(topic))[0]!.endOffset;
-  for await (const { offset, value } of client.tail(topic)) {
+  const next = (await client.offsets(topic))[0]!.lastStableOffset;
+  for await (const { offset, value } of client.tail(topic, { from: "earliest" })) {
     jobs.push(new TextDecoder().decode(value!));
     if (offset === next - 1) break;
   }
@@ -237,12 +237,12 @@ Deno.test("Every job completes although workers crash, hang and acknowledge late
     using _ = watchStalls(running, history);
     try {
       await injectFaults(running, clients, client);
-      const { deadLetters: counted, lost } = await untilEmpty(client);
+      const { deadLetters: counted, lostTotal } = await untilEmpty(client);
       await t.step("Each job was accepted or dead-lettered", async () => {
         const letters = await deadLetters(client);
         history.count("dead letters", letters.length);
         assert.deepEqual(history.unfinished(new Set(letters)).slice(0, 10), []);
-        assert.deepEqual({ counted, lost }, { counted: new Set(letters).size, lost: 0 });
+        assert.deepEqual({ counted, lostTotal }, { counted: new Set(letters).size, lostTotal: 0 });
       });
       clients.isFixed = true;
       history.recordRedrive(nowMs());

@@ -44,17 +44,22 @@ Deno.test("client.queue() accepts jobs, and releases failed jobs", async () => {
     assert.deepEqual(seen, ["good 1", "bad 1", "bad 2"]);
     const numbers = () => client.http<QueueDetails>(`GET ${PATH}`);
     await until("it has its dead letter", async () => (await numbers()).deadLetters === 1);
-    const { dead, retried, acquired, waiting } = await numbers();
-    assert.deepEqual({ dead, retried, acquired, waiting }, {
-      dead: 1,
-      retried: 1,
+    const { deadTotal, retriedTotal, acquired, available } = await numbers();
+    assert.deepEqual({ deadTotal, retriedTotal, acquired, available }, {
+      deadTotal: 1,
+      retriedTotal: 1,
       acquired: 0,
-      waiting: 0,
+      available: 0,
     });
     await client.produce("mails", ["one more"]);
-    const [{ receipt }] = (await client.http<Jobs>(`POST ${PATH}/take`)).jobs as [Jobs["jobs"][0]];
-    await assert.rejects(client.http(`POST ${PATH}/take`, { waitMs: 5 }), /take accepts no body/);
-    await assert.rejects(client.http(`POST ${PATH}/take?count=1001`), /count.*1,?000/);
+    const [{ receipt }] = (await client.http<Jobs>(`POST ${PATH}/acquire`)).jobs as [
+      Jobs["jobs"][0],
+    ];
+    await assert.rejects(
+      client.http(`POST ${PATH}/acquire`, { waitMs: 5 }),
+      /acquire accepts no body/,
+    );
+    await assert.rejects(client.http(`POST ${PATH}/acquire?limit=1001`), /limit.*1,?000/);
     const receipts = Array(1001).fill(receipt);
     await assert.rejects(client.http(`POST ${PATH}/accept`, { receipts }), /at most 1000 receipts/);
     await assert.rejects(client.queue("nothing", "senders").each(() => {}), /unknown topic/);
@@ -96,10 +101,17 @@ Deno.test("client.queue().each() completes every job while nodes are killed", as
     }
     await until("all jobs are finished", async () => {
       await client.http<RedriveResult>(`POST ${PATH}/redrive`);
-      const { deadLetters, delayed, archiving, acquired, unavailablePartitions, waiting } =
-        await client
-          .http<QueueDetails>(`GET ${PATH}`);
-      return waiting + acquired + delayed + archiving + deadLetters + unavailablePartitions === 0;
+      const {
+        deadLetters,
+        delayed,
+        deadLettersPending,
+        acquired,
+        unavailablePartitions,
+        available,
+      } = await client
+        .http<QueueDetails>(`GET ${PATH}`);
+      return available + acquired + delayed + deadLettersPending + deadLetters +
+          unavailablePartitions === 0;
     });
     ending.abort();
     await working;
@@ -113,7 +125,7 @@ Deno.test("client.queue() lists and redrives dead letters, purges and seeks", as
     await client.register("mails");
     await client.produce("mails", ["a", "b", "c"]);
     const queue = client.queue("mails", "senders");
-    const { jobs } = await client.http<Jobs>(`POST ${PATH}/take?count=2&leaseMs=3600000`);
+    const { jobs } = await client.http<Jobs>(`POST ${PATH}/acquire?limit=2&leaseMs=3600000`);
     await client.http(`POST ${PATH}/reject`, { receipts: jobs.map(({ receipt }) => receipt) });
     const numbers = () => client.http<QueueDetails>(`GET ${PATH}`);
     await until("it has its dead letters", async () => (await numbers()).deadLetters === 2);
@@ -137,16 +149,16 @@ Deno.test("One worker holds a lease while 100,000 other jobs are acknowledged", 
     await using client = await connect(clientPorts);
     await client.register("mails");
     const take = (count: number) =>
-      client.http<Jobs>(`POST ${PATH}/take?count=${count}&leaseMs=3600000`);
+      client.http<Jobs>(`POST ${PATH}/acquire?limit=${count}&leaseMs=3600000`);
     const accept = async ({ jobs }: Jobs) => {
       const receipts = jobs.map(({ receipt }) => receipt);
       const { results } = await client.http<JobResults>(`POST ${PATH}/accept`, { receipts });
       return results.filter(({ code }) => code === "done").length;
     };
     const stateNow = async () => {
-      const { start, acquired, waiting } = (await client.http<QueueDetails>(`GET ${PATH}`))
+      const { startOffset, acquired, available } = (await client.http<QueueDetails>(`GET ${PATH}`))
         .partitions[0]!;
-      return { start, acquired, waiting };
+      return { startOffset, acquired, available };
     };
     await client.produce("mails", ["long"]);
     const long = await take(1);
@@ -154,8 +166,8 @@ Deno.test("One worker holds a lease while 100,000 other jobs are acknowledged", 
       await client.produce("mails", Array(1000).fill("short"));
       assert.equal(await accept(await take(1000)), 1000);
     }
-    assert.deepEqual(await stateNow(), { start: 0, acquired: 1, waiting: 0 });
+    assert.deepEqual(await stateNow(), { startOffset: 0, acquired: 1, available: 0 });
     assert.equal(await accept(long), 1);
-    assert.deepEqual(await stateNow(), { start: 100_001, acquired: 0, waiting: 0 });
+    assert.deepEqual(await stateNow(), { startOffset: 100_001, acquired: 0, available: 0 });
   }, { nodes: 1 });
 });

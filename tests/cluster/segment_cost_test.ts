@@ -41,7 +41,7 @@ const sum = (values: readonly number[]) => values.reduce((total, value) => total
 /** Returns the segment count of each topic. `STATE` responses would be large enough to slow down the load. */
 async function segmentsOf({ clientPorts }: RunningCluster): Promise<number[]> {
   const { topics } = await requestHttp<TopicPage>(clientPorts[0]!, "GET /v1/topics");
-  return topics.map(({ segments }) => segments);
+  return topics.map(({ segmentCount }) => segmentCount);
 }
 
 /** Writes through all nodes until each topic has `segments` segments. */

@@ -74,7 +74,7 @@ async function thereAndBack(
   });
   await step("text and HTTP clients read offloaded segments", async () => {
     assert.equal(await requestOnce(third, "GET old/2"), `OK ${LINES[0]}`);
-    const request = "GET /v1/topics/old/messages?partition=1&offset=1234&count=1";
+    const request = "GET /v1/topics/old/messages?partition=1&offset=1234&limit=1";
     const { messages } = await requestHttp<{ messages: { value: string }[] }>(port, request);
     assert.equal(messages[0]!.value, LINES[1234]);
   });

@@ -212,7 +212,7 @@ class Clients {
   #read(topic: string, reader: keyof Clients["seen"]): Promise<void> {
     const { signal } = this.#reading, seen = this.seen[reader];
     return this.#withClient(async (client) => {
-      for await (const { value } of client.tail(topic, { signal })) {
+      for await (const { value } of client.tail(topic, { from: "earliest", signal })) {
         seen.add(topic, new TextDecoder().decode(value!));
       }
     });
@@ -389,8 +389,8 @@ async function copyUnderFaults(
     await injectFaults(running, { clients, faults });
     await clients.stopFeeding();
     waitMs = await lastFault(running, clients);
-    places = (await client.offsets("input")).flatMap(({ endOffset, partition }) =>
-      Array.from({ length: endOffset }, (_, offset) => `${partition}/${offset}`)
+    places = (await client.offsets("input")).flatMap(({ lastStableOffset, partition }) =>
+      Array.from({ length: lastStableOffset }, (_, offset) => `${partition}/${offset}`)
     );
     await clients.untilSeen(() => places.length, "in the end");
   } finally {

@@ -303,19 +303,19 @@ async function useConsole(
       return await (await fetch(url, { method: "POST", headers, body: JSON.stringify(body) }))
         .json();
     };
-    const { jobs } = await post("take?waitMs=5000", {});
+    const { jobs } = await post("acquire?waitMs=5000", {});
     await post("reject", { receipts: [jobs[0].receipt] });
     await page.getByRole("link", { name: "Queues" }).click();
     const button = row("packers").getByRole("button", { name: "Redrive…" });
     await button.click();
     await dialog.getByRole("button", { name: "Redrive all" }).click();
     await button.waitFor({ state: "detached" });
-    await post("take?waitMs=5000&worker=Ada", {});
+    await post("acquire?waitMs=5000&worker=Ada", {});
     await page.getByRole("link", { name: "packers" }).click();
     await row("acquired by Ada").getByRole("button", { name: "Release…" }).click();
     await dialog.getByRole("button", { name: "Release message" }).click();
     await row("Ada").first().waitFor({ state: "detached" });
-    await row("waiting").getByRole("button", { name: "Reject…" }).first().click();
+    await row("available").getByRole("button", { name: "Reject…" }).first().click();
     await dialog.getByRole("button", { name: "Reject message" }).click();
     await page.getByRole("navigation").getByRole("link", { name: "Queues" }).click();
     await button.waitFor();

@@ -26,9 +26,12 @@ Deno.test({
         await page.evaluate(`(async () => {${text}})()`);
         assert.deepEqual(browser.problems, []);
       });
-      const { partitions, retried } = await client.http<QueueDetails>(
+      const { partitions, retriedTotal } = await client.http<QueueDetails>(
         "GET /v1/topics/mails/queues/browser",
       );
-      assert.deepEqual({ retried, start: partitions[0]!.start }, { retried: 2, start: 2 });
+      assert.deepEqual({ retriedTotal, startOffset: partitions[0]!.startOffset }, {
+        retriedTotal: 2,
+        startOffset: 2,
+      });
     }, { nodes: 1 }),
 });

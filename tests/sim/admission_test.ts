@@ -39,8 +39,8 @@ Deno.test("A large queue message that waits for memory loses no delivery attempt
     (await small.clock.settle(sendHttp(small, { line: `PUT ${queue}`, body }))).status,
     200,
   );
-  await stall(small, { line: `POST ${queue}/take` });
-  const { json } = await sendBehindStalled(small, { line: `POST ${queue}/take?waitMs=20000` });
+  await stall(small, { line: `POST ${queue}/acquire` });
+  const { json } = await sendBehindStalled(small, { line: `POST ${queue}/acquire?waitMs=20000` });
   assert.deepEqual(json.jobs.map(({ attempt, key }: Record<string, unknown>) => [key, attempt]), [[
     "b",
     1,
@@ -159,7 +159,7 @@ Deno.test("Every route that returns messages returns a large value completely", 
     await ask("GET", "keys/k"),
     ...(await ask("GET", "keys")).messages,
     ...(await ask("GET", "messages?offset=0")).messages,
-    ...(await ask("POST", "queues/q/take")).jobs,
+    ...(await ask("POST", "queues/q/acquire")).jobs,
   ];
   assert.deepEqual(messages.map((message) => message.value === value), [true, true, true, true]);
   await small.finish();

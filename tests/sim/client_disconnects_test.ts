@@ -10,7 +10,7 @@ const HANG_UP_MS = [0, 0.3, 3, 300];
 /** Known long polls. If one of them returns immediately, the test no longer covers waiting requests. */
 const WAITING = [
   "GET /v1/topics/{topic}/keys/{key}",
-  "POST /v1/topics/{topic}/queues/{queue}/take",
+  "POST /v1/topics/{topic}/queues/{queue}/acquire",
   "Fetch",
   "ShareFetch",
 ];

@@ -69,7 +69,7 @@ Deno.test("The TypeScript client never waits for a timer during a rolling restar
   })();
   let read = 0;
   const reading = (async () => {
-    for await (const { value } of client.tail("t")) {
+    for await (const { value } of client.tail("t", { from: "earliest" })) {
       note("read", Number(new TextDecoder().decode(value!)));
       if (++read === puts.length && ending.signal.aborted) return;
     }

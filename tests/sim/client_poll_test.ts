@@ -12,7 +12,9 @@ const range = (length: number) => Array.from({ length }, (_, index) => index);
 function follow({ client }: ClientCluster, options: TailOptions = {}) {
   const seen: Message[] = [];
   const run = async () => {
-    for await (const message of client.tail("t", options)) seen.push(message);
+    for await (const message of client.tail("t", { from: "earliest", ...options })) {
+      seen.push(message);
+    }
   };
   return { seen, ended: run().catch((error) => error) };
 }
@@ -55,7 +57,9 @@ Deno.test("tail() serves partitions with a backlog in turn", () =>
     for (const _ of range(10)) {
       await Promise.all(range(24).map((i) => client.produce(`t/${i}`, "x")));
     }
-    const messages = await Array.fromAsync(client.tail("t", { follow: false, maxBytes: 1 }));
+    const messages = await Array.fromAsync(
+      client.tail("t", { from: "earliest", follow: false, maxBytes: 1 }),
+    );
     assert.equal(messages.length, 240);
     assert.equal(new Set(messages.slice(0, 80).map(({ partition }) => partition)).size, 24);
   }));

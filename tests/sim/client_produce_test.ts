@@ -14,7 +14,7 @@ import { keyedBatch } from "../helpers/records/mod.ts";
 const bytes = (text: string) => new TextEncoder().encode(text);
 const isProduce = (line: string) => /^POST .*batches/.test(line);
 const stored = async (client: WalrusClient) =>
-  valuesOf(await Array.fromAsync(client.tail("t", { follow: false })));
+  valuesOf(await Array.fromAsync(client.tail("t", { from: "earliest", follow: false })));
 
 Deno.test("produce() batches calls, preserves their order, and returns the offset of each", () =>
   clientCluster({}, async ({ client, requests }) => {
@@ -42,7 +42,12 @@ Deno.test("produce() preserves keys, headers and timestamps, and partitions keys
       /separately/,
     );
     for (let i = 0; i < 4; i++) await client.produce("t", new Uint8Array(20_000));
-    assert.deepEqual((await client.offsets("t")).map(({ endOffset }) => endOffset), [1, 1, 1, 2]);
+    assert.deepEqual((await client.offsets("t")).map(({ lastStableOffset }) => lastStableOffset), [
+      1,
+      1,
+      1,
+      2,
+    ]);
   }));
 
 Deno.test("produce() stores a batch only once if its responses are lost", () =>
@@ -74,7 +79,7 @@ Deno.test("produce() and tail() neither lose nor duplicate messages while each n
   clientCluster({ nodes: 3, timeoutMs: 60_000 }, async ({ client, clock, machines }) => {
     const sent: string[] = [], calls: Promise<unknown>[] = [], read: string[] = [];
     const reading = (async () => {
-      for await (const message of client.tail("t")) {
+      for await (const message of client.tail("t", { from: "earliest" })) {
         if (read.push(...valuesOf([message])) && read.at(-1) === "last") return;
       }
     })();
@@ -124,7 +129,7 @@ Deno.test("produce() settles each batch of a combined request, and stores it onc
         results.map(({ status }) => status === "rejected"),
         keys.map((key) => key === null),
       );
-      const messages = await Array.fromAsync(client.tail("t", { follow: false }));
+      const messages = await Array.fromAsync(client.tail("t", { from: "earliest", follow: false }));
       assert.equal(messages.length, 39);
       assert.deepEqual(valuesOf(messages), messages.map(({ partition }) => `${partition}`));
     },

@@ -14,7 +14,9 @@ import { sendHttp } from "./http_client.ts";
 import { openTransaction } from "./open_transaction.ts";
 
 const read = async (client: WalrusClient, options: TailOptions = {}) =>
-  valuesOf(await Array.fromAsync(client.tail("t", { follow: false, ...options })));
+  valuesOf(
+    await Array.fromAsync(client.tail("t", { from: "earliest", follow: false, ...options })),
+  );
 const committed = async (client: WalrusClient) =>
   (await client.offsets("t", { group: "g" })).map(({ committedOffset }) => committedOffset);
 
@@ -44,9 +46,16 @@ Deno.test("tail() starts at any offset, and reports trimmed messages", () =>
     await client.produce("t", ["a", "b", "c", "d"]);
     await machines[0]!.node!.broker.deleteRecords("t", 2);
     for (
-      const [from, values] of [["beginning", "cd"], ["end", ""], [3, "d"], [-1, "d"], [-9, "cd"], [[
-        3,
-      ], "d"]] as const
+      const [from, values] of [
+        ["earliest", "cd"],
+        ["latest", ""],
+        [3, "d"],
+        [-1, "d"],
+        [-9, "cd"],
+        [[
+          3,
+        ], "d"],
+      ] as const
     ) {
       assert.equal((await read(client, { from })).join(""), values, `${from}`);
     }
@@ -60,7 +69,7 @@ Deno.test("tail() starts at any offset, and reports trimmed messages", () =>
 
 Deno.test("tail() reads added partitions, and sends no requests after its loop ends", () =>
   clientCluster({ settings: "partitions=2" }, async ({ client, clock, requests }) => {
-    const messages = client.tail("t", { from: "end" }), first = messages.next();
+    const messages = client.tail("t"), first = messages.next();
     await sleep(clock, 100);
     await client.register("t", { partitions: 3 });
     await client.produce("t/2", "new");
@@ -76,10 +85,10 @@ Deno.test("tail() reads added partitions, and sends no requests after its loop e
 
 Deno.test("tail() with a group commits processed offsets at its start, while it runs, and at its end", () =>
   clientCluster({ settings: "partitions=2" }, async ({ client, clock }) => {
-    assert.deepEqual(await read(client, { group: "g", from: "end" }), []);
+    assert.deepEqual(await read(client, { group: "g", from: "latest" }), []);
     assert.deepEqual(await committed(client), [0, 0]);
     await client.produce("t/1", ["a", "b", "c", "d"]);
-    for await (const { offset } of client.tail("t", { group: "g", from: "end" })) {
+    for await (const { offset } of client.tail("t", { group: "g", from: "latest" })) {
       if (offset === 2) break;
       if (offset === 0) continue;
       await sleep(clock, 2000);
@@ -103,10 +112,10 @@ Deno.test("tail() does not commit a start offset that is out of range", () =>
 
 Deno.test("tail() with a group reads a partition that was added between two runs from its start", () =>
   clientCluster({}, async ({ client }) => {
-    await read(client, { group: "g", from: "end" });
+    await read(client, { group: "g", from: "latest" });
     await client.register("t", { partitions: 2 });
     await client.produce("t/1", "new");
-    assert.deepEqual(await read(client, { group: "g", from: "end" }), ["new"]);
+    assert.deepEqual(await read(client, { group: "g", from: "latest" }), ["new"]);
   }));
 
 Deno.test("A metric counts messages that are deleted before a group consumes them, even after the group resumes", () =>
@@ -129,7 +138,7 @@ Deno.test("A metric counts messages that are deleted before a group consumes the
 Deno.test("tail() ends when its client is closed, even if it has more messages", () =>
   clientCluster({}, async ({ client }) => {
     await client.produce("t", ["a", "b"]);
-    const messages = client.tail("t");
+    const messages = client.tail("t", { from: "earliest" });
     await messages.next();
     await client.close();
     await assert.rejects(messages.next(), ClientClosedError);
@@ -138,7 +147,8 @@ Deno.test("tail() ends when its client is closed, even if it has more messages",
 Deno.test("Offsets of a deleted topic are not applied to a new topic with the same name", () =>
   clientCluster({}, async ({ client }) => {
     await client.produce("t", "old");
-    const { topicId } = await client.fetch("t", 0), messages = client.tail("t");
+    const { topicId } = await client.fetch("t", 0),
+      messages = client.tail("t", { from: "earliest" });
     await messages.next();
     await client.http("DELETE /v1/topics/t");
     await client.register("t");
@@ -159,7 +169,7 @@ Deno.test("tail() reads from a node without a quorum, reports the outage, and re
     await sleep(clock, 3000);
     for (const machine of machines.slice(1)) machine.kill();
     const outage = Promise.withResolvers<void>();
-    const messages = client.tail("t", { onRetry: () => outage.resolve() });
+    const messages = client.tail("t", { from: "earliest", onRetry: () => outage.resolve() });
     assert.equal((await messages.next()).value!.offset, 0);
     const next = messages.next();
     await outage.promise;
@@ -175,7 +185,7 @@ Deno.test("tail() switches to another node soon after its node stops responding"
     await client.produce("t", "a");
     network.partition(["client"], ["n1"]);
     const startMs = clock.nowMs();
-    for await (const _ of client.tail("t")) break;
+    for await (const _ of client.tail("t", { from: "earliest" })) break;
     assert.ok(clock.nowMs() < startMs + 15_000, `${clock.nowMs() - startMs} ms`);
   }));
 
@@ -216,7 +226,7 @@ Deno.test("HTTP accepts batches in any codec, rejects corrupt ones, and returns 
     }
     for (const { records } of recorded) assert.equal(await produce(records), 200);
     assert.deepEqual(
-      await Array.fromAsync(cluster.client.tail("t", { follow: false })),
+      await Array.fromAsync(cluster.client.tail("t", { from: "earliest", follow: false })),
       recorded.flatMap(() => RECORDED_MESSAGES).map((each, offset) => ({
         ...each,
         partition: 0,

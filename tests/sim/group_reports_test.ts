@@ -72,13 +72,20 @@ Deno.test("Any node describes groups, and resets and deletes empty groups", asyn
     const [billing, cursor] = await groupsOf(undefined, host);
     assert.partialDeepStrictEqual(billing, {
       group: groupId,
-      kind: "classic",
+      type: "classic",
       state: "stable",
       lag: 6,
       members: [{ id: memberId }],
-      positions: [{ topic: "t", partition: 1, committed: 4, end: 10, lag: 6, member: memberId }],
+      positions: [{
+        topic: "t",
+        partition: 1,
+        committedOffset: 4,
+        endOffset: 10,
+        lag: 6,
+        member: memberId,
+      }],
     });
-    assert.partialDeepStrictEqual(cursor, { group: "old.cursor", kind: null, members: [], lag: 0 });
+    assert.partialDeepStrictEqual(cursor, { group: "old.cursor", type: null, members: [], lag: 0 });
     assert.deepEqual((await groupsOf(groupId, host)).map(({ group }) => group), [groupId]);
     assert.deepEqual(await groupsOf("nobody", host), []);
   }
@@ -89,14 +96,14 @@ Deno.test("Any node describes groups, and resets and deletes empty groups", asyn
       "n2",
     );
   const remove = () => administer((broker) => broker.deleteGroup(groupId), "n3");
-  for (const request of [reset("end", { isDryRun: true }), remove()]) {
+  for (const request of [reset("latest", { isDryRun: true }), remove()]) {
     await assert.rejects(request, /billing of Ünal is not empty \(1 member\): stop .* at /);
   }
   await clock.settle(consumer.ask("LeaveGroup", 2, member));
   const first = { topic: "t", partition: 0, from: null, to: 0 };
   const changes = [first, { topic: "t", partition: 1, from: 4, to: 10 }];
-  assert.deepEqual(await reset("end", { isDryRun: true }), changes);
-  assert.deepEqual(await reset("end"), changes);
+  assert.deepEqual(await reset("latest", { isDryRun: true }), changes);
+  assert.deepEqual(await reset("latest"), changes);
   const partition = 1;
   const moved = { ...changes[1], from: 10, to: 7 };
   assert.deepEqual(await reset({ offset: 7 }, { partition }), [moved]);

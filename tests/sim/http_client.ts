@@ -86,7 +86,7 @@ export async function readPage(
 ): Promise<[offset: number, value: string][] | null> {
   const { index, topic } = parsePartitionName(partition);
   const line =
-    `GET /v1/topics/${topic}/messages?partition=${index}&offset=${offset}&count=${count}`;
+    `GET /v1/topics/${topic}/messages?partition=${index}&offset=${offset}&limit=${count}`;
   const { json, status } = await sendHttp(cluster, { line }, host);
   if (status !== 200) return null;
   return (json as MessagePage).messages.map(({ offset, value }) => [offset, value as string]);

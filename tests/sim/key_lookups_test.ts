@@ -41,7 +41,7 @@ async function setUp(seed: string, { keyBytes = 1e6, partitions = 1 } = {}) {
       );
       await clock.runFor(1500);
     }
-    const { json } = await http({ line: "GET /v1/topics/t/messages?count=1000" });
+    const { json } = await http({ line: "GET /v1/topics/t/messages?limit=1000" });
     return json.messages.map(({ key, value }: Record<string, string>) => `${key}=${value}`)
       .filter((row: string) => !row.startsWith("filler")).sort();
   };
@@ -85,7 +85,7 @@ Deno.test("A deletion over HTTP reaches all partitions if the key index does not
   await post(Array.from({ length: 300 }, (_, at) => ({ key: `key ${at}`, value: "x" })));
   assert.match((await get("a")).detail, /key index .* exceeds/);
   await post({ key: "a", value: null });
-  const { json } = await http({ line: "GET /v1/topics/t/messages?count=1000" });
+  const { json } = await http({ line: "GET /v1/topics/t/messages?limit=1000" });
   const tombstones = json.messages.filter(({ value }: { value: unknown }) => value === null);
   assert.equal(tombstones.length, 3);
   finish();
@@ -147,7 +147,7 @@ Deno.test("Key lookups reflect all acknowledged messages while transactions are 
 Deno.test("A wait for a key returns its next message, even above the last stable offset", async () => {
   const cluster = await setUp("wait");
   await openTransaction(cluster, "other", { t: [{ key: "b", value: "x" }] });
-  const waiting = sendHttp(cluster, { line: "GET /v1/topics/t/keys/a?wait=30000" });
+  const waiting = sendHttp(cluster, { line: "GET /v1/topics/t/keys/a?waitMs=30000" });
   await cluster.clock.runFor(1000);
   await cluster.post({ key: "a", value: "1" });
   const { json } = await cluster.clock.settle(waiting, { maxMs: 1000 });

@@ -31,12 +31,12 @@ export const PLANTED_WORKER_BUGS: Readonly<Record<string, PlantedBug>> = {
     "dead-lettered: 1 attempts",
     {
       file: WORKER,
-      from: "    this.#giveBack(all.filter(isLeftOver));\n",
+      from: "    this.#releaseUnstarted(all.filter(isLeftOver));\n",
       to: "",
     },
     {
       file: WORKER,
-      from: "this.#attemptsMax > 1 ? this.#prefetch.count : 0",
+      from: "this.#maxAttempts > 1 ? this.#prefetch.count : 0",
       to: "this.#prefetch.count",
     },
   ),

@@ -42,7 +42,7 @@ async function withJobs(seed: string, { attempts = 5, count = 100, nodes = 1, pa
     ...cluster,
     add,
     http,
-    takeJobs: (count = 1000): Promise<Jobs> => http(`POST ${PATH}/take?count=${count}`),
+    takeJobs: (count = 1000): Promise<Jobs> => http(`POST ${PATH}/acquire?limit=${count}`),
     /** Sends acknowledgements, and returns the distinct result codes. */
     tell: async (action: string, jobs: Jobs["jobs"], more = {}) => {
       const receipts = jobs.map(({ receipt }) => receipt);
@@ -106,7 +106,7 @@ Deno.test("A message that crashes its HTTP worker is the only one dead-lettered,
       await wait(2 * LEASE_MS);
     } else if (await tell("accept", jobs) === "done") done += jobs.length;
   }
-  assert.deepEqual([done, (await report()).dead, sizes.length], [99, 1, 5]);
+  assert.deepEqual([done, (await report()).deadTotal, sizes.length], [99, 1, 5]);
   assert.ok([100, 100, 64, 8, 1].every((max, index) => sizes[index]! <= max), `${sizes}`);
   finish();
 });
@@ -140,7 +140,7 @@ Deno.test("Returning an unprocessed message costs no delivery attempt, even if t
     assert.equal(await tell("release", jobs, { started: false }), "done");
     assert.equal(await tell("release", jobs, { started: false }), "done");
   }
-  assert.equal((await report()).waiting, 100);
+  assert.equal((await report()).available, 100);
   finish();
 });
 
@@ -150,7 +150,7 @@ Deno.test("A take request whose client disconnects before the response costs no 
   const { host } = machines.find((machine) => machine !== leader())!;
   const hangUps = [async () => {
     const connection = await clock.settle(connectTo(cluster, host));
-    await clock.settle(connection.write(encodeHttpRequest({ line: `POST ${PATH}/take` })));
+    await clock.settle(connection.write(encodeHttpRequest({ line: `POST ${PATH}/acquire` })));
     return () => connection.close();
   }, async () => {
     const member = await join(host);
@@ -165,8 +165,8 @@ Deno.test("A take request whose client disconnects before the response costs no 
     await wait(20);
     slow.resume();
     await wait(2 * LEASE_MS);
-    const { dead, waiting } = await report();
-    assert.deepEqual({ dead, waiting }, { dead: 0, waiting: 1 });
+    const { deadTotal, available } = await report();
+    assert.deepEqual({ deadTotal, available }, { deadTotal: 0, available: 1 });
   }
   assert.equal((await takeJobs()).jobs[0]!.attempt, 1);
   finish();
@@ -184,8 +184,8 @@ Deno.test("A share consumer that closes gracefully costs no delivery attempt", a
     }
     await member.close();
   }
-  const { dead, retried } = await report();
-  assert.deepEqual({ dead, retried }, { dead: 0, retried: 0 });
+  const { deadTotal, retriedTotal } = await report();
+  assert.deepEqual({ deadTotal, retriedTotal }, { deadTotal: 0, retriedTotal: 0 });
   finish();
 });
 
@@ -197,8 +197,8 @@ Deno.test("A graceful node shutdown costs its share sessions no delivery attempt
   assert.equal((await (await join(other.host)).poll()).length, 100);
   other.stop();
   await clock.runUntil(() => other.node === null, { maxMs: STEP_MS_MAX });
-  const { dead, waiting } = await report();
-  assert.deepEqual({ dead, waiting }, { dead: 0, waiting: 100 });
+  const { deadTotal, available } = await report();
+  assert.deepEqual({ deadTotal, available }, { deadTotal: 0, available: 100 });
   finish();
 });
 
@@ -212,7 +212,7 @@ Deno.test("A message that keeps closing its share consumer gracefully is the onl
       member = await join();
     } else if (await member.accept(jobs.map(({ offset }) => offset)) === 0) done += jobs.length;
   }
-  assert.deepEqual([done, (await report()).dead], [99, 1]);
+  assert.deepEqual([done, (await report()).deadTotal], [99, 1]);
   finish();
 });
 
@@ -223,7 +223,7 @@ Deno.test("A late acknowledgement counts only while the message waits for redeli
   const { jobs } = await takeJobs();
   await wait(1.2 * LEASE_MS); // this many delayed messages would enter a delay list
   assert.equal(await tell("accept", jobs.slice(4)), "done");
-  assert.equal(await tell("extend", [jobs[3]!], { leaseMs: 600_000 }), "done");
+  assert.equal(await tell("renew", [jobs[3]!], { leaseMs: 600_000 }), "done");
   await wait(3000);
   const { jobs: again } = await takeJobs(1);
   assert.deepEqual(again.map(({ attempt, offset }) => [offset, attempt]), [[0, 2]]);
@@ -232,8 +232,8 @@ Deno.test("A late acknowledgement counts only while the message waits for redeli
   assert.equal(await tell("accept", [jobs[0]!]), "leaseLost");
   const forged = { ...jobs[1]!, receipt: jobs[1]!.receipt.replace(/\w+$/, "x".repeat(16)) };
   assert.equal(await tell("accept", [forged]), "leaseLost");
-  const { acquired, waiting } = await report();
-  assert.deepEqual({ acquired, waiting }, { acquired: 1, waiting: 2 });
+  const { acquired, available } = await report();
+  assert.deepEqual({ acquired, available }, { acquired: 1, available: 2 });
   // After a seek, the message must be processed again.
   await call(({ queues }) => queues.reset({ ...QUEUE, partition: 0 }, 0));
   const replayed = (await takeJobs(3)).jobs;
@@ -263,7 +263,7 @@ Deno.test("A duplicate acknowledgement gets the original result, and a duplicate
     assert.equal(await tell("release", released!), "done");
     assert.equal(await tell("reject", rejected!), "done");
   }
-  assert.deepEqual([(await report()).retried, (await report()).dead], [1, 1]);
+  assert.deepEqual([(await report()).retriedTotal, (await report()).deadTotal], [1, 1]);
   await cluster.call(({ queues }) => queues.redriveMessages(QUEUE));
   leader().kill();
   await wait(3000);
@@ -316,8 +316,8 @@ Deno.test("A take request with messages does not wait for a paused leader, whose
     assert.equal(await tell("accept", jobs), "done");
     await wait(3 * LEASE_MS);
     thaw.cancel();
-    const { dead, waiting } = await report();
-    assert.deepEqual({ dead, waiting }, { dead: 0, waiting: 3 - jobs.length });
+    const { deadTotal, available } = await report();
+    assert.deepEqual({ deadTotal, available }, { deadTotal: 0, available: 3 - jobs.length });
     await tell("accept", (await takeJobs()).jobs);
   }
   assert.ok(leftOut > 0, "each take has waited for the frozen leader");
@@ -348,7 +348,7 @@ for (const frozenMs of [3000, 8000]) {
     assert.deepEqual(await take("a", 1), [0]);
     const frozen = leader(), { host } = machines.find((machine) => machine !== frozen)!;
     const takeOne = async () => {
-      const line = `POST ${PATH}/take?leaseMs=20000`;
+      const line = `POST ${PATH}/acquire?leaseMs=20000`;
       return (await clock.settle(sendHttp(cluster, { line }, host))).json.jobs ?? [];
     };
     const delivered = await takeOne();
@@ -356,8 +356,12 @@ for (const frozenMs of [3000, 8000]) {
     clock.after(frozenMs, () => frozen.resume());
     delivered.push(...await takeOne());
     await wait(8000);
-    const { dead, acquired, waiting } = await report();
-    assert.deepEqual([dead, acquired, waiting], [0, 1 + delivered.length, 2 - delivered.length]);
+    const { deadTotal, acquired, available } = await report();
+    assert.deepEqual([deadTotal, acquired, available], [
+      0,
+      1 + delivered.length,
+      2 - delivered.length,
+    ]);
     assert.ok(await say("a", "accept", 0));
     finish();
   });

@@ -12,7 +12,7 @@ import { QUEUE, setUp } from "./queues/directed.ts";
 const HOUR_MS = 3_600_000;
 const INVALID = { headers: { [DELIVER_AFTER]: "tomorrow" } };
 
-Deno.test("HTTP rejects an invalid deliver-after header, and stores nothing from the request", async () => {
+Deno.test("HTTP rejects an invalid walrus-deliver-after header, and stores nothing from the request", async () => {
   const cluster = await setUp("invalid over HTTP", "", { nodes: 1 });
   const bad = { value: "bad", headers: [{ name: DELIVER_AFTER, value: "86400000" }] };
   const messages = [{ value: "good" }, bad];
@@ -24,13 +24,16 @@ Deno.test("HTTP rejects an invalid deliver-after header, and stores nothing from
   for (const request of requests) {
     const { json, status } = await cluster.clock.settle(sendHttp(cluster, request));
     assert.equal(status, 400, request.line);
-    assert.match(json.detail, /^message 2: header deliver-after="86400000" looks like seconds/);
+    assert.match(
+      json.detail,
+      /^message 2: header walrus-deliver-after="86400000" looks like seconds/,
+    );
   }
   assert.equal((await cluster.call((broker) => broker.offsets("t"))).next, 0);
   cluster.finish();
 });
 
-Deno.test("A produced message with an invalid deliver-after header is dead-lettered, and can be redriven", async () => {
+Deno.test("A produced message with an invalid walrus-deliver-after header is dead-lettered, and can be redriven", async () => {
   const { call, finish, produce, report, take, wait } = await setUp("invalid", "", { nodes: 1 });
   await produce(INVALID);
   await produce({});
@@ -40,14 +43,14 @@ Deno.test("A produced message with an invalid deliver-after header is dead-lette
   assert.equal(deadLetters, 1);
   assert.match(
     problem!,
-    /message 0\/0 was dead-lettered because its header deliver-after="tomorrow"/,
+    /message 0\/0 was dead-lettered because its header walrus-deliver-after="tomorrow"/,
   );
   await call(({ queues }) => queues.redriveMessages(QUEUE));
   assert.deepEqual(await take("a"), [0]);
   finish();
 });
 
-Deno.test("A queue without a dead-letter topic holds a message with an invalid deliver-after header", async () => {
+Deno.test("A queue without a dead-letter topic holds a message with an invalid walrus-deliver-after header", async () => {
   const { call, configure, finish, leader, produce, report, say, take, wait } = await setUp("held");
   await configure("errors.deadletterqueue.topic.name", "");
   await produce(INVALID);

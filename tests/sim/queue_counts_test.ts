@@ -30,24 +30,24 @@ async function abort({ call }: Cluster, count: number): Promise<void> {
 async function withQueue(seed: string, settings = ""): Promise<Cluster> {
   const cluster = await setUp(seed, settings);
   await cluster.call(({ queues }) => queues.create(QUEUE, { isShareGroup: false }));
-  assert.equal((await cluster.report()).waiting, 0);
+  assert.equal((await cluster.report()).available, 0);
   return cluster;
 }
 
-Deno.test("The waiting count excludes transaction markers and aborted messages", async () => {
+Deno.test("The available count excludes transaction markers and aborted messages", async () => {
   const cluster = await withQueue("markers");
   const { finish, report, say, take } = cluster;
   await commit(cluster, 1);
   await abort(cluster, 3);
   await commit(cluster, 2);
-  const { partitions, waiting } = await report();
-  assert.deepEqual([waiting, partitions[0]!.end], [3, 9]);
+  const { partitions, available } = await report();
+  assert.deepEqual([available, partitions[0]!.end], [3, 9]);
   assert.deepEqual(await take("a", 1), [0]);
-  assert.equal((await report()).waiting, 2);
+  assert.equal((await report()).available, 2);
   assert.deepEqual(await take("a", 2), [6, 7]);
   assert.ok(await say("a", "accept", 0) && await say("a", "accept", 6, 8));
   const after = await report();
-  assert.deepEqual([after.waiting, after.oldestMs, after.partitions[0]!.start], [0, null, 9]);
+  assert.deepEqual([after.available, after.oldestMs, after.partitions[0]!.start], [0, null, 9]);
   finish();
 });
 
@@ -58,8 +58,8 @@ Deno.test("The lost count includes only deleted offsets that had messages, even 
   await abort(cluster, 3);
   await wait(2000);
   await call((broker) => broker.deleteRecords("t", 7));
-  const { lost, waiting } = await report();
-  assert.deepEqual({ lost, waiting }, { lost: 2, waiting: 0 });
+  const { lostTotal, available } = await report();
+  assert.deepEqual({ lostTotal, available }, { lostTotal: 2, available: 0 });
   finish();
 });
 
@@ -73,11 +73,11 @@ Deno.test("A new leader does not count the transaction marker of an acknowledged
   leader().kill();
   await wait(3000);
   await call((broker) => broker.deleteRecords("t", 2));
-  assert.equal((await report()).lost, 0);
+  assert.equal((await report()).lostTotal, 0);
   finish();
 });
 
-Deno.test("The waiting count excludes messages that compaction has removed", async () => {
+Deno.test("The available count excludes messages that compaction has removed", async () => {
   const { clock, finish, partition, put, report, take } = await withQueue(
     "compacted counts",
     "cleanup.policy=compact min.cleanable.dirty.ratio=0",
@@ -87,6 +87,6 @@ Deno.test("The waiting count excludes messages that compaction has removed", asy
   await report();
   await put(2 * ENTRIES_PER_SEGMENT);
   await clock.runUntil(() => partition().compaction.cleanedBefore >= 8, { maxMs: STEP_MS_MAX });
-  assert.deepEqual([(await report()).waiting, (await take("a")).length], [10, 10]);
+  assert.deepEqual([(await report()).available, (await take("a")).length], [10, 10]);
   finish();
 });

@@ -75,7 +75,7 @@ Deno.test("Compaction carries a delay list forward, and its messages are deliver
   assert.deepEqual(await take("a"), []);
   await wait(LATER_MS);
   assert.deepEqual([...await take("a"), ...await take("a")], [0, 1, 2, 3]);
-  assert.equal((await report()).lost, 0);
+  assert.equal((await report()).lostTotal, 0);
   finish();
 });
 
@@ -99,7 +99,7 @@ Deno.test("A message that is trimmed while in a delay list counts as lost, with 
   await listInEmptySegment(cluster);
   await call((broker) => broker.deleteRecords("t", 2));
   await wait(LATER_MS);
-  assert.deepEqual([await take("a"), (await report()).lost], [[2, 3], 2]);
+  assert.deepEqual([await take("a"), (await report()).lostTotal], [[2, 3], 2]);
   await cluster.delay(LATER_MS, LATER_MS, LATER_MS);
   assert.deepEqual(await take("a"), []);
   await put(2 * ENTRIES_PER_SEGMENT);
@@ -108,8 +108,8 @@ Deno.test("A message that is trimmed while in a delay list counts as lost, with 
   await call((broker) => broker.deleteRecords("t", 15));
   await wait(2000);
   assert.ok(partition().segments[0]!.number > 2);
-  const { delayed, lost } = await report();
-  assert.deepEqual({ delayed, lost }, { delayed: 0, lost: 5 });
+  const { delayed, lostTotal } = await report();
+  assert.deepEqual({ delayed, lostTotal }, { delayed: 0, lostTotal: 5 });
   finish();
 });
 
@@ -134,8 +134,8 @@ Deno.test("An unreadable delay list blocks only delay lists, and one that is cor
   assert.match((await report()).problem!, /failed to read delayed messages/);
   away.start();
   await wait(10_000);
-  const got = await take("a"), { delayed, lost, problem } = await report();
-  assert.deepEqual([lost > 0, got.length + lost, delayed, problem], [true, 4, 0, null]);
+  const got = await take("a"), { delayed, lostTotal, problem } = await report();
+  assert.deepEqual([lostTotal > 0, got.length + lostTotal, delayed, problem], [true, 4, 0, null]);
   for (const machine of machines) machine.kill();
 });
 
@@ -168,7 +168,7 @@ Deno.test("A delay list that fails on a full disk is retried, and no other list 
   const got: number[] = [];
   for (let some; (some = await take("b")).length > 0; await wait(10)) got.push(...some);
   const soon = Array.from({ length: count / 1000 + 1 }, (_, at) => 1000 * at);
-  assert.deepEqual([got.sort((a, b) => a - b), (await report()).lost], [soon, 0]);
+  assert.deepEqual([got.sort((a, b) => a - b), (await report()).lostTotal], [soon, 0]);
   finish();
 });
 

@@ -19,10 +19,10 @@ Deno.test("A deleted queue stays deleted for an HTTP worker, until PUT creates i
   const send = (line: string, body?: unknown) => clock.settle(sendHttp(cluster, { line, body }));
   await put(2);
   assert.deepEqual(await take("a"), [0, 1]);
-  const waiting = sendHttp(cluster, { line: `POST ${PATH}/take?waitMs=20000` }, "n2");
+  const waiting = sendHttp(cluster, { line: `POST ${PATH}/acquire?waitMs=20000` }, "n2");
   await wait(100);
   assert.equal((await send(`DELETE ${PATH}`)).status, 204);
-  for (const { json } of [await clock.settle(waiting), await send(`POST ${PATH}/take`)]) {
+  for (const { json } of [await clock.settle(waiting), await send(`POST ${PATH}/acquire`)]) {
     assert.deepEqual([json.status, json.code], [404, "unknownQueue"]);
     assert.match(json.detail, /queue q of t was deleted: create it with a PUT request/);
   }

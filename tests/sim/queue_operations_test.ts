@@ -23,8 +23,8 @@ async function setUp(...args: Parameters<typeof setUpQueues>) {
   return {
     ...cluster,
     send,
-    deadLetters: async (from = 0): Promise<DeadLetterPage> =>
-      (await send("GET", `/dead-letters?from=${from}`)).json,
+    deadLetters: async (after?: number): Promise<DeadLetterPage> =>
+      (await send("GET", `/dead-letters${after === undefined ? "" : `?after=${after}`}`)).json,
     redriveMessages: (deadLetterOffset: number) =>
       send("POST", `/dead-letters/${deadLetterOffset}/redrive`),
     /** Dead-letters the first messages of the topic. */
@@ -41,20 +41,20 @@ async function setUp(...args: Parameters<typeof setUpQueues>) {
   };
 }
 
-Deno.test("A purge permanently drops waiting and delayed messages, but not acquired ones", async () => {
+Deno.test("A purge permanently drops available and delayed messages, but not acquired ones", async () => {
   const { delay, failOver, finish, put, report, say, send, take, wait } = await setUp("purge");
   await delay(...upTo(600).map((index) => 30_000 + index)); // enough for a delay list
   await put(5);
   assert.deepEqual(await take("a", 2), [600, 601]);
-  assert.ok(await say("a", "extend", 600, 602));
+  assert.ok(await say("a", "renew", 600, 602));
   assert.deepEqual((await send("POST", "/purge")).json, { purged: 603 });
   await failOver();
-  const { delayed, lost, acquired, waiting } = await report();
-  assert.deepEqual({ delayed, lost, acquired, waiting }, {
+  const { delayed, lostTotal, acquired, available } = await report();
+  assert.deepEqual({ delayed, lostTotal, acquired, available }, {
     delayed: 0,
-    lost: 0,
+    lostTotal: 0,
     acquired: 2,
-    waiting: 0,
+    available: 0,
   });
   assert.ok(await say("a", "accept", 600, 602));
   await put(1);
@@ -125,7 +125,7 @@ Deno.test("A single dead letter is redriven once, even after a failover or a lat
       "one",
     );
   await kill(3);
-  const { deadLetters: [, { time: _, ...second } = { time: null }], next, topic } =
+  const { deadLetters: [, { timestamp: _, ...second } = { timestamp: null }], next, topic } =
     await deadLetters();
   assert.deepEqual([topic, next], ["dlq.t.q", null]);
   const job = {

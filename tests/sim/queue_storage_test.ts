@@ -28,7 +28,7 @@ Deno.test("An acknowledgement stores a delta, and the next leader replays the ch
   const { delay, finish, leader, say, take, wait } = cluster;
   await delay(...Array(300).fill(0));
   await take("a", 300);
-  for (const offset of range(300)) assert.ok(await say("a", "extend", offset));
+  for (const offset of range(300)) assert.ok(await say("a", "renew", offset));
   const before = storedBytesOf(cluster);
   for (const offset of range(100)) assert.ok(await say("a", "accept", 2 * offset));
   // The full state is 4 kB.
@@ -46,7 +46,7 @@ Deno.test("A new segment starts with a snapshot, not with a delta", async () => 
   const { delay, finish, machines: [machine], put, report, say, take, wait } = cluster;
   await delay(...Array(100).fill(0));
   await take("a");
-  for (const offset of range(100)) assert.ok(await say("a", "extend", offset));
+  for (const offset of range(100)) assert.ok(await say("a", "renew", offset));
   await put(4);
   await wait(1000);
   for (const offset of range(10)) assert.ok(await say("a", "accept", offset));
@@ -66,7 +66,7 @@ Deno.test("After a state record fails on a full disk, the next one is a snapshot
   assert.ok(await cluster.say(LONG_HOLDER, "accept", 0));
   machine!.drive.capacityBytes = 0;
   const said = range(2000, 1).map((first): Acknowledgement => (
-    { holder: LONG_HOLDER, action: "extend", first, end: first + 1, ms: HOUR_MS + first }
+    { holder: LONG_HOLDER, action: "renew", first, end: first + 1, ms: HOUR_MS + first }
   ));
   const place = { ...QUEUE, partition: 0 }, options = { isAllOrNothing: true };
   await assert.rejects(call(({ queues }) => queues.acknowledge(place, said, options)));
@@ -117,7 +117,7 @@ Deno.test("A consumer makes queues store at most twice its quota, and does not s
         : acquired.flatMap(({ spans }) => spans).flatMap(({ end, first }) => range(end, first));
       const said = offsets.map((first): Acknowledgement => ({
         holder: worker.holder,
-        action: isPortable ? "extend" : "release",
+        action: isPortable ? "renew" : "release",
         ms: isPortable ? HOUR_MS + first : 1 + first % 50,
         first,
         end: first + 1,
@@ -171,7 +171,7 @@ for (const settings of ["", "retention.bytes=1000000", "cleanup.policy=compact"]
     leader().kill();
     await clock.runFor(25_000);
     assert.deepEqual([...await take("c"), ...await take("c")], [0, 1, 2]);
-    assert.deepEqual([(await report()).lost, await say(LONG_HOLDER, "accept", 3)], [0, true]);
+    assert.deepEqual([(await report()).lostTotal, await say(LONG_HOLDER, "accept", 3)], [0, true]);
     finish();
   });
 }
@@ -254,7 +254,7 @@ Deno.test("A queue whose state refers to a compacted delay list redelivers messa
   machine.kill();
   machine.start();
   await wait(25_000);
-  assert.deepEqual([await take("b"), (await report()).lost], [range(8), 0]);
+  assert.deepEqual([await take("b"), (await report()).lostTotal], [range(8), 0]);
   finish();
 });
 

@@ -4,7 +4,7 @@ import { numberOf, PATH, workerCluster } from "./queues/workers.ts";
 import { SeededRandom } from "./world/mod.ts";
 
 const NO_JOBS = { accepted: 0, released: 0, rejected: 0, returned: 0, lost: 0, unconfirmed: 0 };
-const EMPTY = { waiting: 0, acquired: 0, retried: 0, dead: 0 };
+const EMPTY = { available: 0, acquired: 0, retriedTotal: 0, deadTotal: 0 };
 
 const range = (length: number) => Array.from({ length }, (_, index) => index);
 const sorted = (numbers: readonly number[]) => numbers.toSorted((a, b) => a - b);
@@ -62,7 +62,7 @@ async function deploy(times: number, attempts: number): Promise<WorkerReport> {
     };
     const stopAll = stops.map((stop) => pause(random.nextU32() % 20).then(stop));
     await run(Promise.all([load(), ...stopAll]));
-    assert.deepEqual(await numbers(), { ...EMPTY, waiting: sent - done.length });
+    assert.deepEqual(await numbers(), { ...EMPTY, available: sent - done.length });
   }
   const stops = await startAll();
   await until(() => done.length >= sent);
@@ -96,7 +96,7 @@ Deno.test("client.close() waits for handlers, which keep their leases and can st
   }, { concurrency: 10 });
   await until(() => begun === 10);
   await run(client.close());
-  assert.deepEqual(await numbers(), { ...EMPTY, waiting: 2 });
+  assert.deepEqual(await numbers(), { ...EMPTY, available: 2 });
   assert.deepEqual(await working, { ...NO_JOBS, accepted: 10 });
   assert.deepEqual(await client.queue("mails", "senders").each(() => {}), NO_JOBS);
   finish();
@@ -126,7 +126,7 @@ Deno.test("The worker loop acquires and accepts fast jobs in batches, over persi
   })());
   const { returned } = queue.report;
   assert.deepEqual(queue.report, { ...NO_JOBS, accepted: 2000, released: 1, returned });
-  assert.deepEqual(await numbers(), { ...EMPTY, waiting: 1000, retried: 1 });
+  assert.deepEqual(await numbers(), { ...EMPTY, available: 1000, retriedTotal: 1 });
   assert.ok(traffic.requests.length <= 40, `${traffic.requests.length} requests`);
   assert.ok(traffic.connections <= 5, `${traffic.connections} connections`);
   finish();
@@ -143,11 +143,11 @@ Deno.test("A slow worker prefetches nothing, and a worker that slows down return
   await until(() => latest === 300);
   assert.ok((await numbers()).acquired > 100);
   await run(pause(1500));
-  assert.deepEqual(await numbers(), { ...EMPTY, waiting: 699, acquired: 1 });
+  assert.deepEqual(await numbers(), { ...EMPTY, available: 699, acquired: 1 });
   traffic.requests.length = 0;
   await until(() => latest === 304);
-  const takes = traffic.requests.filter((request) => request.startsWith("take"));
-  assert.deepEqual(new Set(takes), new Set(["take?count=1&waitMs=2000"]));
+  const takes = traffic.requests.filter((request) => request.startsWith("acquire"));
+  assert.deepEqual(new Set(takes), new Set(["acquire?limit=1&waitMs=2000"]));
   await run(Promise.all([client.close(), working]));
   finish();
 });
@@ -169,8 +169,12 @@ for (const [attempts, concurrency] of [[1, 1], [2, 1], [2, 10], [5, 10]] as cons
       await run(pause(5000));
     }
     assert.deepEqual(sorted([...done]), range(100).filter((number) => number !== 40));
-    const { dead, acquired, waiting } = await numbers();
-    assert.deepEqual({ dead, acquired, waiting }, { dead: 1, acquired: 0, waiting: 0 });
+    const { deadTotal, acquired, available } = await numbers();
+    assert.deepEqual({ deadTotal, acquired, available }, {
+      deadTotal: 1,
+      acquired: 0,
+      available: 0,
+    });
     finish();
   });
 }
@@ -201,11 +205,11 @@ for (
       pause(5 * workMs + 10_000).then(() => isOver = true);
       await until(() => hasCrashed || isOver);
       await run(pause(3000));
-      const { acquired, waiting } = await numbers();
-      isLeft = acquired + waiting > 0;
+      const { acquired, available } = await numbers();
+      isLeft = acquired + available > 0;
     }
     assert.deepEqual(sorted([...done]), range(count).filter((job) => !poisons.includes(job)));
-    assert.equal((await numbers()).dead, poisons.length);
+    assert.equal((await numbers()).deadTotal, poisons.length);
     finish();
   });
 }
@@ -221,7 +225,7 @@ for (const isFirst of [true, false]) {
     });
     const { admin, finish, numbers, pause, put, run, startProcess } = cluster;
     await run(put(1));
-    await run(admin.http(`POST ${PATH}/take`)); // its worker crashes
+    await run(admin.http(`POST ${PATH}/acquire`)); // its worker crashes
     if (!isFirst) await run(pause(25_000));
     const work = async () => {
       const { client, crash } = await run(startProcess());
@@ -234,7 +238,7 @@ for (const isFirst of [true, false]) {
     await run(pause(1000).then(() => put(1)));
     // Waits for the crash, and for the worker's leases to expire.
     await run(pause(isFirst ? 100_000 : 190_000));
-    assert.equal((await numbers()).dead, 0);
+    assert.equal((await numbers()).deadTotal, 0);
     finish();
   });
 }
@@ -260,7 +264,7 @@ Deno.test("A crash in the next job does not dead-letter a completed job whose re
   traffic.toLose = "accept";
   client.queue("mails", "senders", strict).each((job) => numberOf(job) === 1 && crash());
   await run(pause(5000));
-  assert.deepEqual(await numbers(), { ...EMPTY, dead: 1 });
+  assert.deepEqual(await numbers(), { ...EMPTY, deadTotal: 1 });
   finish();
 });
 
@@ -296,7 +300,7 @@ for (const fault of ["freezes", "vanishes"]) {
 }
 
 /** Isolates the worker during its only job until its lease expires. Then runs `meanwhile`. */
-async function finishLate(meanwhile: "nothing" | "take" | "stay cut off") {
+async function finishLate(meanwhile: "nothing" | "acquire" | "stay cut off") {
   const cluster = await workerCluster("late", {
     settings: { "share.record.lock.duration.ms": 1000 },
   });
@@ -310,7 +314,7 @@ async function finishLate(meanwhile: "nothing" | "take" | "stay cut off") {
     network.partition([host], ["n1"]);
     await pause(3000);
     assert.ok(job.lost.aborted);
-    if (meanwhile === "take") await admin.http(`POST ${PATH}/take?leaseMs=60000`);
+    if (meanwhile === "acquire") await admin.http(`POST ${PATH}/acquire?leaseMs=60000`);
     if (meanwhile !== "stay cut off") network.healAll();
     stopping.abort();
   }));
@@ -323,7 +327,7 @@ Deno.test("A late result either counts or is reported as lost", async () => {
     report: { ...NO_JOBS, accepted: 1 },
     errors: [],
   });
-  assert.deepEqual(await finishLate("take"), {
+  assert.deepEqual(await finishLate("acquire"), {
     report: { ...NO_JOBS, lost: 1 },
     errors: ["lost 0"],
   });
@@ -355,7 +359,7 @@ Deno.test("A worker reports failed handlers, and stops gracefully if a node reje
     rejected: 1,
     unconfirmed: 1,
   });
-  assert.deepEqual(await numbers(), { waiting: 1, acquired: 1, retried: 1, dead: 1 });
+  assert.deepEqual(await numbers(), { available: 1, acquired: 1, retriedTotal: 1, deadTotal: 1 });
   await assert.rejects(queue.each(() => {}, { concurrency: 0 }), /Invalid concurrency 0/);
   finish();
 });

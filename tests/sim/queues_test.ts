@@ -32,7 +32,7 @@ Deno.test("A lease survives rollovers and a graceful shutdown, and a renewed lea
 
   await put(2);
   assert.deepEqual([await take("extends", 1), await take("plain", 1)], [[9], [10]]);
-  assert.ok(await say("extends", "extend", 9));
+  assert.ok(await say("extends", "renew", 9));
   leader().kill();
   await wait(3000);
   assert.deepEqual(await take("other"), [10]);
@@ -106,7 +106,7 @@ Deno.test("A queue whose last state record is lost on all replicas skips no mess
   await take(holder);
   await put(ENTRIES_PER_SEGMENT - 1);
   await take(holder, 1);
-  assert.ok(await say(holder, "extend", 0));
+  assert.ok(await say(holder, "renew", 0));
   await put(3);
   await wait(5000);
   for (const machine of machines) {
@@ -168,7 +168,7 @@ Deno.test("A message that is deleted before it is acknowledged counts as lost", 
   await wait(100); // the leader is another node, which applies the change slightly later
   assert.deepEqual(await take("a"), [5]);
   assert.ok(await say("a", "accept", 1));
-  assert.equal((await report()).lost, 3);
+  assert.equal((await report()).lostTotal, 3);
   finish();
 });
 
@@ -179,8 +179,8 @@ Deno.test("A dead letter waits until its topic accepts it, and is redriven once"
   await take("a");
   assert.ok(await say("a", "reject", 0));
   await wait(15_000);
-  const { archiving, problem } = await report();
-  assert.deepEqual([archiving, problem], [
+  const { deadLettersPending, problem } = await report();
+  assert.deepEqual([deadLettersPending, problem], [
     1,
     "failed to write dead letters: topic dlq.t.q does not accept dead letters: set errors.deadletterqueue.group.enable=true on it",
   ]);
@@ -260,7 +260,7 @@ Deno.test("A dead letter whose message was deleted is appended again, for its qu
   assert.deepEqual(await redriveMessages(true), { redriven: 2, deleted: 0, remaining: 0 });
   await put(1);
   assert.deepEqual([(await take("b")).sort(), await take("b", 9, "other")], [[1, 2, 3], [3]]);
-  assert.equal((await report()).lost, 0);
+  assert.equal((await report()).lostTotal, 0);
   finish();
 });
 
@@ -292,7 +292,7 @@ Deno.test("A queue without workers counts deleted messages, even after a failove
   await wait(3000);
   await call((broker) => broker.deleteRecords("t", 2));
   await wait(100);
-  assert.equal((await report()).lost, 2);
+  assert.equal((await report()).lostTotal, 2);
   finish();
 });
 
@@ -331,13 +331,13 @@ Deno.test("An operator can list, release and dead-letter the oldest pending mess
     "0 Ada",
     "1 Ada",
     "2 delayed",
-    "3 waiting",
-    "4 waiting",
+    "3 available",
+    "4 available",
   ]);
   const decide = (offset: number, action: "release" | "reject") =>
     call(({ queues }) => queues.decide({ ...QUEUE, partition: 0 }, offset, action));
   assert.ok(await decide(0, "release") && await decide(2, "release") && await decide(3, "reject"));
-  assert.deepEqual([await say("Ada", "accept", 0), await say("Ada", "extend", 1)], [false, true]);
+  assert.deepEqual([await say("Ada", "accept", 0), await say("Ada", "renew", 1)], [false, true]);
   assert.deepEqual([await decide(3, "release"), await decide(5, "reject")], [false, false]);
   leader().kill();
   await wait(3000);
@@ -367,8 +367,14 @@ Deno.test("A message that compaction removes counts as acknowledged, regardless 
   await call((broker) => broker.deleteRecords("t", 8)).catch(() => {});
   await call(({ queues }) => queues.redriveMessages(QUEUE));
   assert.deepEqual(await take("c"), []);
-  const { deadLetters, archiving, lost, partitions, waiting } = await report();
-  assert.deepEqual([waiting, archiving, deadLetters, lost, partitions[0]!.end], [0, 0, 0, 0, 17]);
+  const { deadLetters, deadLettersPending, lostTotal, partitions, available } = await report();
+  assert.deepEqual([available, deadLettersPending, deadLetters, lostTotal, partitions[0]!.end], [
+    0,
+    0,
+    0,
+    0,
+    17,
+  ]);
   finish();
 });
 
@@ -418,7 +424,7 @@ Deno.test("A share group member and other workers share a queue, and a closed co
   assert.equal((await answerOf(2, accept(1, 1))).acknowledgeErrorCode, ERROR_CODES.NONE);
   kafka.close();
   await wait(500);
-  assert.deepEqual([await take("http"), (await report()).retried], [[2], 1]);
+  assert.deepEqual([await take("http"), (await report()).retriedTotal], [[2], 1]);
   finish();
 });
 

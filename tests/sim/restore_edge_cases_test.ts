@@ -196,9 +196,9 @@ Deno.test("A queue continues after a hole, and counts the new and waiting messag
   await put(8);
   assert.deepEqual(await restoreWithout(cluster, 2), [[4, 8]]);
   await put(1);
-  assert.equal((await report()).waiting, 20, "the jobs in the hole count until they are lost");
+  assert.equal((await report()).available, 20, "the jobs in the hole count until they are lost");
   assert.deepEqual((await take("second")).sort((a, b) => a - b), [1, 2, 3, ...upTo(21, 8)]);
-  assert.equal((await report()).lost, 4);
+  assert.equal((await report()).lostTotal, 4);
   assert.equal(await call((broker) => metricValue(broker, "walrus_queue_lost_messages_total")), 4);
   finish();
 });
@@ -213,7 +213,7 @@ Deno.test("A share group can start by timestamp at a hole, skip it, and be reset
   assert.deepEqual(await restoreWithout(cluster, 2), [[4, 8]]);
   await configure("share.auto.offset.reset", "by_duration:PT55S");
   const fetch = await shareMember(cluster);
-  assert.deepEqual([(await fetch()).offsets, (await report()).lost], [upTo(12, 8), 4]);
+  assert.deepEqual([(await fetch()).offsets, (await report()).lostTotal], [upTo(12, 8), 4]);
   const seeks = [
     ["earliest", [...upTo(4), ...upTo(12, 8)]],
     [{ timeMs }, upTo(12, 8)],
@@ -249,7 +249,7 @@ Deno.test("A queue skips only the transactions whose outcome was in a hole", asy
   await put(14);
   assert.deepEqual(await restoreWithout(cluster, 2), [[4, 8]]);
   assert.deepEqual(await take("worker"), [0, 2, 3, ...upTo(20, 8)]);
-  assert.equal((await report()).lost, 5);
+  assert.equal((await report()).lostTotal, 5);
   finish();
 });
 
@@ -387,7 +387,7 @@ Deno.test("After a restore, acquired messages are available again, and delayed m
   assert.deepEqual(await take("a", 2), [4, 5]);
   assert.ok(await say("a", "accept", 4));
   // A new leader preserves a lease that was renewed.
-  assert.ok(await say("a", "extend", 5));
+  assert.ok(await say("a", "renew", 5));
   await nextRestorePoint();
   loseAll();
   await restoreCluster();

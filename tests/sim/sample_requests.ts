@@ -78,14 +78,14 @@ const BODIES: Readonly<Record<string, unknown>> = {
   "POST /v1/imports/{id}/records": "x".repeat(200),
   "PUT /v1/cluster/expected-nodes": { count: 3 },
   "POST /v1/session": { name: "nobody", password: "wrong" },
-  "POST /v1/groups/{group}/reset": { topic: "busy", to: "first" },
+  "POST /v1/groups/{group}/reset": { topic: "busy", to: "earliest" },
   "POST /v1/transactions": { messages: [{ topic: "busy", key: "k", value: "v" }] },
   [`PUT ${QUEUE_PATH}`]: { settings: {} },
   [`POST ${QUEUE_PATH}/seek`]: { to: "earliest" },
   [`POST ${QUEUE_PATH}/accept`]: RECEIPTS,
   [`POST ${QUEUE_PATH}/release`]: RECEIPTS,
   [`POST ${QUEUE_PATH}/reject`]: RECEIPTS,
-  [`POST ${QUEUE_PATH}/extend`]: RECEIPTS,
+  [`POST ${QUEUE_PATH}/renew`]: RECEIPTS,
   // No password, because the first user would enable authentication for the other requests.
   "PUT /v1/users/{name}": {
     quota: { inBytesPerSecond: null, outBytesPerSecond: null, connections: 5 },

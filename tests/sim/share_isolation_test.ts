@@ -56,8 +56,8 @@ async function checkCrashes(
       consumer.crash();
       await cluster.wait(200);
     }
-    const { dead } = await cluster.report();
-    assert.deepEqual([finished.size, dead], [JOBS - poison.size, poison.size]);
+    const { deadTotal } = await cluster.report();
+    assert.deepEqual([finished.size, deadTotal], [JOBS - poison.size, poison.size]);
     cluster.finish();
   }
 }

@@ -80,7 +80,7 @@ const ATTACKS: Readonly<Record<string, Attack>> = {
   },
   "resets and deletes groups by HTTP": (user, client) =>
     Promise.resolve(async () => {
-      await user.http(client, `POST /v1/groups/g${client}/reset`, { topic: TOPIC, to: "first" });
+      await user.http(client, `POST /v1/groups/g${client}/reset`, { topic: TOPIC, to: "earliest" });
       await user.http(client, `DELETE /v1/groups/g${client}`);
     }),
   "rebalances classic groups with a large member": async (user, client) => {
@@ -147,7 +147,7 @@ const ATTACKS: Readonly<Record<string, Attack>> = {
       await user.http(client, `PUT ${queuePath(client)}`, {
         settings: { "share.delivery.count.limit": 1 + step % 5 },
       });
-      await user.http(client, `POST ${queuePath(client)}/take`);
+      await user.http(client, `POST ${queuePath(client)}/acquire`);
       await user.http(client, `DELETE ${queuePath(client)}`);
     }),
   "seeks and purges queues": async (user, client) => {
@@ -162,11 +162,11 @@ const ATTACKS: Readonly<Record<string, Attack>> = {
   },
   "extends many leases": async (user, client) => {
     await user.produce(TOPIC, Array.from({ length: 100 }, () => "job"));
-    const { json } = await user.http(client, `POST ${queuePath(client)}/take?count=100`);
+    const { json } = await user.http(client, `POST ${queuePath(client)}/acquire?limit=100`);
     const receipts = json.jobs.map(({ receipt }: { receipt: string }) => receipt)
       .filter((_: string, index: number) => index % 2 === 0);
     return (step) =>
-      user.http(client, `POST ${queuePath(client)}/extend`, { receipts, leaseMs: 60_000 + step });
+      user.http(client, `POST ${queuePath(client)}/renew`, { receipts, leaseMs: 60_000 + step });
   },
   "rejects large jobs and sends them back": async (user, client) => {
     const path = queuePath(client, `jobs${client}`);
@@ -264,17 +264,17 @@ Deno.test("An HTTP worker keeps its lease while it exceeds the quota", async () 
     const { clock, http } = user;
     await user.createTopic(TOPIC, 1);
     for (let i = 0; i < 2; i++) await user.produce(TOPIC, [LARGE_JOB]);
-    const { json: { jobs } } = await http(0, `POST ${queuePath(0)}/take?count=2`);
+    const { json: { jobs } } = await http(0, `POST ${queuePath(0)}/acquire?limit=2`);
     const startMs = clock.nowMs();
     // The first message's dead letter also far exceeds the quota.
-    for (const [action, index] of [["reject", 0], ["extend", 1], ["accept", 1]] as const) {
+    for (const [action, index] of [["reject", 0], ["renew", 1], ["accept", 1]] as const) {
       const receipts = [jobs[index].receipt];
       const { json } = await http(0, `POST ${queuePath(0)}/${action}`, { receipts });
       assert.equal(json.results[0].code, "done");
       await user.sleep(500);
     }
     assert.ok(clock.nowMs() - startMs < 5000);
-    await http(0, `POST ${queuePath(0)}/take`);
+    await http(0, `POST ${queuePath(0)}/acquire`);
     assert.ok(clock.nowMs() - startMs > 150_000, "the next take waits for the quota");
   });
 });

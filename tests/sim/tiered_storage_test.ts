@@ -361,7 +361,7 @@ Deno.test("A queue waits for an offloaded delay list, and loses no message", asy
   for (const segment of released()) bucket.objects.delete(cluster.objectOf(segment));
   leader().kill();
   await cluster.clock.runFor(70_000);
-  assert.deepEqual([await take("a"), (await report()).lost], [[], 0]);
+  assert.deepEqual([await take("a"), (await report()).lostTotal], [[], 0]);
   for (const [name, object] of objects) bucket.objects.set(name, object);
   await cluster.wait(5000);
   assert.deepEqual([...await take("a"), ...await take("a")], [0, 1, 2, 3]);
@@ -377,7 +377,7 @@ Deno.test("Old queue state records are removed from offloaded segments, and a de
   await cluster.wait(100);
   for (let round = 0; round < 2; round++) {
     await put(4);
-    assert.ok(await cluster.say(LONG_HOLDER, "extend", 3));
+    assert.ok(await cluster.say(LONG_HOLDER, "renew", 3));
   }
   await until(() => released().includes(partition().listsFrom!));
   await bloat(cluster, 3);
@@ -389,7 +389,7 @@ Deno.test("Old queue state records are removed from offloaded segments, and a de
   leader().kill();
   await clock.runFor(45_000);
   const got = [...await take("b"), ...await take("b")];
-  assert.deepEqual([got.length, (await report()).lost], [15, 0]);
+  assert.deepEqual([got.length, (await report()).lostTotal], [15, 0]);
   finish();
 });
 

@@ -57,7 +57,7 @@ for (const seed of testSeeds(3)) {
       const work = Promise.all([
         some(2, (index) => load.rebalance(`group-${index}`, group())),
         some(30, () => load.poll(upTo(PARTITIONS), upTo(10_000))),
-        some(10, () => load.http(`POST /v1/topics/busy/queues/q/take?waitMs=${upTo(10_000)}`)),
+        some(10, () => load.http(`POST /v1/topics/busy/queues/q/acquire?waitMs=${upTo(10_000)}`)),
         some(10, () => load.consume(upTo(4), speed())),
         some(4, () => load.upload(upTo(6e6), speed())),
         some(12, () => load.produce(upTo(1e6), { bytesPerSecond: speed() })),

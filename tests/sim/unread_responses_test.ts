@@ -163,7 +163,7 @@ const HTTP_READERS = [
   "GET /v1/topics/{topic}/messages/live",
   "GET /v1/topics/{topic}/keys",
   "GET /v1/topics/{topic}/keys/{key}",
-  "POST /v1/topics/{topic}/queues/{queue}/take",
+  "POST /v1/topics/{topic}/queues/{queue}/acquire",
 ];
 
 for (const codec of ["zstd", "none"] as const) {

@@ -7,8 +7,13 @@
 import { makeApp, openApiOf } from "../../server/protocols/http/app.ts";
 import { blocks, code, sentence, table } from "./markdown.ts";
 
+/** An endpoint or field that may be marked as unstable. */
+interface Stability {
+  "x-unstable"?: boolean;
+}
+
 /** The subset of JSON Schema that the document uses. */
-interface Schema {
+interface Schema extends Stability {
   $ref?: string;
   type?: string | string[];
   format?: string;
@@ -31,7 +36,7 @@ interface Body {
   content?: Record<string, { schema?: Schema }>;
 }
 
-interface Operation {
+interface Operation extends Stability {
   tags: [string];
   summary: string;
   description?: string;
@@ -67,7 +72,9 @@ export function httpSections(): Record<string, string> {
 }
 
 function tagSection(tag: string, endpoints: readonly Endpoint[]): string {
-  const rows = endpoints.map(({ request, summary }) => [code(request), linkTo(summary)]);
+  const rows = endpoints.map((
+    each,
+  ) => [code(each.request), linkTo(each.summary) + (each["x-unstable"] ? " (unstable)" : "")]);
   return blocks(
     `## ${tag} API`,
     table(["Request", "Purpose"], rows),
@@ -86,6 +93,7 @@ function endpointSection(endpoint: Endpoint): string {
   return blocks(
     `### ${summary}`,
     code(request),
+    unstableMark(endpoint),
     sentence(description),
     table(["Parameter", "In", "Type", "Description"], rows),
     requestBody ? bodyText("Request body", requestBody) : "",
@@ -160,10 +168,15 @@ function typeOf(schema: Schema): string {
 function descriptionOf(schema: Schema): string {
   const { maximum = Number.MAX_SAFE_INTEGER, minimum = 0 } = schema;
   return [
+    unstableMark(schema),
     sentence(schema.description ?? schema.allOf?.at(-1)?.description ?? ""),
     maximum < Number.MAX_SAFE_INTEGER ? `Range: ${minimum} to ${maximum}.` : "",
     schema.default === undefined ? "" : `Default: ${code(JSON.stringify(schema.default))}.`,
   ].filter((part) => part !== "").join(" ");
+}
+
+function unstableMark(item: Stability): string {
+  return item["x-unstable"] ? "**Unstable.**" : "";
 }
 
 function linkTo(heading: string): string {

@@ -4,7 +4,8 @@
  * @module
  */
 
-import { RequestWriter, WalrusClient } from "../../../client/mod.ts";
+import { WalrusClient } from "../../../client/mod.ts";
+import { RequestWriter } from "../../../client/wire/mod.ts";
 import { LONG_TIMEOUT } from "../../../tests/helpers/client/mod.ts";
 import { type ResponseRule, text, type WireProtocol } from "./protocol.ts";
 

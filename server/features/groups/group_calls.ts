@@ -185,8 +185,8 @@ export class GroupCalls {
   async #findOffset({ name, topic }: PartitionInfo, to: ResetTarget["to"]): Promise<number> {
     const { broker, routes } = this.#deps;
     const { first, next } = await broker().offsets(name, routes.topicIds.of(topic));
-    if (to === "first") return first;
-    if (to === "end") return next;
+    if (to === "earliest") return first;
+    if (to === "latest") return next;
     if ("time" in to) return (await routeOffsetAt(routes, name, to.time))?.offset ?? next;
     if (to.offset >= first && to.offset <= next) return to.offset;
     throw new OffsetOutOfRangeError(

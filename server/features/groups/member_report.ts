@@ -18,14 +18,14 @@ const MEMBERS_CHARS_MAX = 4 * 1024 * 1024;
 const LISTED_MAX = 5;
 
 /** A group's state and members, without committed offsets. The member list of a very large group may be truncated. */
-export interface MembersReport extends Pick<GroupReport, "group" | "kind" | "state"> {
+export interface MembersReport extends Pick<GroupReport, "group" | "type" | "state"> {
   readonly members: readonly MemberReport[];
 }
 
 /** A member in a {@link MembersReport}. */
 export interface MemberReport {
   readonly id: string;
-  readonly client: string;
+  readonly clientId: string;
   readonly host: string;
   readonly partitions: TopicPartitions;
 }
@@ -37,11 +37,11 @@ export function membersReport(
 ): MembersReport {
   return {
     group,
-    kind,
+    type: kind,
     state,
     members: members.map(({ clientHost, clientId, id, partitions }) => ({
       id,
-      client: clientId,
+      clientId,
       host: clientHost,
       partitions,
     })),
@@ -62,7 +62,7 @@ export function truncateReport(report: MembersReport): { report: MembersReport; 
 
 /** Returns the error message for an operation that requires an empty group. It lists the active members. */
 export function notEmptyMessage({ group, members }: MembersReport): string {
-  const labels = members.slice(0, LISTED_MAX).map(({ client, host }) => `${client} at ${host}`);
+  const labels = members.slice(0, LISTED_MAX).map(({ clientId, host }) => `${clientId} at ${host}`);
   const omitted = members.length - labels.length;
   if (omitted > 0) labels.push(`${omitted} more`);
   const count = members.length === 1 ? "1 member" : `${members.length} members`;

@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { MAX_BODY_BYTES } from "../../common/mod.ts";
 import { type MembersReport, truncateReport } from "./member_report.ts";
 
-function groupOf(count: number, client: string): MembersReport {
-  const member = { client, host: "h", partitions: [] };
+function groupOf(count: number, clientId: string): MembersReport {
+  const member = { clientId, host: "h", partitions: [] };
   const members = Array.from({ length: count }, (_, i) => ({ ...member, id: `${i}` }));
-  return { group: "g", kind: "classic", state: "stable", members };
+  return { group: "g", type: "classic", state: "stable", members };
 }
 
 Deno.test("truncateReport() drops only the members that don't fit into an RPC", () => {

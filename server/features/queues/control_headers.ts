@@ -3,11 +3,11 @@
  *
  * | header | written by | effect |
  * | ------ | ---------- | ------ |
- * | `deliver-after` | producers | no queue delivers the message before that time |
+ * | `walrus-deliver-after` | producers | no queue delivers the message before that time |
  * | `__dlq.queue` | the server | only the named queue delivers the message |
  *
- * HTTP and the text protocol validate `deliver-after` on write. Kafka batches are stored without decompression, so the
- * queue validates the header when it reads the message. Both paths use the same parser.
+ * HTTP and the text protocol validate `walrus-deliver-after` on write. Kafka batches are stored without decompression,
+ * so the queue validates the header when it reads the message. Both paths use the same parser.
  *
  * Rule O2 is defined in docs/internals/queue-rules.md.
  *
@@ -17,7 +17,7 @@
 import { DELAY_MS_MAX } from "./queue_settings.ts";
 
 /** Header with the earliest delivery time: milliseconds since the Unix epoch, or ISO 8601 with a UTC offset. */
-export const DELIVER_AFTER = "deliver-after";
+export const DELIVER_AFTER = "walrus-deliver-after";
 
 /**
  * The first header of a redriven copy of a message. Its value is the only queue that delivers the copy.
@@ -45,8 +45,8 @@ export function isForOtherQueue([, , name, value]: Fields, queue: string): boole
 }
 
 /**
- * Returns the latest `deliver-after` of a message in milliseconds since the Unix epoch, or 0 if it has none. Returns an
- * error message if any value is invalid.
+ * Returns the latest `walrus-deliver-after` of a message in milliseconds since the Unix epoch, or 0 if it has none.
+ * Returns an error message if any value is invalid.
  *
  * @param dateMs The current wall-clock time. A value more than a year later is invalid.
  */

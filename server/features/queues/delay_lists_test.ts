@@ -43,7 +43,7 @@ class Both {
       for (let offset = first; dateMs <= this.dateMs && offset < end; offset++) {
         assert.ok(this.dates.get(offset)! <= this.dateMs, `${offset} comes early, or again`);
         this.dates.delete(offset);
-        const policy = { attemptsMax: 1, acquiredMax: 1, hasDeadLetters: false, delayMs: () => 0 };
+        const policy = { maxAttempts: 1, acquiredMax: 1, hasDeadLetters: false, delayMs: () => 0 };
         this.state.decide(offset, "reject", { at: this.at, policy });
       }
     }

@@ -25,10 +25,10 @@ const SHRINK_FACTOR = 8;
 const ISOLATE_AFTER_CLOSES = 4;
 
 /** Returns the maximum size of a delivery that contains these messages. A first attempt is never limited. */
-export function deliveryMaxOf({ attempts, closes = 0 }: Run, { attemptsMax }: QueuePolicy): number {
+export function deliveryMaxOf({ attempts, closes = 0 }: Run, { maxAttempts }: QueuePolicy): number {
   if (attempts === 0 && closes === 0) return DELIVERY_UNLIMITED;
   const steps = Math.min(
-    attempts > 0 ? attemptsMax - attempts - 1 : Infinity,
+    attempts > 0 ? maxAttempts - attempts - 1 : Infinity,
     closes > 0 ? ISOLATE_AFTER_CLOSES - closes : Infinity,
   );
   return Math.min(SHRINK_FACTOR ** Math.max(steps, 0), DELIVERY_UNLIMITED);

@@ -1,7 +1,7 @@
 /**
- * Finds the gaps ahead of a queue, so that `waiting` and `lost` count messages instead of offsets. A gap is a range of
- * offsets with nothing to deliver: transaction markers, aborted messages, messages removed by compaction, and messages
- * redriven for another queue.
+ * Finds the gaps ahead of a queue, so that `available` and `lostTotal` count messages instead of offsets. A gap is a
+ * range of offsets with nothing to deliver: transaction markers, aborted messages, messages removed by compaction, and
+ * messages redriven for another queue.
  *
  * Gaps can only be found in the log, so the scanner reads ahead. It runs when statistics are requested. It also runs
  * when a queue with a backlog is idle, so that the loss is counted exactly if retention deletes that backlog. Unscanned

@@ -61,7 +61,7 @@ const TIMER_MS_MAX = 10_000;
 const DEAD_LETTER_BACKOFF = new Backoff({ minMs: 50, maxMs: 5000 });
 /** Maximum interval between quota checks while dead letters are throttled, in milliseconds. */
 const QUOTA_CHECK_MS = 500;
-/** Time for which reports show an invalid `deliver-after`, in milliseconds. */
+/** Time for which reports show an invalid `walrus-deliver-after`, in milliseconds. */
 const INVALID_REPORT_MS = 3_600_000;
 /** Clock skew above which reports show a problem, in milliseconds. */
 const CLOCK_SKEW_MS_MAX = 60_000;
@@ -106,7 +106,7 @@ export class LeaderQueue {
   /** The error that currently prevents writing dead letters, or `null`. */
   #problem: string | null = null;
   #oldest = { offset: -1, timestampMs: -1 };
-  /** The time and the error message of the last invalid `deliver-after`. */
+  /** The time and the error message of the last invalid `walrus-deliver-after`. */
   #invalid = { atMs: -Infinity, problem: "" };
   /** Number of messages that are currently charged to `PendingMessageMemory`. */
   #countedMessages = 0;
@@ -255,9 +255,9 @@ export class LeaderQueue {
   }
 
   /**
-   * ⛔ O1: a message with an invalid `deliver-after` is never delivered automatically. It is dead-lettered. If the queue
-   * has no dead-letter topic, dead-lettering would drop the message, so it is held until an operator releases or
-   * rejects it.
+   * ⛔ O1: a message with an invalid `walrus-deliver-after` is never delivered automatically. It is dead-lettered. If
+   * the queue has no dead-letter topic, dead-lettering would drop the message, so it is held until an operator releases
+   * or rejects it.
    */
   #handleInvalid({ invalid }: ReadSpan, at: CurrentTime): void {
     const state = this.#state, policy = this.#settings;
@@ -293,7 +293,7 @@ export class LeaderQueue {
     };
     if (isAllOrNothing && !acks.every(isValid)) return acks.map(() => false);
     const done = acks.map((each) => {
-      const ms = each.ms ?? (each.action === "extend" ? settings.leaseMs : undefined);
+      const ms = each.ms ?? (each.action === "renew" ? settings.leaseMs : undefined);
       return state.acknowledge({ ...each, ms }, at, settings);
     });
     if (acks.every(({ action }) => action === "accept")) this.#wakeWorkers();
@@ -357,7 +357,7 @@ export class LeaderQueue {
     return next;
   }
 
-  /** Drops all waiting and delayed messages. Resolves when that is committed. */
+  /** Drops all available and delayed messages. Resolves when that is committed. */
   async purge(): Promise<void> {
     const { end } = this.#update();
     this.#state.purge(end);
@@ -550,7 +550,7 @@ export class LeaderQueue {
     }
     const { at, end } = this.#update();
     const { dead, deadLetterRanges, lost, next, retried, runs } = state.stored;
-    const { delayed, due, ...counts } = state.counts(at), inLists = this.lists.counts(at);
+    const { acquired, archiving, delayed, due } = state.counts(at), inLists = this.lists.counts(at);
     const workers = new Map<string, number>();
     for (const { end, first, lease } of runs) {
       if (lease === null || (workers.size >= WORKERS_MAX && !workers.has(lease.worker))) continue;
@@ -562,12 +562,13 @@ export class LeaderQueue {
       partition: partition.index,
       start: state.start,
       end,
-      waiting: due + inLists.due + this.gaps.messagesIn({ first: next, end }),
+      available: due + inLists.due + this.gaps.messagesIn({ first: next, end }),
       delayed: delayed + inLists.delayed,
-      ...counts,
-      retried,
-      dead,
-      lost,
+      acquired,
+      deadLettersPending: archiving,
+      retriedTotal: retried,
+      deadTotal: dead,
+      lostTotal: lost,
       deadLetters: pendingCountOf(deadLetterRanges),
       deadLetterRanges,
       isFull: state.unacquired >= WAITING_MAX && !this.lists.needsList(at),
@@ -596,7 +597,7 @@ export class LeaderQueue {
       ...runs.map((run) => run.dateMs),
     );
     if (latestMs >= HELD_DATE_MS) {
-      return "messages with an invalid deliver-after header are on hold: release, reject or purge them";
+      return "messages with an invalid walrus-deliver-after header are on hold: release, reject or purge them";
     }
     if (ms !== null && latestMs > dateMs + ms) {
       return `messages are delayed until ${new Date(latestMs).toISOString()}, ` +

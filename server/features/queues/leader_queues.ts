@@ -108,7 +108,7 @@ export class LeaderQueues {
       deadLetterJob: register("dead-letter", "dead letters are not being written"),
       delayJob: register("delayed-message", "a queue's delayed messages may be delivered late"),
       stateJob: register("queue-state", "acknowledgements are not being persisted"),
-      scanJob: register("queue-count", "a queue's waiting and lost message counts may be too high"),
+      scanJob: register("queue-count", "a queue's available and lost counts may be too high"),
       scans: new ScanLimiter(deps.clock),
       reads: new QueueReads(deps),
       settingsOf: (queue) => this.settingsOf(queue),

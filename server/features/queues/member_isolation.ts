@@ -148,7 +148,7 @@ export class MemberIsolation {
     if (this.#members.size === 0 || acks.length === 0) return;
     const key = keyOf(queue, acks[0]!.holder), member = this.#find(key);
     if (member === undefined) return;
-    const ended = acks.filter(({ action }) => action !== "extend"), message = member.isolated;
+    const ended = acks.filter(({ action }) => action !== "renew"), message = member.isolated;
     if (ended.length < acks.length) member.untilMs = this.#deps.clock.nowMs() + leaseMs();
     if (message === null) member.held = Math.max(0, member.held - countOf(ended));
     else if (message.topic === topic && message.partition === partition) {

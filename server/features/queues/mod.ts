@@ -7,7 +7,7 @@
  *   queue in it. `queue_reads.ts` reads messages, and `gap_scanner.ts` finds offsets without messages.
  * - State machine: `queue_state.ts`, with `delivery.ts` (delivery sizes) and `ended_leases.ts` (late acknowledgements).
  * - Persistence: `queue_record.ts` encodes state records, and `record_chain.ts` decides when to write a snapshot.
- * - Delayed messages: `delay_list*.ts` keep them in the log. `control_headers.ts` parses `deliver-after`.
+ * - Delayed messages: `delay_list*.ts` keep them in the log. `control_headers.ts` parses `walrus-deliver-after`.
  * - Dead letters: `dead_letter*.ts` write them, `pending_dead_letters.ts` lists them, and `redrive.ts` redrives them.
  * - Memory limits: `pending_message_memory.ts` and `span_memory.ts`.
  * - Administration: `queue_start.ts`, `queue_seek.ts`, `queue_settings.ts`, `queue_reports.ts`, `queue_metrics.ts`

@@ -20,7 +20,7 @@ const READS_MAX = 4;
 const DECODER = new TextDecoder();
 
 /**
- * Returns the first waiting, delayed and acquired messages. Omits delayed messages that were moved to disk
+ * Returns the first available, delayed and acquired messages. Omits delayed messages that were moved to disk
  * (`delay_lists.ts`).
  *
  * New messages are added to the queue's in-memory state, so that the operator can release or reject them. That doesn't
@@ -50,7 +50,7 @@ export async function pendingMessages(
   }
   const { dateMs } = partition.now();
   const stateOf = (run: Run): PendingMessage["state"] =>
-    run.lease ? "acquired" : run.dateMs > dateMs ? "delayed" : "waiting";
+    run.lease ? "acquired" : run.dateMs > dateMs ? "delayed" : "available";
   const byState = Map.groupBy(state.stored.runs.filter(({ cause }) => cause === null), stateOf);
   const sample = [...byState].flatMap(([state, runs]) =>
     runs.values().flatMap(function* ({ attempts, dateMs, end, first, lease }) {

@@ -76,7 +76,7 @@ export type RedriveOutcome = "done" | "deleted" | "unknown";
 export interface PendingMessage {
   readonly partition: number;
   readonly offset: number;
-  readonly state: "waiting" | "delayed" | "acquired";
+  readonly state: "available" | "delayed" | "acquired";
   /** Number of completed delivery attempts. */
   readonly attempts: number;
   /** Due time of a delayed message, in milliseconds since the Unix epoch. */
@@ -99,17 +99,17 @@ export interface QueueTarget {
 /** The statistics of a queue. They count messages, not offsets (`gap_scanner.ts`). */
 export interface QueueNumbers {
   /** Number of messages that are available for delivery. */
-  readonly waiting: number;
+  readonly available: number;
   readonly acquired: number;
   readonly delayed: number;
   /** Number of messages that have failed permanently, and whose dead letters aren't written yet. */
-  readonly archiving: number;
+  readonly deadLettersPending: number;
   /** Number of dead letters that have not been redriven. */
   readonly deadLetters: number;
   /** `retried`, `dead` and `lost` are cumulative. See `StoredQueue`. */
-  readonly retried: number;
-  readonly dead: number;
-  readonly lost: number;
+  readonly retriedTotal: number;
+  readonly deadTotal: number;
+  readonly lostTotal: number;
   /** Timestamp of the first available message, in milliseconds since the Unix epoch. */
   readonly oldestMs: number | null;
   /** Whether delivery of new messages has stopped because too many are delayed or archiving. */

@@ -29,7 +29,7 @@ const ROWS_MAX = 1000;
 export interface QueueRow extends
   Pick<
     QueueReport,
-    "acquired" | "delayed" | "isFull" | "problem" | "queue" | "retried" | "topic" | "waiting"
+    "acquired" | "delayed" | "isFull" | "problem" | "queue" | "retriedTotal" | "topic" | "available"
   > {
   /** The largest number of delayed messages in any one partition. */
   delayedMax: number;
@@ -60,13 +60,16 @@ export class QueueMeter {
       ),
     }),
     defineRowMetrics({ rows: () => this.now(), labels: ["queue", "topic"] }, {
-      walrus_queue_available_messages: gauge("Messages ready for delivery.", (row) => row.waiting),
+      walrus_queue_available_messages: gauge(
+        "Messages ready for delivery.",
+        (row) => row.available,
+      ),
       walrus_queue_in_flight_messages: gauge("Messages leased to workers.", (row) => row.acquired),
       walrus_queue_delayed_messages: gauge("Messages that are not due yet.", (row) => row.delayed),
       walrus_queue_workers: gauge("Workers that hold leases, up to 100.", (row) => row.workers),
       walrus_queue_redeliveries: gauge(
         "Redeliveries since the queue was created. Each node counts the partitions it leads, so sum over all nodes.",
-        (row) => row.retried,
+        (row) => row.retriedTotal,
       ),
       walrus_queue_dead_letter_messages: gauge(
         "Dead-lettered messages that were not redriven.",
@@ -121,19 +124,19 @@ export class QueueMeter {
       return {
         queue: report.queue,
         topic: report.topic,
-        waiting: report.waiting,
+        available: report.available,
         acquired: report.acquired,
         delayed: report.delayed,
         delayedMax: reports.reduce((most, { delayed }) => Math.max(most, delayed), 0),
-        retried: report.retried,
+        retriedTotal: report.retriedTotal,
         workers: report.workers.length,
-        deadLetters: report.deadLetters + report.archiving,
+        deadLetters: report.deadLetters + report.deadLettersPending,
         oldestMs: oldestMs === null ? 0 : Math.max(0, Math.round(clock.wallMs() - oldestMs)),
         isFull: report.isFull,
         problem: report.problem,
       };
     });
-    rows.sort((a, b) => urgencyOf(b) - urgencyOf(a) || b.waiting - a.waiting);
+    rows.sort((a, b) => urgencyOf(b) - urgencyOf(a) || b.available - a.available);
     this.#cached = { rows: rows.slice(0, ROWS_MAX), atMs: clock.nowMs() };
   }
 }

@@ -24,7 +24,7 @@ import type { FoundMessages } from "./queue_state.ts";
 import type { Span } from "./queue_types.ts";
 import { deliverAfterIn, isForOtherQueue } from "./control_headers.ts";
 
-/** The due time of a message whose `deliver-after` is invalid: the end of the year 9999. */
+/** The due time of a message whose `walrus-deliver-after` is invalid: the end of the year 9999. */
 export const HELD_DATE_MS = 253_402_300_799_000;
 
 /** Maximum size of a read whose remainder is cached, in bytes. */
@@ -51,7 +51,7 @@ export interface ReadSpan extends Span, StoredRecords {
   readonly unreadable: readonly Span[];
   /** The uncompressed size of the messages. */
   readonly sizeBytes: number;
-  /** Messages with an invalid `deliver-after`. Their due time is {@link HELD_DATE_MS}. */
+  /** Messages with an invalid `walrus-deliver-after`. Their due time is {@link HELD_DATE_MS}. */
   readonly invalid: readonly { readonly offset: number; readonly problem: string }[];
   readonly leaderEpoch: number;
   /**

@@ -172,7 +172,7 @@ export const GROUP_SETTINGS = defineSettings("group", {
 export class QueueSettings implements QueuePolicy {
   /** The settings that were configured explicitly. */
   readonly overrides: SettingValues;
-  readonly attemptsMax: number;
+  readonly maxAttempts: number;
   readonly acquiredMax: number;
   readonly leaseMs: number;
   readonly hasDeadLetters: boolean;
@@ -194,7 +194,7 @@ export class QueueSettings implements QueuePolicy {
       [DEAD_LETTER_COPY_SETTING]: "true",
     };
     this.#random = random;
-    this.attemptsMax = this.valueOf(GROUP_SETTINGS.attempts);
+    this.maxAttempts = this.valueOf(GROUP_SETTINGS.attempts);
     this.acquiredMax = this.valueOf(GROUP_SETTINGS.acquiredMax);
     this.leaseMs = this.valueOf(GROUP_SETTINGS.leaseMs);
     this.hasDeadLetters = this.valueOf(GROUP_SETTINGS.deadLetterTopic) !== "";

@@ -56,7 +56,7 @@ export function wallTimeAfter({ dateMs, clockUncertaintyMs }: CurrentTime, ms: n
   return Math.ceil(dateMs + (clockUncertaintyMs?.() ?? 0) + ms);
 }
 
-/** Consecutive messages in the log with the same `deliver-after`. `dateMs` is 0 if they have none. */
+/** Consecutive messages in the log with the same `walrus-deliver-after`. `dateMs` is 0 if they have none. */
 export interface FoundMessages extends Span {
   readonly dateMs: number;
 }
@@ -70,8 +70,8 @@ export interface AcquiredSpan extends Span {
 export interface Acknowledgement extends Span {
   readonly holder: string;
   /** `return` releases messages that the worker hasn't started to process, without counting an attempt. */
-  readonly action: "accept" | "release" | "return" | "reject" | "extend";
-  /** For `release` and `return`, a delay that overrides the backoff. For `extend`, the new lease duration from now. */
+  readonly action: "accept" | "release" | "return" | "reject" | "renew";
+  /** For `release` and `return`, a delay that overrides the backoff. For `renew`, the new lease duration from now. */
   readonly ms?: number | undefined;
   /** The failure reason to put in the dead letter. */
   readonly reason?: string | undefined;
@@ -296,7 +296,7 @@ export class QueueState {
       const run = this.runAt(offset);
       if (run?.lease?.holder === acks.holder) continue;
       if (!this.#isValidLate(acks, { history, offset, run })) return false;
-      if (acks.action === "extend" && ++acquired > policy.acquiredMax) return false;
+      if (acks.action === "renew" && ++acquired > policy.acquiredMax) return false;
     }
     return true;
   }
@@ -334,7 +334,7 @@ export class QueueState {
       const acceptsLate = isWaiting(run) &&
         (action === "accept" || run.expiredLease?.holder === holder);
       if (isLate && !acceptsLate) return [run]; // a duplicate
-      if (action !== "extend") this.#ended.add(run, { holder, ending: action });
+      if (action !== "renew") this.#ended.add(run, { holder, ending: action });
       if (action === "accept") return [];
       // The lease expiry has already counted this attempt.
       const leasedRun = isLate
@@ -347,7 +347,7 @@ export class QueueState {
         }
         : run;
       const lease = leasedRun.lease!;
-      if (action === "extend") {
+      if (action === "renew") {
         return [{
           ...leasedRun,
           lease: { ...lease, untilMs: at.nowMs + ms!, isPersistent: lease.isPortable },
@@ -463,7 +463,7 @@ export class QueueState {
   ): Run[] {
     const attempts = run.attempts + 1;
     const failed = { ...run, attempts, lease: null, expiredLease: undefined };
-    if (!isLast && attempts < policy.attemptsMax) {
+    if (!isLast && attempts < policy.maxAttempts) {
       this.stored.retried += run.end - run.first;
       const delayMs = ms ?? policy.delayMs(attempts);
       return [{ ...failed, dateMs: delayMs > 0 ? wallTimeAfter(at, delayMs) : 0 }];
@@ -567,7 +567,7 @@ export class QueueState {
     }
   }
 
-  /** Drops all waiting and delayed messages before `end`. ⛔ O8: acquired and archiving messages are not affected. */
+  /** Drops all available and delayed messages before `end`. ⛔ O8: acquired and archiving messages are not affected. */
   purge(end: number): void {
     this.#change({ first: 0, end: Infinity }, (run) => isWaiting(run) ? [] : [run]);
     const next = Math.max(this.stored.next, end);

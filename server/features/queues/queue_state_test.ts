@@ -5,7 +5,7 @@ import { type Acknowledgement, QueueState, WAITING_MAX } from "./queue_state.ts"
 import type { CurrentTime, Lease, QueuePolicy } from "./queue_types.ts";
 
 const POLICY: QueuePolicy = {
-  attemptsMax: 3,
+  maxAttempts: 3,
   acquiredMax: 12,
   hasDeadLetters: true,
   delayMs: (attempts) => 10 * (attempts - 1),
@@ -86,19 +86,19 @@ class Both {
     const acquired = this.all.filter(({ state }) => state === "acquired").length +
       standings.filter((standing) => standing === "late").length;
     const isValid = !standings.includes("lost") &&
-      (action !== "extend" || acquired <= POLICY.acquiredMax);
-    const ms = action === "extend" ? 50 : undefined;
+      (action !== "renew" || acquired <= POLICY.acquiredMax);
+    const ms = action === "renew" ? 50 : undefined;
     assert.equal(this.state.acknowledge({ ...acks, ms }, momentAt(this.nowMs), POLICY), isValid);
     for (const [index, standing] of isValid ? standings.entries() : []) {
       if (standing === "repeated") continue;
       const message = this.all[acks.first + index]!, isLate = standing === "late";
-      if (action !== "extend") message.endings.set(holder, action);
+      if (action !== "renew") message.endings.set(holder, action);
       if (isLate) message.expiredLease = null;
       if (isLate && action === "release") continue;
       if (isLate) message.attempts--;
       if (action === "accept") message.state = "finished";
       else if (action === "return") Object.assign(message, { state: "waiting", dueMs: 0 });
-      else if (action !== "extend") this.#fail(message, action === "reject");
+      else if (action !== "renew") this.#fail(message, action === "reject");
       else {
         const untilMs = this.nowMs + 50;
         Object.assign(message, {
@@ -124,7 +124,7 @@ class Both {
   }
 
   #fail(message: Naive, isLast: boolean): void {
-    message.state = ++message.attempts >= POLICY.attemptsMax || isLast ? "archiving" : "waiting";
+    message.state = ++message.attempts >= POLICY.maxAttempts || isLast ? "archiving" : "waiting";
     message.expiredLease = null;
     message.dueMs = this.nowMs + POLICY.delayMs(message.attempts);
   }
@@ -175,7 +175,7 @@ const STEP = fc.oneof(
     holder: HOLDER,
     first: fc.nat(20),
     length: fc.integer({ min: 1, max: 2 }),
-    action: fc.constantFrom("accept", "release", "return", "reject", "extend"),
+    action: fc.constantFrom("accept", "release", "return", "reject", "renew"),
   }).map((acks) => (both: Both) => both.acknowledge({ ...acks, end: acks.first + acks.length })),
   fc.nat(12).map((ms) => (both: Both) => both.wait(ms)),
   fc.constant((both: Both) => both.changeLeader()),

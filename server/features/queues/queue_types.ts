@@ -47,7 +47,7 @@ export interface Run extends Span {
 
 /** The queue settings that the state machine uses. */
 export interface QueuePolicy {
-  readonly attemptsMax: number;
+  readonly maxAttempts: number;
   /** Maximum number of messages that are acquired at the same time. */
   readonly acquiredMax: number;
   /** Whether the queue has a dead-letter topic. Without one, a message that fails permanently is dropped. */

@@ -405,7 +405,7 @@ export class Queues {
     return { queue, topic, quotaOwner: name.owner ?? "" };
   }
 
-  /** Drops all waiting and delayed messages, and returns their initial count. Acquired messages are not affected. */
+  /** Drops all available and delayed messages, and returns their initial count. Acquired messages are not affected. */
   async purge(name: QueueName): Promise<number> {
     const reports = requireReports(await this.#reportOf(name), null)
       .filter(({ end, start }) => start < end);
@@ -413,7 +413,7 @@ export class Queues {
       reports,
       ({ partition }) => this.#change({ ...name, partition }, this.#rpc.purge, []),
     );
-    return reports.reduce((sum, { delayed, waiting }) => sum + waiting + delayed, 0);
+    return reports.reduce((sum, { delayed, available }) => sum + available + delayed, 0);
   }
 
   /**
@@ -465,11 +465,11 @@ export class Queues {
     return (await this.#reportsOf([await this.#mustFind(name)]))[0]!;
   }
 
-  /** Lists the first waiting, delayed and acquired messages of one partition, or of the first few that have any. */
+  /** Lists the first available, delayed and acquired messages of one partition, or of the first few that have any. */
   async unfinished(name: QueueName, partition: number | null): Promise<PendingMessage[]> {
     const targets = (await this.#reportOf(name)).partitions
       .filter((each) => each.partition === (partition ?? each.partition))
-      .filter(({ delayed, acquired, waiting }) => waiting + delayed + acquired > 0)
+      .filter(({ delayed, acquired, available }) => available + delayed + acquired > 0)
       .slice(0, LISTED_PARTITIONS_MAX)
       .map(({ partition }) => this.#change({ ...name, partition }, this.#rpc.unfinished, []));
     return (await Promise.all(targets)).flat();

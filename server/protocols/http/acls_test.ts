@@ -92,7 +92,7 @@ Deno.test("A group's lag includes only the topics that the caller may describe",
       `POST /topics/${topic}/messages`,
       new Array(count).fill({ value: "v" }),
     );
-    await node.ask("admin", "POST /groups/g/reset", { topic, to: "first" });
+    await node.ask("admin", "POST /groups/g/reset", { topic, to: "earliest" });
   }
   const lagFor = async (user: string) => (await node.ask(user, "GET /groups/g")).json.lag;
   assert.deepEqual([await lagFor("admin"), await lagFor("guest")], [3, 1]);

@@ -35,7 +35,8 @@ import { TRANSACTION_ROUTES } from "./transactions.ts";
 import { USER_ROUTES } from "./users.ts";
 
 const DESCRIPTION = "The HTTP API for producing, consuming and administering a Walrus cluster. " +
-  "Errors use the media type `application/problem+json` and have a stable `code`.";
+  "Errors use the media type `application/problem+json` and have a stable `code`. " +
+  "Any release may change or remove the operations and fields that have `x-unstable: true`.";
 
 /** The routes of the API, by their section in the OpenAPI document. */
 const ROUTES: Readonly<Record<string, readonly Route[]>> = {

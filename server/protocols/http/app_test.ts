@@ -10,7 +10,7 @@ import {
 } from "../../../tests/helpers/protocols/mod.ts";
 import { Admission } from "../mod.ts";
 import { RealClock } from "../../../world/real/mod.ts";
-import { makeApp } from "./app.ts";
+import { makeApp, openApiOf } from "./app.ts";
 import type { AppEnv } from "./routes.ts";
 
 Deno.test("makeApp() generates the OpenAPI document only once for unauthenticated requests", async () => {
@@ -86,4 +86,29 @@ Deno.test("makeApp() serves unauthenticated metrics only if configured, and only
   assert.equal(await statusOf("db1", false), 401);
   assert.equal(await statusOf("db1", true), 200);
   assert.equal(await statusOf("evil.example", true), 421);
+});
+
+Deno.test("The OpenAPI document marks exactly the unstable routes and fields", () => {
+  const { components, paths } = openApiOf(
+    makeApp(fake<Parameters<typeof makeApp>[0]>({ loadConsole: null })),
+  );
+  const markedIn = (parent: object = {}) =>
+    Object.entries(parent).filter(([, item]) => item["x-unstable"] === true).map(([name]) => name);
+  for (const [path, methods] of Object.entries(paths!)) {
+    const isUnstable = /^\/v1\/(imports|session|metrics)|\/(producers|batches|produce|poll)$/.test(
+      path,
+    );
+    assert.deepEqual(markedIn(methods), isUnstable ? Object.keys(methods) : [], path);
+  }
+  const fields = Object.entries(components!.schemas!).flatMap(([name, schema]) =>
+    "properties" in schema ? markedIn(schema.properties).map((field) => `${name}.${field}`) : []
+  );
+  assert.deepEqual(fields.sort(), [
+    "Cluster.backup",
+    "Cluster.segments",
+    "Cluster.tieredStorage",
+    "Jobs.afterExpiry",
+    "Jobs.isolated",
+    "Node.lastHour",
+  ]);
 });

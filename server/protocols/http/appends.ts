@@ -57,6 +57,8 @@ export function appendDepsOf({ broker, deps, session }: RouteCall): AppendDeps {
 export interface MessageToAppend extends Pick<Message, "headers" | "key" | "value"> {
   /** Default: chosen by key. */
   readonly partition?: number | undefined;
+  /** Default: the time of the request. */
+  readonly timestampMs?: number;
 }
 
 /**
@@ -176,9 +178,9 @@ function batchesOf(
   return Array.from(
     Map.groupBy(routed.keys(), (index) => routed[index]!.partition),
     ([partition, indexes]) => {
-      const batch = indexes.map((index, offset) => ({ ...messages[index]!, offset, timestampMs }));
+      const batch = indexes.map((index) => messages[index]!);
       const writer = new BatchWriter();
-      for (const message of batch) writer.add(message);
+      batch.forEach((message, offset) => writer.add({ timestampMs, ...message, offset }));
       const producer = idempotencyKey === undefined
         ? undefined
         : producerOf(idempotencyKey, { batch, count });
@@ -459,16 +461,17 @@ export async function partitionFor(
  */
 function producerOf(
   idempotencyKey: string,
-  { batch, count }: { batch: readonly Message[]; count: number },
+  { batch, count }: { batch: readonly MessageToAppend[]; count: number },
 ): BatchProducer {
   const content = createHash("sha256").update(`${count};`);
-  for (const { headers, key, value } of batch) {
+  for (const { headers, key, timestampMs, value } of batch) {
     const fields = [key, value, ...headers.flatMap(({ name, value }) => [name, value])];
     for (const field of fields) {
       content.update(`${field?.length ?? -1} `);
       if (field !== null) content.update(field);
     }
-    content.update(";");
+    // Only an explicit timestamp counts, because the default differs on each retry.
+    content.update(timestampMs === undefined ? ";" : `@${timestampMs};`);
   }
   return {
     producerId: hashOf(createHash("sha256").update(idempotencyKey)) >> 1n,

@@ -47,6 +47,7 @@ const EMPTY_READS_MAX = 64;
 export const BATCH_ROUTES: readonly Route[] = [
   route("POST /v1/topics/{topic}/producers", {
     summary: "Get a producer id",
+    isUnstable: true,
     description: "Creates the topic if auto-creation is enabled.",
     params: TopicPath,
     response: jsonOf(
@@ -67,6 +68,7 @@ export const BATCH_ROUTES: readonly Route[] = [
 
   route("POST /v1/topics/{topic}/batches", {
     summary: "Produce a record batch",
+    isUnstable: true,
     description:
       "The body is one non-transactional Kafka record batch (format v2) with any codec. " +
       "Retries are deduplicated if the batch has a producer id and a sequence number.",
@@ -84,6 +86,7 @@ export const BATCH_ROUTES: readonly Route[] = [
 
   route("POST /v1/topics/{topic}/produce", {
     summary: "Produce to many partitions",
+    isUnstable: true,
     description: "The body has one record batch for each of `partitions`, in that order. " +
       "Each batch succeeds or fails independently, and the response waits for all of them.",
     params: TopicPath,
@@ -129,6 +132,7 @@ export const BATCH_ROUTES: readonly Route[] = [
 
   route("GET /v1/topics/{topic}/batches", {
     summary: "Fetch record batches",
+    isUnstable: true,
     description: "Returns committed messages as decompressed Kafka record batches (format v2). " +
       "The first batch may start before `offset` and may exceed `maxBytes`.",
     params: TopicPath,

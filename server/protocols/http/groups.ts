@@ -15,9 +15,9 @@ import { count, only, page, pageOf, PageQuery, PARTITION_MAX, time, TopicName } 
 /** A member of a group. */
 export const GroupMember = z.object({
   id: z.string(),
-  client: z.string().describe("The client id"),
+  clientId: z.string(),
   host: z.string(),
-  partitions: count.describe("Number of assigned partitions"),
+  partitionCount: count.describe("Number of assigned partitions"),
 }).openapi("GroupMember");
 export type GroupMember = z.infer<typeof GroupMember>;
 
@@ -25,8 +25,10 @@ export type GroupMember = z.infer<typeof GroupMember>;
 export const GroupOffset = z.object({
   topic: z.string(),
   partition: count,
-  committed: count.nullable().describe("Committed offset; null if there is none"),
-  end: count.nullable().describe("End offset of the partition; null if the leader is unavailable"),
+  committedOffset: count.nullable().describe("Committed offset; null if there is none"),
+  endOffset: count.nullable().describe(
+    "End offset of the partition; null if the leader is unavailable",
+  ),
   lag: count.nullable().describe("Number of messages that the group has not consumed yet"),
   member: z.string().nullable().describe("Id of the member that the partition is assigned to"),
   committedTime: time.nullable(),
@@ -36,7 +38,7 @@ export type GroupOffset = z.infer<typeof GroupOffset>;
 /** A group's summary, as listed. */
 export const Group = z.object({
   name: z.string(),
-  kind: z.string().describe("`classic`, `consumer` (KIP-848), or `simple` (offsets only)"),
+  type: z.string().describe("`classic`, `consumer` (KIP-848), or `simple` (offsets only)"),
   state: z.string(),
   memberCount: count,
   topics: z.array(z.string()),
@@ -70,7 +72,7 @@ export const GroupReset = z.union([
     ...reset,
     time: z.iso.datetime({ offset: true, error: "expected a time such as 2026-12-20T22:50:00Z" }),
   }).describe("Reset to the first message at or after this time"),
-  only({ ...reset, to: z.enum(["first", "end"]) }),
+  only({ ...reset, to: z.enum(["earliest", "latest"]) }),
 ]).openapi("GroupReset");
 export type GroupReset = z.input<typeof GroupReset>;
 
@@ -138,12 +140,12 @@ function targetOf(reset: GroupReset): ResetTarget["to"] {
   return "time" in reset ? { time: Date.parse(reset.time) } : reset.to;
 }
 
-function groupOf({ group: name, kind, lag, members, positions, state }: GroupReport): Group {
+function groupOf({ group: name, type, lag, members, positions, state }: GroupReport): Group {
   return {
     name,
     lag,
     state,
-    kind: kind ?? "simple",
+    type: type ?? "simple",
     memberCount: members.length,
     topics: [...new Set(positions.map(({ topic }) => topic))],
     partitionCount: positions.length,
@@ -158,7 +160,7 @@ function detailsOf(report: GroupReport): GroupDetails {
   return {
     ...groupOf(report),
     members: report.members.map((member) => (
-      { ...member, partitions: partitions.get(member.id) ?? 0 }
+      { ...member, partitionCount: partitions.get(member.id) ?? 0 }
     )),
     offsets: report.positions.map(({ committed_ms: committedMs, ...position }) => (
       { ...position, committedTime: committedMs === null ? null : timeText(committedMs) }

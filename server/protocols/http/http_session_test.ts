@@ -165,7 +165,7 @@ Deno.test("HttpSession explains why a request is invalid and what is allowed", a
     const [response, expected] of [
       [
         await ask(`GET ${messages}?last=2`),
-        /400 .*unknown query parameter last: use .*offset,.*count/s,
+        /400 .*unknown query parameter last: use .*offset,.*limit/s,
       ],
       [
         await ask(`${reset}?dryRun=true`, "{}"),
@@ -173,7 +173,7 @@ Deno.test("HttpSession explains why a request is invalid and what is allowed", a
       ],
       [await ask(`GET ${messages}?time=yesterday`), /time: expected 2026-/],
       [await ask(`POST ${messages}`, '{"vale":"1"}'), /unknown field vale: use value, key/],
-      [await ask(reset, '{"topic":"logs","to":"last"}'), /"detail":"to: [^;]*first[^;]*end/],
+      [await ask(reset, '{"topic":"logs","to":"last"}'), /"detail":"to: [^;]*earliest[^;]*latest/],
       [
         await ask(reset, '{"topic":"logs"}', "application/merge-patch+json"),
         /400 .*offset: required/s,
@@ -673,7 +673,7 @@ Deno.test("GET offsets yields to the event loop between many partitions", async 
   const client = new TestClient({ broker: () => broker });
   countTurns();
   await client.send("GET /v1/topics/logs/offsets HTTP/1.1\nHost: localhost\n\n");
-  await client.until(/"partition":1199,"startOffset":0,"endOffset":1199,[^}]*}]}\n$/);
+  await client.until(/"partition":1199,"logStartOffset":0,"lastStableOffset":1199,[^}]*}]}\n$/);
   clearImmediate(timer!);
   assert.equal(turnsWithLookups.size, 3);
   client.close();

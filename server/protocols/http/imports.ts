@@ -6,12 +6,11 @@
 
 import { z } from "@hono/zod-openapi";
 import { INT32_MAX } from "../../../world/mod.ts";
-import { parseSettings } from "../../common/mod.ts";
 import { NAME_CHARS_MAX } from "../../features/groups/mod.ts";
-import { TOPIC_QUEUES_MAX, TOPIC_SETTINGS } from "../../metadata/mod.ts";
+import { TOPIC_QUEUES_MAX } from "../../metadata/mod.ts";
 import { BINARY_CONTENT, jsonOf, noContent, type Route, route } from "./routes.ts";
 import { count, integer, only, PARTITION_MAX } from "./schemas.ts";
-import { NewTopic } from "./topics.ts";
+import { NewTopic, topicSpecOf } from "./topics.ts";
 
 /** An import in progress. It exists only on the node that started it. */
 export const Import = z.object({ id: count }).openapi("Import");
@@ -47,17 +46,20 @@ const ImportedConsumers = only({
 
 /** The import routes. */
 export const IMPORT_ROUTES: readonly Route[] = [
-  route("POST /v1/imports", {
-    summary: "Start an import that preserves offsets",
-    json: NewTopic,
-    response: jsonOf(Import, "The import", 201),
-  }, async ({ broker, json: { name, partitions = null, settings = {} } }) => {
-    const spec = { partitions, settings: parseSettings(TOPIC_SETTINGS, Object.entries(settings)) };
-    return { id: await broker.imports.begin(name, spec) };
-  }),
+  route(
+    "POST /v1/imports",
+    {
+      summary: "Start an import that preserves offsets",
+      isUnstable: true,
+      json: NewTopic,
+      response: jsonOf(Import, "The import", 201),
+    },
+    async ({ broker, json }) => ({ id: await broker.imports.begin(json.name, topicSpecOf(json)) }),
+  ),
 
   route("POST /v1/imports/{id}/records", {
     summary: "Append records from a backup to an import",
+    isUnstable: true,
     params: ImportPath,
     query: RecordsQuery,
     body: { content: BINARY_CONTENT },
@@ -69,6 +71,7 @@ export const IMPORT_ROUTES: readonly Route[] = [
 
   route("POST /v1/imports/{id}/consumers", {
     summary: "Add a partition's committed offsets and queues to an import",
+    isUnstable: true,
     description: "Send them after the partition's records. They take effect with the topic.",
     params: ImportPath,
     json: ImportedConsumers,
@@ -77,6 +80,7 @@ export const IMPORT_ROUTES: readonly Route[] = [
 
   route("POST /v1/imports/{id}/finish", {
     summary: "Finish an import and create its topic",
+    isUnstable: true,
     params: ImportPath,
     response: noContent("The topic is visible to clients"),
   }, ({ broker, params }) => broker.imports.finish(params.id)),

@@ -76,7 +76,7 @@ export const KEY_ROUTES: readonly Route[] = [
     params: TopicPath.extend({ key: z.string().max(KEY_CHARS_MAX) }),
     query: z.object({
       encoding: z.enum(["text", "base64url"]).default("text").describe("Encoding of the key"),
-      wait: integer(0, WAIT_MS_MAX).default(0).describe(
+      waitMs: integer(0, WAIT_MS_MAX).default(0).describe(
         "Maximum time to wait for the key's next message, in milliseconds. Then the current value is returned",
       ),
       seen: z.string().regex(/^(\d{1,5}:\d{1,16}|none)$/, "expected partition:offset or none")
@@ -87,7 +87,7 @@ export const KEY_ROUTES: readonly Route[] = [
     response: jsonOf(KeyValue, "The latest message with this key"),
   }, async ({ broker: { tables }, closed, largeValues, params, query, session }) => {
     const { key: text, topic } = params;
-    const { encoding, seen, wait: waitMs } = query;
+    const { encoding, seen, waitMs } = query;
     const key = encoding === "text" ? ENCODER.encode(text) : decode("key", text);
     let result = await tables.newest(topic, key);
     if (waitMs > 0 && (seen === undefined || seen === versionOf(result.row))) {

@@ -14,7 +14,7 @@ import type { Access } from "../../auth/mod.ts";
 import type { HttpSession } from "./http_session.ts";
 
 const ACKNOWLEDGEMENT_URL =
-  /^\w+:\/\/[^/]*\/v1\/topics\/[^/?]+\/queues\/[^/?]+\/(accept|release|reject|extend)$/;
+  /^\w+:\/\/[^/]*\/v1\/topics\/[^/?]+\/queues\/[^/?]+\/(accept|release|reject|renew)$/;
 
 /** Lifetime of a browser session, in milliseconds. */
 const SESSION_MS = 12 * 3600 * 1000;

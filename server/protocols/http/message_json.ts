@@ -27,7 +27,7 @@ export type Header = z.infer<typeof Header>;
 export const Message = z.object({
   partition: count,
   offset: count,
-  time: time.nullable().describe("Timestamp; null if it is missing or out of range"),
+  timestamp: time.nullable().describe("Timestamp; null if it is missing or out of range"),
   key: Bytes.nullable(),
   value: Bytes.nullable(),
   headers: z.array(Header),
@@ -40,10 +40,16 @@ export const NewMessage = only({
   key: Bytes.nullable().optional().describe("Messages with the same key stay in order"),
   headers: listOf(only({ name: z.string(), value: Bytes.nullable() })).optional(),
   partition: count.max(PARTITION_MAX).optional().describe("Default: chosen by key"),
+  timestamp: z.iso.datetime({ offset: true, error: "expected a time such as 2026-12-20T22:50:00Z" })
+    .refine((time) => Date.parse(time) >= 0, "must not be before 1970").nullable().optional()
+    .describe("Default: now"),
 }).openapi("NewMessage");
 export type NewMessage = z.infer<typeof NewMessage>;
 
-type NewBytes = Pick<StoredMessage, "headers" | "key" | "value"> & { partition?: number };
+type NewBytes = Pick<StoredMessage, "headers" | "key" | "value"> & {
+  partition?: number;
+  timestampMs?: number;
+};
 
 /** The largest timestamp that `Date` supports, in Unix milliseconds. */
 const DATE_MS_MAX = 8.64e15;
@@ -78,7 +84,7 @@ export function messageJson(
   return {
     partition,
     offset,
-    time: timeText(timestampMs),
+    timestamp: timeText(timestampMs),
     key: bytesJson(key, largeValues),
     value: bytesJson(value, largeValues),
     headers: headers.map(({ name, value }) => ({ name, value: bytesJson(value, largeValues) })),
@@ -99,13 +105,16 @@ export function timeMsOf(text: string): number {
   return Date.parse(/T[\d:.]+$/.test(text) ? `${text}Z` : text);
 }
 
-/** Converts a JSON message to bytes. The result has a `partition` only if the request specified one. */
-export function messageOf({ headers = [], key = null, partition, value }: NewMessage): NewBytes {
+/** Converts a JSON message to bytes. The result has a partition or timestamp only if the request specified one. */
+export function messageOf(
+  { headers = [], key = null, partition, timestamp = null, value }: NewMessage,
+): NewBytes {
   return {
     key: bytesOf(key),
     value: bytesOf(value),
     headers: headers.map(({ name, value }) => ({ name, value: bytesOf(value) })),
     ...(partition !== undefined && { partition }),
+    ...(timestamp !== null && { timestampMs: Date.parse(timestamp) }),
   };
 }
 

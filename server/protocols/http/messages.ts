@@ -104,7 +104,7 @@ const MessagesQuery = z.object({
   ...selection,
   before: pageCursor.optional()
     .describe("The `before` cursor of an earlier page"),
-  count: integer(1, 1000).default(50),
+  limit: integer(1, 1000).default(50),
 });
 export type MessagesQuery = z.infer<typeof MessagesQuery>;
 
@@ -127,7 +127,7 @@ export const MESSAGE_ROUTES: readonly Route[] = [
     const { after, offset, time } = query;
     const isBackward = after === undefined && offset === undefined && time === undefined;
     const reading = await beginReading(call, { query, isBackward, aheadBytesMax: () => bytesMax });
-    return await readPage(reading, { bytesMax, clock: client.clock, count: query.count });
+    return await readPage(reading, { bytesMax, clock: client.clock, count: query.limit });
   }),
 
   route("GET /v1/topics/{topic}/messages/live", {

@@ -15,6 +15,7 @@ import {
 import { SharedReports } from "../../reports/mod.ts";
 import type { HttpDeps } from "./open_http.ts";
 import { type App, type AppEnv, contentOf, newApp, PROBLEMS } from "./routes.ts";
+import { UNSTABLE } from "./schemas.ts";
 
 /** Metric values by name. A metric with labels is a list of samples. */
 export const MetricValues = z.record(
@@ -47,6 +48,7 @@ export function metricRoutes({ hasPublicMetrics, reports }: HttpDeps): App {
     method: "get",
     path: "/v1/metrics",
     summary: "Get this node's metrics",
+    ...UNSTABLE,
     responses: {
       200: { description: "The samples of `/metrics`", ...contentOf(MetricValues) },
       ...PROBLEMS,

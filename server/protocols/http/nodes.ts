@@ -21,7 +21,7 @@ import {
 import { HttpError, problemOf } from "./problems.ts";
 import { jsonOf, noContent, type Route, route, type RouteCall } from "./routes.ts";
 import type { NodeReport } from "../../common/mod.ts";
-import { count, integer, page, pageOf, PageQuery, time } from "./schemas.ts";
+import { count, integer, page, pageOf, PageQuery, time, UNSTABLE } from "./schemas.ts";
 
 /** Width to which node ids are zero-padded, because pagination compares strings. */
 const ID_DIGITS = 10;
@@ -33,7 +33,9 @@ export const Node = z.object({
   raftAddress: z.string().describe("Advertised address for other nodes"),
   zone: z.string().nullable().describe("Rack or availability zone"),
   machine: z.string().nullable().describe("The host that the node runs on"),
-  role: z.enum(["leader", "voter", "learner", "none"]).describe("Role in the metadata Raft group"),
+  raftRole: z.enum(["leader", "voter", "learner", "none"]).describe(
+    "Role in the metadata Raft group",
+  ),
   isLive: z.boolean(),
   isDraining: z.boolean().describe("Whether the node is being removed"),
   isDeclaredLost: z.boolean().describe("Whether an operator declared the node permanently lost"),
@@ -43,14 +45,14 @@ export const Node = z.object({
   isDiskFull: z.boolean().nullable(),
   storageFailure: z.string().nullable().describe("The storage error, if storage has failed"),
   storedBytes: count.nullable().describe("Size of the node's data files"),
-  appended: z.object({ messages: count, bytes: count }).nullable()
+  appended: z.object({ messageCount: count, bytes: count }).nullable()
     .describe("Counters of the data committed as leader since the node started"),
   lastHour: z.object({
     secondsAgo: z.array(count),
     messages: z.array(count),
     bytes: z.array(count),
     commitP99Ms: z.array(z.number()),
-  }).nullable().describe("History of `appended` and `commitMs`, oldest first"),
+  }).nullable().describe("History of `appended` and `commitMs`, oldest first").openapi(UNSTABLE),
   commitMs: z.object({ p50: z.number(), p99: z.number() }).nullable()
     .describe("Recent commit latency, in milliseconds"),
   replicationLag: count.nullable()
@@ -70,7 +72,7 @@ export const SegmentLocation = z.object({
   state: z.enum(["open", "sealing", "sealed"]),
   leader: count,
   replicas: z.array(count),
-  messages: count.nullable(),
+  messageCount: count.nullable(),
 }).openapi("SegmentLocation");
 export type SegmentLocation = z.infer<typeof SegmentLocation>;
 
@@ -105,15 +107,18 @@ export const Cluster = z.object({
   segmentCount: count,
   problems: z.array(ClusterProblem),
   backgroundJobs: z.array(BackgroundJob).describe("Background jobs of all reachable nodes"),
-  backup: z.string().nullable().describe("Backup location and lag, if a bucket is configured"),
+  backup: z.string().nullable().describe("Backup location and lag, if a bucket is configured")
+    .openapi(UNSTABLE),
   tieredStorage: z.array(z.string()).describe(
     "Human-readable verification and tiered storage status, if a bucket is configured",
-  ),
+  ).openapi(UNSTABLE),
   segments: z.array(z.object({
     topic: z.string(),
     partition: count,
     segments: z.array(SegmentLocation),
-  })).describe("The latest segments of the most recently changed partitions, oldest first"),
+  })).describe("The latest segments of the most recently changed partitions, oldest first").openapi(
+    UNSTABLE,
+  ),
 }).openapi("Cluster");
 export type Cluster = z.infer<typeof Cluster>;
 
@@ -295,7 +300,7 @@ function nodeOf(node: NodeReport, status: NodeStatus | undefined): Node {
     isDiskFull: status?.isDiskFull ?? null,
     storageFailure: status?.storageFailure ?? null,
     storedBytes: status?.storedBytes ?? null,
-    appended: appends ? { messages: appends.entries, bytes: appends.bytes } : null,
+    appended: appends ? { messageCount: appends.entries, bytes: appends.bytes } : null,
     lastHour: appends?.history ?? null,
     commitMs: appends?.commitMs ?? null,
     replicationLag: status?.replicationLag ?? null,
@@ -313,7 +318,7 @@ function segmentsOf(
       number: segment.number,
       leader: segment.leader,
       replicas: [...segment.replicas],
-      messages: segment.count,
+      messageCount: segment.count,
       state: segmentStateOf(segment),
     })),
   };

@@ -31,8 +31,10 @@ const TopicOffsets = z.object({
   topicId: z.string(),
   partitions: z.array(z.object({
     partition: count,
-    startOffset: count.describe("The log start offset"),
-    endOffset: count.nullable().describe("Last stable offset; null if the leader is unavailable"),
+    logStartOffset: count.describe("The log start offset"),
+    lastStableOffset: count.nullable().describe(
+      "Last stable offset; null if the leader is unavailable",
+    ),
     committedOffset: count.nullable().describe("Committed offset of `group`; null if it has none"),
   })),
 }).openapi("TopicOffsets");
@@ -64,10 +66,16 @@ export const LIST_OFFSETS_ROUTE: Route = route("GET /v1/topics/{topic}/offsets",
   const topicId = ranges[0]!.topicId ?? (await requireTopic(broker, topic)).topicId;
   const commits = group === undefined ? null : await broker.groups.fetchOffsets(group, names);
   const partitions = names.map((name, i) => {
-    const { first: startOffset, stable: endOffset } = ranges[i]!, commit = commits?.get(name);
+    const { first: logStartOffset, stable: lastStableOffset } = ranges[i]!,
+      commit = commits?.get(name);
     if (commit instanceof Error) throw commit;
     const committedOffset = commit?.offset ?? null;
-    return { partition: parsePartitionName(name).index, startOffset, endOffset, committedOffset };
+    return {
+      partition: parsePartitionName(name).index,
+      logStartOffset,
+      lastStableOffset,
+      committedOffset,
+    };
   });
   return { topicId, partitions };
 });

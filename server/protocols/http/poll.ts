@@ -66,6 +66,7 @@ type PollOptions = z.infer<typeof PollRequest> & {
 /** Waits for record batches in many partitions. */
 export const POLL_ROUTE: Route = route("POST /v1/topics/{topic}/poll", {
   summary: "Poll many partitions",
+  isUnstable: true,
   description: "Waits until any of the partitions has committed messages, and returns them as " +
     "decompressed Kafka record batches. The last batch may exceed `maxBytes`. " +
     "An empty response does not prove that the offsets are at the end.",
@@ -237,10 +238,10 @@ class Poll {
     const code = errorCodeOf(error);
     if ([503, 504].includes(STATUSES[code])) return this.#markUnavailable(partition);
     if (code !== "offsetOutOfRange" || this.#isComplete) throw error;
-    const { startOffset = 0 } = await this.#localOffsets(partition);
-    if (offset >= startOffset) throw error;
+    const { startOffset: logStartOffset = 0 } = await this.#localOffsets(partition);
+    if (offset >= logStartOffset) throw error;
     this.#found.delete(partition);
-    this.#trimmed.push({ partition, startOffset });
+    this.#trimmed.push({ partition, logStartOffset });
     this.#markServed(partition);
   }
 

@@ -14,7 +14,7 @@ import { count, integer, only, PARTITION_MAX, time } from "./schemas.ts";
 
 /** The result of a purge. */
 export const QueuePurge = z.object({
-  purged: count.describe("Number of jobs that were waiting or delayed when the purge started"),
+  purged: count.describe("Number of jobs that were available or delayed when the purge started"),
 }).openapi("QueuePurge");
 export type QueuePurge = z.infer<typeof QueuePurge>;
 
@@ -53,7 +53,7 @@ export const DeadLetter = z.object({
   offset: count.describe("Offset of the original message"),
   attempts: count,
   reason: z.string(),
-  time: time.nullable().describe("When the dead letter was written"),
+  timestamp: time.nullable().describe("When the dead letter was written"),
   preview: z.string().nullable()
     .describe("A prefix of the value. Requires `read` on the dead-letter topic"),
 }).openapi("DeadLetter");
@@ -64,7 +64,7 @@ export const DeadLetterPage = z.object({
   topic: z.string().describe("The dead-letter topic; empty if the queue has none"),
   deadLetters: z.array(DeadLetter),
   next: count.nullable().describe(
-    "`from` for the next page, even if this page is empty; null on the last page",
+    "`after` for the next page, even if this page is empty; null on the last page",
   ),
 }).openapi("DeadLetterPage");
 export type DeadLetterPage = z.infer<typeof DeadLetterPage>;
@@ -74,7 +74,7 @@ const offset = integer(0, Number.MAX_SAFE_INTEGER);
 /** The administrative queue routes. */
 export const QUEUE_OPERATION_ROUTES: readonly Route[] = [
   route("POST /v1/topics/{topic}/queues/{queue}/purge", {
-    summary: "Purge all waiting and delayed jobs",
+    summary: "Purge all available and delayed jobs",
     description: "Acquired jobs, dead letters and the topic are not affected.",
     params: QueueParams,
     response: jsonOf(QueuePurge, "The purge is durable"),
@@ -98,15 +98,17 @@ export const QUEUE_OPERATION_ROUTES: readonly Route[] = [
     description:
       "Lists the dead letters in the queue's current `errors.deadletterqueue.topic.name` that have not been redriven.",
     params: QueueParams,
-    query: z.object({ from: offset.default(0).describe("`next` from the previous page") }),
+    query: z.object({
+      after: offset.optional().describe("`next` from the previous page, or a `deadLetterOffset`"),
+    }),
     response: jsonOf(DeadLetterPage, "A page"),
-  }, async ({ broker, params, query }) => {
-    const page = await broker.queues.deadLetters(params, query);
+  }, async ({ broker, params, query: { after = -1 } }) => {
+    const page = await broker.queues.deadLetters(params, { from: after + 1 });
     const deadLetters = page.deadLetters.map(({ timestampMs, ...deadLetter }) => ({
       ...deadLetter,
-      time: timeText(timestampMs),
+      timestamp: timeText(timestampMs),
     }));
-    return { ...page, deadLetters };
+    return { ...page, deadLetters, next: page.next === null ? null : page.next - 1 };
   }),
 
   route("POST /v1/topics/{topic}/queues/{queue}/dead-letters/{offset}/redrive", {

@@ -1,7 +1,7 @@
 /**
  * Queue routes for workers and operators.
  *
- * A receipt is `partition.offset.holder`. The lease holder is a random id, generated for each take request.
+ * A receipt is `partition.offset.holder`. The lease holder is a random id, generated for each acquire request.
  *
  * @module
  */
@@ -37,6 +37,7 @@ import {
   PARTITION_MAX,
   time,
   TopicName,
+  UNSTABLE,
 } from "./schemas.ts";
 import { Setting, SettingChanges, settingsJson } from "./settings.ts";
 
@@ -52,22 +53,22 @@ const HTTP_QUEUE = { isShareGroup: false };
 
 /** A message that a worker has acquired. */
 export const Job = Message.extend({
-  receipt: z.string().describe("Pass it to accept, release, reject or extend the job"),
+  receipt: z.string().describe("Pass it to accept, release, reject or renew the job"),
   attempt: count.describe("The delivery attempt, starting at 1"),
 }).openapi("Job");
 export type Job = z.infer<typeof Job>;
 
-/** The response to a take request. */
+/** The response to an acquire request. */
 export const Jobs = z.object({
   jobs: z.array(Job),
   leaseMs: count.describe("Lease duration. No other worker receives the jobs during it"),
-  attemptsMax: count.describe("The queue's `share.delivery.count.limit`"),
+  maxAttempts: count.describe("The queue's `share.delivery.count.limit`"),
   isolated: z.boolean().describe(
     "Whether the single job is an isolated retry. The process should run no other job concurrently",
-  ),
+  ).openapi(UNSTABLE),
   afterExpiry: z.boolean().describe(
     "Whether that job's previous lease expired unacknowledged, so its worker may have crashed",
-  ),
+  ).openapi(UNSTABLE),
 }).openapi("Jobs");
 export type Jobs = z.infer<typeof Jobs>;
 
@@ -84,19 +85,19 @@ export const JobResults = z.object({
 export type JobResults = z.infer<typeof JobResults>;
 
 const numbers = {
-  waiting: count.describe("Messages available for delivery"),
+  available: count.describe("Messages available for delivery"),
   acquired: count.describe("Messages acquired by workers"),
   delayed: count.describe("Delayed messages, in the range that the queue has scanned"),
-  archiving: count.describe("Failed messages whose dead letters are not written yet"),
+  deadLettersPending: count.describe("Failed messages whose dead letters are not written yet"),
   deadLetters: count.describe("Dead letters that have not been redriven"),
-  retried: count.describe("Total number of failed delivery attempts that were retried"),
-  dead: count.describe("Total number of messages that failed permanently"),
-  lost: count.describe(
+  retriedTotal: count.describe("Total number of failed delivery attempts that were retried"),
+  deadTotal: count.describe("Total number of messages that failed permanently"),
+  lostTotal: count.describe(
     "Messages that were deleted, or lost in a restore, before they were acknowledged",
   ),
   oldestTime: time.nullable().describe("Timestamp of the first available message"),
   isFull: z.boolean().describe(
-    "Whether delivery of new messages is paused because too many are delayed or archiving",
+    "Whether delivery of new messages is paused because too many are delayed or await their dead letters",
   ),
   problem: z.string().nullable().describe(
     "The current error with dead letters or delayed messages, if any",
@@ -117,8 +118,8 @@ export const QueueDetails = Queue.extend({
   workers: z.array(z.object({ worker: z.string(), acquired: count })).describe("The lease holders"),
   partitions: z.array(z.object({
     partition: count,
-    start: count.describe("Start offset. No message before it is pending"),
-    end: count,
+    startOffset: count.describe("Start offset. No message before it is pending"),
+    endOffset: count,
     ...numbers,
   })),
   settings: z.array(Setting),
@@ -141,11 +142,11 @@ export type RedriveResult = z.infer<typeof RedriveResult>;
 export const PendingMessage = z.object({
   partition: count,
   offset: count,
-  state: z.enum(["waiting", "delayed", "acquired"]),
+  state: z.enum(["available", "delayed", "acquired"]),
   attempts: count.describe("Number of completed delivery attempts"),
   dueTime: time.nullable().describe("When the message is due, if it is delayed"),
   worker: z.string().nullable().describe("The lease holder, if the message is acquired"),
-  time: time.nullable().describe("The message's timestamp"),
+  timestamp: time.nullable().describe("The message's timestamp"),
   preview: z.string().nullable().describe("A prefix of the value"),
 }).openapi("PendingMessage");
 export type PendingMessage = z.infer<typeof PendingMessage>;
@@ -161,7 +162,7 @@ export const QueueParams = z.object({
   topic: TopicName,
   queue: z.string().min(1).max(QUEUE_NAME_CHARS_MAX).openapi({ example: "senders" }),
 });
-const receipts = listOf(z.string().regex(RECEIPT, "expected a receipt returned by `take`"))
+const receipts = listOf(z.string().regex(RECEIPT, "expected a receipt returned by `acquire`"))
   .refine(({ length }) => length <= JOBS_MAX, `expected at most ${JOBS_MAX} receipts`);
 const reason = z.string().optional()
   .describe(`Stored in the dead letter, truncated to ${REASON_CHARS_MAX} characters`);
@@ -212,13 +213,13 @@ export const QUEUE_ROUTES: readonly Route[] = [
     response: noContent("The queue was deleted"),
   }, ({ broker, params }) => broker.queues.delete(params, { withSettings: true })),
 
-  route("POST /v1/topics/{topic}/queues/{queue}/take", {
+  route("POST /v1/topics/{topic}/queues/{queue}/acquire", {
     summary: "Acquire jobs with a lease",
     description:
       "Creates the queue, unless it was deleted or the topic has `auto.create.queues.enable=false`.",
     params: QueueParams,
     query: z.object({
-      count: integer(1, JOBS_MAX).default(1).describe("Maximum number of jobs to acquire"),
+      limit: integer(1, JOBS_MAX).default(1).describe("Maximum number of jobs to acquire"),
       waitMs: integer(0, WAIT_MS_MAX).default(0).describe("Maximum time to wait for a job"),
       leaseMs: integer(1, LEASE_MS_MAX).optional().describe(
         "Default: the queue's `share.record.lock.duration.ms`",
@@ -231,11 +232,12 @@ export const QUEUE_ROUTES: readonly Route[] = [
   }, async ({ broker: { queues }, closed, context, largeValues, params: name, query, session }) => {
     // Reject a body, which the other worker routes have. Ignoring it would silently drop `waitMs`.
     if (Number(context.req.header("content-length")) > "{}".length) {
-      const detail = "take accepts no body: use query parameters, as in take?count=10&waitMs=5000";
+      const detail =
+        "acquire accepts no body: use query parameters, as in acquire?limit=10&waitMs=5000";
       throw invalidRequest(detail);
     }
     const { client } = session;
-    const { count, leaseMs = null, waitMs, worker } = query;
+    const { limit: count, leaseMs = null, waitMs, worker } = query;
     const holder = queues.newLeaseHolder();
     const acquired = await queues.take({
       queue: name.queue,
@@ -251,10 +253,10 @@ export const QUEUE_ROUTES: readonly Route[] = [
       signals: [closed, session.finishing],
     });
     const jobs = acquired.flatMap((messages) => jobsOf(messages, { holder, largeValues }));
-    const { attemptsMax, leaseMs: defaultMs } = queues.settings(name, HTTP_QUEUE);
+    const { maxAttempts, leaseMs: defaultMs } = queues.settings(name, HTTP_QUEUE);
     const isolated = acquired.some(({ deliveryMax }) => deliveryMax === 1);
     const afterExpiry = acquired.some(({ isAfterExpiry }) => isAfterExpiry);
-    return { jobs, leaseMs: leaseMs ?? defaultMs, attemptsMax, isolated, afterExpiry };
+    return { jobs, leaseMs: leaseMs ?? defaultMs, maxAttempts, isolated, afterExpiry };
   }),
 
   route("POST /v1/topics/{topic}/queues/{queue}/accept", {
@@ -291,7 +293,7 @@ export const QUEUE_ROUTES: readonly Route[] = [
   }, ({ broker, json, params }) => acknowledge(broker, params, { ...json, action: "reject" })),
 
   route(
-    "POST /v1/topics/{topic}/queues/{queue}/extend",
+    "POST /v1/topics/{topic}/queues/{queue}/renew",
     {
       summary: "Renew the leases of jobs",
       params: QueueParams,
@@ -302,7 +304,7 @@ export const QUEUE_ROUTES: readonly Route[] = [
       response: JOB_RESULTS,
     },
     ({ broker, json: { leaseMs: ms, receipts }, params }) =>
-      acknowledge(broker, params, { receipts, ms, action: "extend" }),
+      acknowledge(broker, params, { receipts, ms, action: "renew" }),
   ),
 
   route("POST /v1/topics/{topic}/queues/{queue}/redrive", {
@@ -325,7 +327,7 @@ export const QUEUE_ROUTES: readonly Route[] = [
   }, async ({ broker, params, query }) => {
     const found = await broker.queues.unfinished(params, query.partition ?? null);
     const jobs = found.map(({ dueMs, timestampMs, ...job }) => (
-      { ...job, dueTime: timeText(dueMs ?? -1), time: timeText(timestampMs) }
+      { ...job, dueTime: timeText(dueMs ?? -1), timestamp: timeText(timestampMs) }
     ));
     return { jobs };
   }),
@@ -405,14 +407,14 @@ async function acknowledge(
 
 function numbersOf(report: QueueNumbers): Pick<Queue, keyof typeof numbers> {
   return {
-    waiting: report.waiting,
+    available: report.available,
     acquired: report.acquired,
     delayed: report.delayed,
-    archiving: report.archiving,
+    deadLettersPending: report.deadLettersPending,
     deadLetters: report.deadLetters,
-    retried: report.retried,
-    dead: report.dead,
-    lost: report.lost,
+    retriedTotal: report.retriedTotal,
+    deadTotal: report.deadTotal,
+    lostTotal: report.lostTotal,
     isFull: report.isFull,
     problem: report.problem,
     oldestTime: timeText(report.oldestMs ?? -1),
@@ -432,7 +434,12 @@ async function detailsOf({ queues }: Broker, name: QueueName): Promise<QueueDeta
     ...queueOf(report),
     workers: [...report.workers],
     partitions: report.partitions.map((each) => (
-      { partition: each.partition, start: each.start, end: each.end, ...numbersOf(each) }
+      {
+        partition: each.partition,
+        startOffset: each.start,
+        endOffset: each.end,
+        ...numbersOf(each),
+      }
     )),
     settings: settingsJson(queues.settings(name, HTTP_QUEUE).describe()),
   };

@@ -12,7 +12,7 @@ import type { AppEnv } from "./routes.ts";
 /** Requests under this path touch only their topic's partitions. Others may touch every partition in the cluster. */
 const TOPIC_PATH = /^\/v1\/topics\/([^/]+)/;
 /** Worker requests have no per-partition state, and thousands may be waiting or in flight. */
-const WORKER_PATH = /^\/v1\/topics\/[^/]+\/queues\/[^/]+\/(take|accept|release|reject|extend)$/;
+const WORKER_PATH = /^\/v1\/topics\/[^/]+\/queues\/[^/]+\/(acquire|accept|release|reject|renew)$/;
 /** Reads of these paths report health or metadata. */
 const METADATA_PATH = /^\/(metrics|v1\/(metrics|cluster|nodes?|topics(\/[^/]+)?))$/;
 /** Batch requests address few partitions, but their bodies may be large. A poll reserves its own state. */

@@ -14,6 +14,7 @@ import type { LargeValueSink } from "./message_json.ts";
 import type { HttpDeps } from "./open_http.ts";
 import { invalidRequest, Problem, PROBLEM_TYPE, problemResponse } from "./problems.ts";
 import { BYTES_TYPE } from "./request_body.ts";
+import { UNSTABLE } from "./schemas.ts";
 
 /** The context of a handler. */
 export interface AppEnv {
@@ -42,6 +43,8 @@ export interface RouteCall {
 interface RouteSpec {
   readonly summary: string;
   readonly description?: string;
+  /** See {@link UNSTABLE}. */
+  readonly isUnstable?: boolean;
   readonly params?: z.ZodObject;
   readonly query?: z.ZodObject;
   readonly headers?: z.ZodObject;
@@ -75,13 +78,15 @@ export function route<Spec extends RouteSpec>(
   ) => ResultOf<Spec["response"]> | Promise<ResultOf<Spec["response"]>>,
 ): Route {
   const [method, path] = endpoint.split(" ") as [string, string];
-  const { summary, description, json, response: { status, ...response }, ...request } = spec;
+  const { summary, description, isUnstable, json, response: { status, ...response }, ...request } =
+    spec;
   const body = json ? { required: true, ...contentOf(json) } : spec.body;
   const config = {
     method: method.toLowerCase() as RouteConfig["method"],
     path,
     summary,
     ...description && { description },
+    ...isUnstable && UNSTABLE,
     request: { ...request, ...body && { body } },
     responses: { [status]: response, ...PROBLEMS },
   };

@@ -43,7 +43,7 @@ Deno.test("newApp() returns human-readable validation errors", async () => {
   assert.equal(await detailOf("", { key: "x" }), "value: required");
   assert.equal(
     await detailOf("", { text: "x" }),
-    "value: required; unknown field text: use value, key, headers, partition",
+    "value: required; unknown field text: use value, key, headers, partition, timestamp",
   );
 });
 

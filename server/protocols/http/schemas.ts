@@ -16,6 +16,9 @@ export const PARTITION_MAX = 99_999;
 /** Minimum length of a list whose validation stops at the first invalid item. */
 const LONG_LIST = 100;
 
+/** The OpenAPI extension that marks a route or field as unstable. Any release may change or remove it. */
+export const UNSTABLE = { "x-unstable": true } as const;
+
 export const count: z.ZodInt = z.int().min(0);
 export const time: z.ZodISODateTime = z.iso.datetime();
 

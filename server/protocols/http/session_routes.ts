@@ -43,11 +43,13 @@ export type Session = z.infer<typeof Session>;
 export const SESSION_ROUTES: readonly Route[] = [
   route("GET /v1/session", {
     summary: "Get the current user",
+    isUnstable: true,
     response: jsonOf(Session, "The current user and its ACLs"),
   }, ({ access }) => sessionOf(access)),
 
   route("POST /v1/session", {
     summary: "Log in and set a session cookie",
+    isUnstable: true,
     description: "For browsers. Other clients send `Authorization: Basic` with each request.",
     json: Login,
     response: jsonOf(Session, "The logged-in user and its ACLs"),
@@ -61,6 +63,7 @@ export const SESSION_ROUTES: readonly Route[] = [
 
   route("DELETE /v1/session", {
     summary: "Log out",
+    isUnstable: true,
     response: noContent("The session cookie is cleared"),
   }, ({ context }) => context.header("set-cookie", deletedCookie(context.req.raw))),
 ];

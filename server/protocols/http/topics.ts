@@ -11,9 +11,11 @@ import {
   messageCountText,
   parseSettings,
   type PartitionRow,
+  REPLICATION_FACTOR_MAX,
   UnknownTopicError,
 } from "../../common/mod.ts";
 import { isCompacted, partitionName, retentionIn, TOPIC_SETTINGS } from "../../metadata/mod.ts";
+import { invalidRequest } from "./problems.ts";
 import { jsonOf, noContent, type Route, route } from "./routes.ts";
 import {
   changeOf,
@@ -45,16 +47,16 @@ export const Topic = z.object({
   leaders: z.array(count).describe("The nodes that lead its partitions"),
   replicationFactor: count,
   fsync: z.string().nullable().describe("The fsync policy; null for the node default"),
-  messages: count.nullable().describe(
+  messageCount: count.nullable().describe(
     "Retained offsets, including gaps left by compaction; null if a leader is unavailable",
   ),
   appended: count.nullable().describe(
     "Total number of messages ever appended; null if a leader is unavailable",
   ),
-  unread: count.nullable().describe(
+  sharedCursorLag: count.nullable().describe(
     "Lag of the shared cursor, in messages; null if a leader is unavailable",
   ),
-  segments: count,
+  segmentCount: count,
   bytes: count.describe(
     "Size of the messages, excluding replication. Open segments count only if this node " +
       "has a replica",
@@ -77,14 +79,14 @@ export const Partition = z.object({
   leader: count.nullable(),
   replicas: z.array(count),
   liveReplicas: z.array(count),
-  firstOffset: count,
-  nextOffset: count.nullable().describe(
+  logStartOffset: count,
+  endOffset: count.nullable().describe(
     "The next offset to be assigned; null if the leader is unavailable",
   ),
   sharedCursor: count.nullable().describe(
     "The next offset that the text protocol's `GET` returns; null if the leader is unavailable",
   ),
-  segments: count,
+  segmentCount: count,
   bytes: count,
   underReplicatedSegments: count,
   isRecovering: z.boolean(),
@@ -111,8 +113,26 @@ export type TopicPage = z.infer<typeof TopicPage>;
 export const NewTopic = only({
   name: TopicName,
   partitions: z.int().min(1).max(PARTITION_MAX).optional(),
+  replicationFactor: z.int().min(1).max(REPLICATION_FACTOR_MAX).optional().describe(
+    "Default: the node's `default.replication.factor`",
+  ),
   settings: SettingChanges.optional(),
 }).openapi("NewTopic");
+
+/** Returns the partition count and the parsed settings of a new topic. */
+export function topicSpecOf(
+  { partitions, replicationFactor, settings = {} }: z.infer<typeof NewTopic>,
+): Parameters<Broker["createTopic"]>[1] {
+  const { name } = TOPIC_SETTINGS.replicationFactor;
+  if (name in settings) {
+    throw invalidRequest(
+      `settings cannot contain ${name}=${settings[name]}: use the field replicationFactor`,
+    );
+  }
+  const entries = Object.entries(settings);
+  if (replicationFactor !== undefined) entries.push([name, `${replicationFactor}`]);
+  return { partitions: partitions ?? null, settings: parseSettings(TOPIC_SETTINGS, entries) };
+}
 
 /** A partial update of a topic. */
 const TopicChange = changeOf({
@@ -178,9 +198,9 @@ export const TOPIC_ROUTES: readonly Route[] = [
       "The topic, or only its name if the caller is not authorized to describe it",
       201,
     ),
-  }, async ({ access, broker, context, json: { name, partitions = null, settings = {} } }) => {
-    const changes = parseSettings(TOPIC_SETTINGS, Object.entries(settings));
-    await broker.createTopic(name, { partitions, settings: changes });
+  }, async ({ access, broker, context, json }) => {
+    const { name } = json;
+    await broker.createTopic(name, topicSpecOf(json));
     // Use a relative URL, because a proxy may serve the node under a path prefix.
     context.header("location", `topics/${name}`);
     return access.may("describe", "topic", name) ? await detailsOf(broker, name) : { name };
@@ -284,12 +304,12 @@ function topicOf(selected: SelectedTopic, stored: StoredBytes): Topic {
     replicationFactor,
     leaders: [...new Set(rows.map((row) => row.leader_node))],
     fsync: settings["fsync"] ?? null,
-    messages: sum(({ first_offset: first, next_offset: next }) => next && next - first),
+    messageCount: sum(({ first_offset: first, next_offset: next }) => next && next - first),
     appended: sum((row) => row.next_offset),
-    unread: sum(({ cursor_offset: cursor, first_offset: first, next_offset: next }) =>
+    sharedCursorLag: sum(({ cursor_offset: cursor, first_offset: first, next_offset: next }) =>
       next === null || cursor === null ? null : next - Math.max(cursor, first)
     ),
-    segments: sum((row) => row.segments)!,
+    segmentCount: sum((row) => row.segments)!,
     bytes: partitionsOf(selected, stored).reduce((sum, { bytes }) => sum + bytes, 0),
     retention: { ms, bytes, messages },
     isCompacted: isCompacted({ settings }),
@@ -308,10 +328,10 @@ function partitionsOf({ description, rows }: SelectedTopic, stored: StoredBytes)
       leader,
       replicas: [...replicas],
       liveReplicas: [...liveReplicas],
-      firstOffset: row.first_offset,
-      nextOffset: row.next_offset,
+      logStartOffset: row.first_offset,
+      endOffset: row.next_offset,
       sharedCursor: row.cursor_offset,
-      segments: row.segments,
+      segmentCount: row.segments,
       // The open segment's size is known only on its replicas.
       bytes: Math.max(
         row.sealed_bytes,

@@ -42,13 +42,7 @@ const OffsetCommitChange = only({
 
 /** A one-shot transaction. */
 export const NewTransaction = only({
-  messages: listOf(only({
-    topic: TopicName,
-    ...NewMessage.shape,
-    time: z.iso.datetime({ offset: true, error: "expected a time such as 2026-12-20T22:50:00Z" })
-      .refine((time) => Date.parse(time) >= 0, "must not be before 1970").optional()
-      .describe("Default: now"),
-  })).default([]),
+  messages: listOf(only({ topic: TopicName, ...NewMessage.shape })).default([]),
   group: only({
     name: GroupName,
     offsets: z.array(OffsetCommitChange).min(1).max(PARTITIONS_MAX).refine(
@@ -83,7 +77,7 @@ export const Transaction = z.object({
   waiting: z.array(z.object({
     partition: z.string(),
     lastStableOffset: count.describe("`read_committed` consumers are blocked at this offset"),
-    messages: count.describe("Number of messages from that offset on, from all producers"),
+    messageCount: count.describe("Number of messages from that offset on, from all producers"),
     groups: z.array(z.string()).nullable()
       .describe("Groups that have not passed the last stable offset; null if unknown"),
   })).describe("Partitions in which it is the oldest open transaction"),
@@ -217,14 +211,13 @@ async function batchesOf(
     throw new TooLargeError(`a request can write to at most ${PARTITIONS_MAX} partitions`);
   };
   const routed: RoutedMessage[] = [];
-  for (const [index, { time, topic, ...json }] of messages.entries()) {
-    const { headers, key, partition, value } = messageOf(json);
+  for (const [index, { topic, ...json }] of messages.entries()) {
+    const { headers, key, partition, timestampMs = nowMs, value } = messageOf(json);
     validateHeaders(headers, { dateMs: nowMs, index });
     // Skip repeated lookups, whose cost is linear in the topic's partition count.
     const pinned = partition === undefined ? "" : partitionName(topic, partition);
     const name = batches.has(pinned) ? pinned : await partitionFor(deps, topic, { key, partition });
     const batch = batchOf(name, index);
-    const timestampMs = time === undefined ? nowMs : Date.parse(time);
     batch.writer.add({ offset: batch.count++, timestampMs, key, value, headers });
     routed.push({ key, value, partition: name, isPinned: partition !== undefined });
   }

@@ -7,7 +7,9 @@ const client = await WalrusClient.connect(process.argv[3], { connectTimeoutMs: 6
 await client.register("orders", { partitions: 2 });
 await client.produce("orders", { key: "k", value: "3 apples" });
 const [{ name }] = (await client.http("GET /v1/topics")).topics;
-for await (const { value } of client.tail(name, { group: "billing", follow: false })) {
+for await (
+  const { value } of client.tail(name, { from: "earliest", group: "billing", follow: false })
+) {
   process.stdout.write(`${name}: ${new TextDecoder().decode(value)}\n`);
 }
 await client.close();

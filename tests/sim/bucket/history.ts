@@ -37,7 +37,7 @@ export interface Content {
   readonly input?: number;
   readonly key?: string;
   readonly isTombstone?: boolean;
-  /** The `deliver-after` header, in Unix milliseconds. */
+  /** The `walrus-deliver-after` header, in Unix milliseconds. */
   readonly dueMs?: number | undefined;
   /** The timing of the transaction's commit. `sentMs` is `Infinity` until the commit is requested. */
   readonly transaction?: { sentMs: number; doneMs: number };

@@ -81,7 +81,7 @@ export async function drain(site: Site): Promise<NonNullable<ObservedCluster["qu
     free.push(...taken);
     if (taken.length > 0) continue;
     const [report] = await site.insist(site.random, ({ queues }) => queues.reports([QUEUE]));
-    if (report!.waiting + report!.unavailable === 0) return { free, delayed: report!.delayed };
+    if (report!.available + report!.unavailable === 0) return { free, delayed: report!.delayed };
     await sleep(site.clock, PAUSE_MS);
   }
 }

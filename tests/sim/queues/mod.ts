@@ -157,7 +157,7 @@ export class QueueLoad {
     const writer = new BatchWriter();
     for (const [offset, dueMs] of duesMs.entries()) {
       const after = ENCODER.encode(`${Math.ceil(this.#zeroMs + dueMs)}`);
-      const headers = dueMs === 0 ? [] : [{ name: "deliver-after", value: after }];
+      const headers = dueMs === 0 ? [] : [{ name: "walrus-deliver-after", value: after }];
       const timestampMs = Math.round(this.#deps.clock.wallMs());
       writer.add({ offset, timestampMs, key: null, value: ENCODER.encode(`${dueMs}`), headers });
     }
@@ -210,7 +210,7 @@ export class QueueLoad {
     const { attempt, offset: first, partition } = delivery;
     const say = async (action: Acknowledgement["action"], ms?: number) => {
       const said = [{ first, end: first + 1, holder, action, ms }];
-      if (action !== "extend") delivery.heldUntilMs = Math.min(delivery.heldUntilMs, clock.nowMs());
+      if (action !== "renew") delivery.heldUntilMs = Math.min(delivery.heldUntilMs, clock.nowMs());
       const done = await this.#call(
         random,
         ({ queues }) => queues.acknowledge({ ...WORK, partition }, said, { isAllOrNothing: false }),
@@ -235,7 +235,7 @@ export class QueueLoad {
     if (plan === "long") {
       const askedMs = clock.nowMs();
       delivery.heldUntilMs = Math.min(delivery.heldUntilMs, earliestEnd(askedMs, 1500));
-      if (await say("extend", 1500)) delivery.heldUntilMs = earliestEnd(askedMs, 1500);
+      if (await say("renew", 1500)) delivery.heldUntilMs = earliestEnd(askedMs, 1500);
       await sleep(clock, random.between(0, 800));
     }
     if (plan === "reject" || plan === "return") return void await say(plan);
@@ -258,13 +258,14 @@ export class QueueLoad {
       }
     };
     for (;; await sleep(clock, PAUSE_MS)) {
-      const { deadLetters, delayed, archiving, lost, acquired, waiting } = await reportOf(WORK);
-      if (lost > 0) return [`${lost} jobs count as lost`];
-      if (waiting + acquired + delayed + archiving + deadLetters === 0) break;
+      const { deadLetters, delayed, deadLettersPending, lostTotal, acquired, available } =
+        await reportOf(WORK);
+      if (lostTotal > 0) return [`${lostTotal} jobs count as lost`];
+      if (available + acquired + delayed + deadLettersPending + deadLetters === 0) break;
     }
     this.#isOver = true;
     await Promise.all(this.#running);
-    const isKnown = (await reportOf(IDLE)).dead === 1;
+    const isKnown = (await reportOf(IDLE)).deadTotal === 1;
     return [...this.history.check(), ...isKnown ? [] : ["the idle queue has forgotten its state"]];
   }
 }

@@ -37,7 +37,7 @@ export function storedBytesOf({ leader, partition }: Cluster): number {
 export async function bloat({ call }: Pick<Cluster, "call">, offset: number): Promise<void> {
   const place = { ...QUEUE, partition: 0 }, options = { isAllOrNothing: true };
   const said = [
-    { holder: LONG_HOLDER, action: "extend", first: offset, end: offset + 1, ms: 1e7 } as const,
+    { holder: LONG_HOLDER, action: "renew", first: offset, end: offset + 1, ms: 1e7 } as const,
   ];
   for (let bytes = 0; bytes < STATE_BYTES_RETAINED; bytes += 2 * LONG_HOLDER.length) {
     assert.deepEqual(await call(({ queues }) => queues.acknowledge(place, said, options)), [true]);

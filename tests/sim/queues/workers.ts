@@ -108,10 +108,10 @@ export async function workerCluster(
     put: (count: number, partition = 0) =>
       admin.produce(`mails/${partition}`, Array.from({ length: count }, () => `${jobs++}`)),
     numbers: async () => {
-      const { dead, retried, acquired, waiting } = await run(
+      const { deadTotal, retriedTotal, acquired, available } = await run(
         admin.http<QueueDetails>(`GET ${PATH}`),
       );
-      return { waiting, acquired, retried, dead };
+      return { available, acquired, retriedTotal, deadTotal };
     },
   };
 }

@@ -24,7 +24,7 @@ import {
 import { FINAL_EPOCH, INITIAL_EPOCH, type ShareSession } from "./share_sessions.ts";
 
 /** Queue actions, indexed by Kafka's acknowledge type. Type 0 is a gap, an offset without a record. */
-const ACTIONS = ["accept", "accept", "release", "reject", "extend"] as const;
+const ACTIONS = ["accept", "accept", "release", "reject", "renew"] as const;
 const WAIT_MS_MAX = 60_000;
 /** Maximum delay of a throttled member's empty response, in milliseconds. It also delays the next acknowledgements. */
 const THROTTLED_WAIT_MS = 500;
@@ -261,7 +261,7 @@ function acknowledgementsOf(
       else all.push({ first, end, action, holder: session.memberId });
     }
   }
-  const isRenewing = all.some(({ action }) => action === "extend");
+  const isRenewing = all.some(({ action }) => action === "renew");
   if (isRenewing && !settingsOf(session).valueOf(GROUP_SETTINGS.mayRenew)) {
     throw new KafkaError(
       "INVALID_RECORD_STATE",

@@ -102,8 +102,8 @@ async function offsetsOf(
             ...partition && reports.has(topicName) ? unavailable : NO_ERROR,
           };
         }
-        const { delayed, archiving, start: startOffset, acquired, waiting } = report;
-        const lag = waiting + acquired + delayed + archiving;
+        const { delayed, deadLettersPending, start: startOffset, acquired, available } = report;
+        const lag = available + acquired + delayed + deadLettersPending;
         return {
           partitionIndex,
           startOffset,
