@@ -30,7 +30,7 @@ const ROWS_MAX = 1000;
 export interface QueueRow extends
   Pick<
     QueueReport,
-    "acquired" | "blockedBy" | "delayed" | "isFull" | "problem" | "queue" | "topic" | "waiting"
+    "acquired" | "blockedBy" | "delayed" | "isFull" | "problem" | "queue" | "topic" | "available"
   > {
   /** The largest number of delayed messages in any one partition. */
   delayedMax: number;
@@ -63,7 +63,10 @@ export class QueueMeter {
       ),
     }),
     defineRowMetrics({ rows: () => this.now(), labels: ["queue", "topic"] }, {
-      walrus_queue_available_messages: gauge("Messages ready for delivery.", (row) => row.waiting),
+      walrus_queue_available_messages: gauge(
+        "Messages ready for delivery.",
+        (row) => row.available,
+      ),
       walrus_queue_in_flight_messages: gauge("Messages leased to workers.", (row) => row.acquired),
       walrus_queue_delayed_messages: gauge("Messages that are not due yet.", (row) => row.delayed),
       walrus_queue_workers: gauge("Workers that hold leases, up to 100.", (row) => row.workers),
@@ -129,20 +132,20 @@ export class QueueMeter {
       return {
         queue: report.queue,
         topic: report.topic,
-        waiting: report.waiting,
+        available: report.available,
         acquired: report.acquired,
         delayed: report.delayed,
         delayedMax: reports.reduce((most, { delayed }) => Math.max(most, delayed), 0),
         redeliveries: leader.redeliveries.get(id) ?? 0,
         workers: report.workers.length,
-        deadLetters: report.deadLetters + report.archiving,
+        deadLetters: report.deadLetters + report.deadLettersPending,
         oldestMs: oldestMs === null ? 0 : Math.max(0, Math.round(clock.wallMs() - oldestMs)),
         isFull: report.isFull,
         problem: report.problem,
         blockedBy: report.blockedBy,
       };
     });
-    rows.sort((a, b) => urgencyOf(b) - urgencyOf(a) || b.waiting - a.waiting);
+    rows.sort((a, b) => urgencyOf(b) - urgencyOf(a) || b.available - a.available);
     this.#cached = { rows: rows.slice(0, ROWS_MAX), atMs: clock.nowMs() };
   }
 }
