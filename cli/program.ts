@@ -31,7 +31,7 @@ import {
 import type { ServeFlags } from "./serve_options.ts";
 import { workerInSource, type WorkerSource } from "./workers.ts";
 import { completionsFor, SHELLS } from "./completions.ts";
-import { type BuildInfo, describeVersion } from "./version.ts";
+import { type BuildInfo, commitOfSource, describeVersion } from "./version.ts";
 
 /** Options of {@link runProgram}. */
 export interface ProgramOptions {
@@ -119,7 +119,11 @@ async function loadServeCommand(
     // Install the signal handlers first, because a signal may arrive while the server modules load.
     const { ProcessSignals } = await import("./process_signals.ts");
     const signals = new ProcessSignals();
-    const { serve } = await import("./serve.ts");
+    const [{ serve }, commit] = await Promise.all([
+      import("./serve.ts"),
+      build?.commit ?? commitOfSource(),
+    ]);
+    plan.config.commit = commit;
     const program = build === null ? taskCommand() : "walrus";
     onExitCode(await serve(plan, signals, { loadConsole, program, worker }));
   });

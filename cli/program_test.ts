@@ -537,7 +537,8 @@ testCli("walrus cli shows the cluster as tables and lines, and checks it", async
   deepStrictEqual([look.nodes.length, look.topics[0].name], [1, "t"]);
   deepStrictEqual(await cli("check"), {
     code: 0,
-    out: "OK   1 node, 1 topic, 1 segment: all live and fully replicated\n",
+    out:
+      "     Walrus test (unknown) on node 1\nOK   1 node, 1 topic, 1 segment: all live and fully replicated\n",
     error: "",
   });
 });

@@ -62,7 +62,7 @@ export async function commitOfSource(): Promise<string> {
 async function git(root: string, ...args: string[]): Promise<string | null> {
   try {
     const { success, stdout } = await new Deno.Command("git", {
-      args: ["-C", root, ...args],
+      args: ["--no-optional-locks", "-C", root, ...args],
       stdin: "null",
       stderr: "null",
     }).output();

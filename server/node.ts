@@ -59,6 +59,7 @@ import { MetricRegistry } from "./metrics/mod.ts";
 import { DecompressionBudget } from "./records/mod.ts";
 import {
   type Change,
+  METADATA_FORMAT,
   METADATA_RPC,
   MetadataMachine,
   type NodeInfo,
@@ -432,6 +433,11 @@ class RunningNode implements Node {
       otherClientAddresses: this.#clientAddresses.slice(1),
       ...(config.zone !== undefined && { zone: config.zone }),
       ...(config.machine !== undefined && { machine: config.machine }),
+      build: {
+        version: config.version,
+        commit: config.commit ?? "unknown",
+        formatMax: METADATA_FORMAT,
+      },
       nodeEpoch: this.#epochs.current,
       publicKey: this.#secret.publicKey,
       settings: { ...config.clusterSettings, fsync: FSYNC_POLICY.encode(config.durability) },
@@ -704,7 +710,8 @@ class RunningNode implements Node {
 
   /** Updates the addresses of the other nodes. Stops this node if it was removed. */
   #nodesChanged(change: Change | null): void {
-    const { nodes, removed } = this.#machine.state;
+    const { format, nodes, removed } = this.#machine.state;
+    if (format > this.#identity.format) this.#updateIdentity({ format });
     if (removed.has(this.#identity.incarnation)) {
       this.#onRemoved();
       return;
@@ -724,7 +731,11 @@ class RunningNode implements Node {
     const { hadUsers = false } = this.#identity;
     const hasUsers = this.#machine.state.users.byName.size > 0;
     if (hasUsers === hadUsers || (!hasUsers && !this.#isUpToDate)) return;
-    this.#identity.hadUsers = hasUsers;
+    this.#updateIdentity({ hadUsers: hasUsers });
+  }
+
+  #updateIdentity(fields: Partial<Identity>): void {
+    Object.assign(this.#identity, fields);
     this.#identityFile.save().catch((error) => {
       this.#logger.log("warn", "failed to save the identity file", { reason: error.message });
     });
@@ -777,6 +788,7 @@ class RunningNode implements Node {
     await this.#raft?.stop();
     this.#peers?.close();
     this.#stopErasure?.();
+    await this.#identityFile?.settled();
     await this.#store?.close();
     this.#logger.log("info", "stopped", {
       raft: this.#self ? formatAddress(this.raftAddress) : undefined,

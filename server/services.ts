@@ -49,7 +49,7 @@ import {
 import type { DecompressionBudget } from "./records/mod.ts";
 import { serveStatus, settingConflictLogger } from "./reports/mod.ts";
 import { type Change, Metadata, segmentOf, serveMetadata } from "./metadata/mod.ts";
-import { type Endpoints, PROTOCOL_VERSION, type RpcServer } from "./rpc/mod.ts";
+import type { Endpoints, RpcServer } from "./rpc/mod.ts";
 import {
   CursorSource,
   RangeCache,
@@ -288,7 +288,6 @@ export class Services {
     });
     const membership = this.membership = new Membership({
       ...base,
-      versionOf: (node) => node === nodeId ? PROTOCOL_VERSION : peers.helloOf(node)?.version ?? 0,
       silentMs: (node) => liveness.silentMs(node),
       findPeers: () => findPeers(peers, membersOf(config)),
     });

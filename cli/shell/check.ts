@@ -7,6 +7,7 @@
 
 import type { WalrusClient } from "../../client/mod.ts";
 import { problemLine } from "../../server/reports/problem.ts";
+import { buildTexts } from "../../server/reports/upgrade_problems.ts";
 import type { BackgroundJob, Cluster, ClusterProblem } from "../../server/protocols/http/api.ts";
 import { printableJson, printableText } from "../../world/mod.ts";
 import { EXIT, type Output } from "../common/mod.ts";
@@ -62,6 +63,9 @@ export async function checkCluster(
     counted(segmentCount, "segment"),
   ].join(", ");
   if (isHealthy) {
+    const builds = buildTexts(nodes);
+    // Different builds are listed in a note.
+    if (builds.length === 1) output.out(`     Walrus ${printableText(builds[0]!)}\n`);
     output.out(`${output.paint("green", "OK")}   ${counts}: all live and fully replicated\n`);
   }
   return exitCode;

@@ -20,7 +20,8 @@ async function check(
     http: () => {
       const problems = answers.shift()!;
       if (problems instanceof Error) return Promise.reject(problems);
-      const cluster = { nodes: [{}, {}], problems, segmentCount: 3, topicCount: 1 };
+      const nodes = [1, 2].map((id) => ({ id, version: "0.1.0", build: "1a2b" }));
+      const cluster = { nodes, problems, segmentCount: 3, topicCount: 1 };
       return Promise.resolve({ ...cluster, backgroundJobs: JOBS });
     },
   });
@@ -32,7 +33,8 @@ async function check(
   return [await checkCluster(client, { ...options, endMs, output, signal }), said];
 }
 
-const HEALTHY = "OK   2 nodes, 1 topic, 3 segments: all live and fully replicated\n";
+const BUILD = "     Walrus 0.1.0 (1a2b) on nodes 1, 2\n";
+const HEALTHY = BUILD + "OK   2 nodes, 1 topic, 3 segments: all live and fully replicated\n";
 const NOTE = { severity: "note", text: "t: may have lost messages", advice: "Look" } as const;
 const ERROR = { severity: "error", text: "node 2 is down.", advice: "Start it" } as const;
 

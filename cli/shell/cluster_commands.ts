@@ -21,6 +21,7 @@ import {
   type YesFlag,
 } from "./parts.ts";
 import { showJson } from "./show.ts";
+import { upgradeCommand } from "./upgrade_commands.ts";
 import { watchCluster, type WatchFlags } from "./watch.ts";
 
 const SECRET_ROTATION_NOTE =
@@ -36,6 +37,7 @@ export function clusterCommands(deps: ShellDeps): Command[] {
     checkCommand(deps),
     watchCommand(deps),
     backupCommand(deps),
+    upgradeCommand(deps),
   ];
 }
 

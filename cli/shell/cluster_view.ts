@@ -33,8 +33,8 @@ export interface ScreenOptions {
 const MEGABYTE = 1_000_000;
 /** Placeholder for an unknown value. */
 export const NONE = "-";
-/** Failure domain columns, shown only if at least one node has a value. */
-const PLACEMENT_KEYS = ["zone", "machine"] as const;
+/** Columns that are shown only if at least one node has a value. */
+const DETAIL_KEYS = ["zone", "machine", "version", "build"] as const;
 
 /** Returns the table of nodes. Includes rates if `change` is set. */
 export function nodesTable(
@@ -42,11 +42,11 @@ export function nodesTable(
   { columns, paint }: { columns?: number; paint: Paint },
   change: ClusterChange | null = null,
 ): string[] {
-  // `watch` omits the placement columns, because it needs the width for its rate columns.
-  const placementKeys = PLACEMENT_KEYS.filter((key) =>
+  // `watch` omits these columns, because it needs the width for its rate columns.
+  const detailKeys = DETAIL_KEYS.filter((key) =>
     change === null && nodes.some((node) => node[key])
   );
-  const head = ["node", "role", "live", "address", "raft", "leaders", "replicas", ...placementKeys];
+  const head = ["node", "role", "live", "address", "raft", "leaders", "replicas", ...detailKeys];
   const rows = nodes.map((node) => [
     String(node.id),
     `${node.raftRole}${node.isDraining ? ", draining" : ""}${node.isDeclaredLost ? ", lost" : ""}`,
@@ -55,7 +55,7 @@ export function nodesTable(
     node.raftAddress,
     String(node.leaderCount),
     String(node.replicaCount),
-    ...placementKeys.map((key) => node[key] ?? NONE),
+    ...detailKeys.map((key) => node[key] ?? NONE),
     ...change === null ? [] : countsOf(node, change),
   ]);
   const counts = change === null ? [] : ["appends/s", "p99 ms", "lag"];

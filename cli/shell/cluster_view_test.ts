@@ -24,7 +24,9 @@ function node(id: number, more: Partial<Node> = {}): Node {
     isDeclaredLost: false,
     leaderCount: 1,
     replicaCount: 12,
-    version: null,
+    version: "0.1.0",
+    build: "1a2b",
+    maxMetadataVersion: 1,
     isDiskFull: null,
     storageFailure: null,
     storedBytes: null,
@@ -77,9 +79,9 @@ function snapshot(atMs: number, appended: Record<number, number>): ClusterSnapsh
 
 Deno.test("nodesTable() and topicsTable() align their columns", () => {
   deepStrictEqual(nodesTable([node(1), node(12, { isLive: false, isDraining: true })], { paint }), [
-    "node  role             live  address         raft            leaders  replicas",
-    "1     leader           yes   10.0.0.1:8080   10.0.0.1:6000         1        12",
-    "12    voter, draining  NO    10.0.0.12:8080  10.0.0.12:6000        1        12",
+    "node  role             live  address         raft            leaders  replicas  version  build",
+    "1     leader           yes   10.0.0.1:8080   10.0.0.1:6000         1        12  0.1.0    1a2b",
+    "12    voter, draining  NO    10.0.0.12:8080  10.0.0.12:6000        1        12  0.1.0    1a2b",
   ]);
   const placed = nodesTable([node(1, { zone: "a", machine: "m1" }), node(2)], { paint });
   deepStrictEqual(placed.map((line) => line.split(/ +/).slice(-2).join()), [

@@ -30,7 +30,7 @@ const COLUMNS: readonly Column<Node>[] = [
   ["Size", ({ storedBytes }) => storedBytes === null ? "–" : bytesText(storedBytes), "number"],
   ["Replication lag", ({ replicationLag }) => count(replicationLag), "number"],
   ["Clients", ({ connections }) => count(connections), "number"],
-  ["Version", ({ version }) => version ?? "–", "quiet"],
+  ["Version", ({ build, version }) => `${version} (${build})`, "quiet"],
 ];
 
 function State({ node }: { node: Node }): JSX.Element {

@@ -277,6 +277,7 @@ export const BROKER_RULES: Rules<Broker> = {
       options?.validateOnly ? [] : audited("alter node", `${node || "all"}`, changesText(changes)),
   },
   expectNodes: { needs: cluster("alter"), audit: ([count]) => audited("expect nodes", `${count}`) },
+  finalizeUpgrade: { needs: cluster("alter"), audit: () => audited("finalize upgrade", "nodes") },
   rotateSecret: { needs: cluster("alter"), audit: () => audited("rotate secret", "nodes") },
   moveBackup: { needs: cluster("alter"), audit: () => audited("move backup", "new prefix") },
   removeNode: {

@@ -91,6 +91,8 @@ export interface NodeConfig
   hasPublicMetrics?: boolean;
   /** The software version, for status reports and handshakes. */
   version: string;
+  /** The commit that the software was built from. Default: unknown. */
+  commit?: string;
   /** Internal limits that have no flag. Simulations lower them so that each limit is reached. */
   bounds?: NodeBounds;
 }

@@ -53,6 +53,12 @@ export interface NodeReport {
   leaderCount: number;
   /** Number of segment replicas on the node. */
   replicaCount: number;
+  /** The release that the node ran at its last start. */
+  version: string;
+  /** The commit of that release. */
+  build: string;
+  /** The newest metadata version that the release supports. */
+  maxMetadataVersion: number;
 }
 
 /** One partition of a topic. */

@@ -8,7 +8,7 @@
  * | 1 | kind: its index in {@link COMMANDS} |
  * | … | the command's fields |
  *
- * A cluster writes a metadata version only after all nodes can read it. See `raiseFormat`.
+ * A cluster writes a metadata version only after all nodes can read it. See `versions.ts`.
  *
  * @module
  */
@@ -22,6 +22,7 @@ import {
   type ScramMechanism,
   type SettingValues,
 } from "../common/mod.ts";
+import { METADATA_FORMAT } from "../common/metadata_version.ts";
 import type { FsyncPolicy } from "../../storage/common/mod.ts";
 import {
   type Address,
@@ -46,12 +47,16 @@ import {
 } from "../../world/mod.ts";
 import { rangeSummary, unfoldedSegment } from "./folded_fields.ts";
 
-/**
- * The latest metadata version, for commands and snapshots. After the first release, increment it when you add a command
- * or a field, and keep the codecs able to read and write older versions. ⛔ A metadata version has the same number as
- * the protocol version that introduces it (see `tooOldText` in `cluster/membership/admission.ts`).
- */
-export const METADATA_FORMAT = 1;
+export { METADATA_FORMAT };
+
+/** The program that a node runs. */
+export interface NodeBuild {
+  /** The release, such as `0.1.0`. */
+  version: string;
+  commit: string;
+  /** The newest metadata version that it supports. */
+  formatMax: number;
+}
 
 /** A node's registration: its addresses and the identity of its data directory. */
 export interface NodeInfo {
@@ -75,6 +80,8 @@ export interface NodeInfo {
   publicKey?: string;
   /** The startup values that concern other nodes: cluster settings and `fsync`. Default: none. */
   settings?: SettingValues;
+  /** Absent until a restored node starts. */
+  build?: NodeBuild;
 }
 
 /** The SCRAM keys that verify a password for one mechanism. They don't reveal the password. */
@@ -102,7 +109,7 @@ export const topicSettings: Field<SettingValues> = mapped(
 
 /** Codec for {@link NodeInfo}. Snapshots and join requests also use it. */
 export const nodeInfo: Field<NodeInfo> = mapped(
-  struct<Required<NodeInfo>>({
+  struct<Required<Omit<NodeInfo, "build">> & { build: NodeBuild | null }>({
     id: u32,
     incarnation: string,
     raftHost: string,
@@ -115,6 +122,7 @@ export const nodeInfo: Field<NodeInfo> = mapped(
     publicKey: string,
     otherClientAddresses: list(struct<Address>({ host: string, port: u32 })),
     settings: topicSettings,
+    build: orNull(struct<NodeBuild>({ version: string, commit: string, formatMax: u8 })),
   }),
   {
     from: (node) => ({
@@ -123,10 +131,12 @@ export const nodeInfo: Field<NodeInfo> = mapped(
       publicKey: "",
       otherClientAddresses: [],
       settings: {},
+      build: null,
       ...node,
     }),
-    to: ({ otherClientAddresses: others, machine, publicKey, settings, zone, ...node }) => ({
+    to: ({ build, otherClientAddresses: others, machine, publicKey, settings, zone, ...node }) => ({
       ...node,
+      ...build !== null && { build },
       ...zone !== "" && { zone },
       ...machine !== "" && { machine },
       ...publicKey !== "" && { publicKey },
@@ -325,7 +335,7 @@ const COMMANDS = {
   addReplica: repair,
   /** Removes a node from a sealed segment's replica set. ⛔ Rejected for the last replica. */
   dropReplica: repair,
-  /** Upgrades the metadata version, once all nodes support it. The version never decreases. */
+  /** Finalizes an upgrade. Rejected unless all nodes support the version. The version never decreases. */
   raiseFormat: struct({ format: u8 }),
   /**
    * Deletes a topic and its partitions. No-op if `TopicInfo.topicEpoch` differs, which means that the topic was
@@ -554,14 +564,21 @@ export type CommandOf<Kind extends keyof typeof COMMANDS> = {
 /** Any metadata command. */
 export type Command = CommandOf<keyof typeof COMMANDS>;
 
-const kind: Field<Command["kind"]> = oneOf(Object.keys(COMMANDS) as Command["kind"][]);
+const KINDS = Object.keys(COMMANDS) as Command["kind"][];
+const kind: Field<Command["kind"]> = oneOf(KINDS);
+
+/** The last command of each metadata version, from version 1 on. New commands go at the end of the table. */
+const LAST_KINDS: readonly Command["kind"][] = ["unfoldSegments"];
+
+/** Returns the metadata version that introduced a command. */
+export function formatOfCommand(name: Command["kind"]): number {
+  return 1 + LAST_KINDS.filter((last) => KINDS.indexOf(last) < KINDS.indexOf(name)).length;
+}
 
 /** Encodes a command in the given metadata version. */
 export function encodeCommand(command: Command, format: number = METADATA_FORMAT): Uint8Array {
   const writer = new ByteWriter();
-  // ⛔ A build that doesn't support the new version must fail to decode `raiseFormat`. If it applied the command, it
-  // would label its own old-format commands with the new version, and no build could decode them.
-  writer.u8(command.kind === "raiseFormat" ? Math.max(format, command.format) : format);
+  writer.u8(format);
   kind.write(writer, command.kind);
   (COMMANDS[command.kind] as Field<Command>).write(writer, command);
   return writer.view;
@@ -579,7 +596,11 @@ export function decodeCommand(encoded: Uint8Array): Command {
 
 /** Reads the metadata version of a command or snapshot. @throws {MalformedError} if it is unsupported. */
 export function readFormat(reader: ByteReader, what: string): number {
-  const format = reader.u8();
+  return validateFormat(reader.u8(), what);
+}
+
+/** Returns `format`. @throws {MalformedError} if this build doesn't support that metadata version. */
+export function validateFormat(format: number, what: string): number {
   if (format >= 1 && format <= METADATA_FORMAT) return format;
   throw new MalformedError(
     `metadata ${what} has version ${format}, but this build supports 1 to ${METADATA_FORMAT}: upgrade this node`,

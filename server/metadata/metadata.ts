@@ -30,11 +30,12 @@ import {
   type RpcCaller,
   serve,
 } from "../rpc/mod.ts";
-import { type Command, decodeCommand, encodeCommand } from "./command.ts";
+import { type Command, decodeCommand, encodeCommand, formatOfCommand } from "./command.ts";
 import type { MetadataMachine } from "./machine.ts";
 import type { Outcome } from "./outcome.ts";
 import { type MetadataState, openSegmentOf } from "./state.ts";
 import { PartitionWaiters } from "./partition_waiters.ts";
+import { requireFormat } from "./versions.ts";
 
 /** Backoff between attempts while Raft has no leader, in milliseconds. */
 const RETRY_MS = 30;
@@ -147,7 +148,7 @@ export class Metadata {
    * Proposes `command`, forwarding it to the Raft leader if necessary, and resolves once it is applied locally. A
    * command is resent if its response is lost, so all commands must be idempotent.
    *
-   * @throws {RejectedError} if the state machine rejects the command.
+   * @throws {RejectedError} if the state machine rejects the command, or if it needs a newer metadata version.
    * @throws {UnavailableError} if no Raft leader accepts it within `timeoutMs`.
    * @throws {OutcomeUnknownError} if a leader may have accepted it but didn't respond in time.
    */
@@ -174,6 +175,10 @@ export class Metadata {
 
   async #propose(command: Command, options: { timeoutMs: number }): Promise<void> {
     const deadlineMs = this.#clock.nowMs() + options.timeoutMs;
+    const format = formatOfCommand(command.kind);
+    // Another node may have finalized the upgrade a moment ago.
+    if (format > this.state.format) await this.refresh(options);
+    requireFormat(this.state, { name: `the operation ${command.kind}`, format });
     const bytes = encodeCommand(command, this.state.format);
     validateEncoding(bytes);
     if ("owner" in command) {

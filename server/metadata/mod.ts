@@ -37,3 +37,4 @@ export * from "./stored.ts";
 export * from "./topic_id.ts";
 export * from "./topic_settings.ts";
 export * from "./users.ts";
+export * from "./versions.ts";

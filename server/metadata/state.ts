@@ -56,6 +56,7 @@ import { QueueTable } from "./queues.ts";
 import { applyStored, isOffloaded } from "./stored.ts";
 import { retentionIn } from "./topic_settings.ts";
 import { UserTable } from "./users.ts";
+import { formatMaxOf, raiseFormat, tooOldText } from "./versions.ts";
 
 export * from "./partition_info.ts";
 export * from "./segment_lookup.ts";
@@ -152,8 +153,7 @@ export class MetadataState {
       case "dropReplica":
         return this.#changeReplica(command, changes);
       case "raiseFormat":
-        if (command.format <= this.format) return null;
-        return this.#raiseFormat(command.format, changes);
+        return raiseFormat(this, command.format, changes);
       case "deleteTopic":
         return this.#deleteTopic(command, changes);
       case "trimPartition":
@@ -222,19 +222,16 @@ export class MetadataState {
     }
   }
 
-  #raiseFormat(format: number, changes: Change[]): string | null {
-    this.format = format;
-    // The new version may have additional registration fields, so nodes may need to register again.
-    for (const id of this.nodes.keys()) changes.push({ kind: "node", id });
-    return null;
-  }
-
   #registerNode({ kind: _, ...node }: CommandOf<"registerNode">, changes: Change[]): string | null {
     const registered = this.nodes.get(node.id);
     if (registered && registered.incarnation !== node.incarnation) {
       return otherDiskText(registered, node.incarnation);
     }
     if (this.removed.has(node.incarnation)) return removedText(node.id);
+    const tooOld = tooOldText({ nodeId: node.id, version: formatMaxOf(node) }, this.format);
+    if (tooOld !== null) return tooOld;
+    // A new cluster has no earlier release to return to.
+    if (this.nodes.size === 0) raiseFormat(this, formatMaxOf(node), changes);
     this.nodes.set(node.id, node);
     const activeCount = this.nodes.size - this.draining.size;
     if (!registered) this.expectedNodes = Math.max(this.expectedNodes, activeCount);

@@ -542,11 +542,6 @@ Deno.test("MetadataMachine.isPermanentlyEnded() includes segments of evicted del
   );
 });
 
-Deno.test("decodeCommand() rejects an upgrade to an unsupported metadata version", () => {
-  const raise: Command = { kind: "raiseFormat", format: METADATA_FORMAT + 1 };
-  assert.throws(() => decodeCommand(encodeCommand(raise, METADATA_FORMAT)), /upgrade this node/);
-});
-
 Deno.test("MetadataState.apply() seals no segment whose successor would have no leader epoch", () => {
   const state = stateAfter([]);
   const last = state.firstSegmentMin = 2 ** 31 - 2;

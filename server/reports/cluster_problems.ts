@@ -16,12 +16,18 @@ import type { NodeStatus } from "./node_status.ts";
 import type { ClusterOverview } from "./overview_report.ts";
 import { type ClusterProblem, listNames, NAMED_MAX, storageFailureOf } from "./problem.ts";
 import { settingProblem } from "./setting_problems.ts";
+import { upgradeProblems } from "./upgrade_problems.ts";
 
 /** Input of {@link problemsOf}. */
 export interface ClusterView extends
   Pick<
     ClusterOverview,
-    "expectedNodes" | "misplaced" | "notBackedUp" | "settingConflicts" | "unhealthy"
+    | "expectedNodes"
+    | "metadataVersion"
+    | "misplaced"
+    | "notBackedUp"
+    | "settingConflicts"
+    | "unhealthy"
   > {
   /** The status of the queried node. */
   readonly queriedNode: NodeStatus;
@@ -58,6 +64,7 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
     ...all.flatMap(queueProblems),
     ...all.flatMap(certificateProblems),
     ...accessProblems(queriedNode.access),
+    ...upgradeProblems(view),
   ];
 }
 

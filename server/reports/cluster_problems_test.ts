@@ -20,7 +20,17 @@ function node(
     leaderCount: 0,
     replicaCount: 2,
   } as const;
-  return { id, ...addresses, ...well, zone: null, machine: null, isDeclaredLost: false, ...more };
+  const build = { version: "0.1.0", build: "1a2b", maxMetadataVersion: 1 };
+  return {
+    id,
+    ...addresses,
+    ...build,
+    ...well,
+    zone: null,
+    machine: null,
+    isDeclaredLost: false,
+    ...more,
+  };
 }
 
 Deno.test("nodeProblems() finds nodes that are down, being removed, or still joining", () => {

@@ -7,7 +7,12 @@
 import type { NodeReport } from "../common/mod.ts";
 import type { RaftStatus } from "../../raft/mod.ts";
 import { formatAddress } from "../../world/mod.ts";
-import { clientAddressOf, type MetadataState, openSegmentOf } from "../metadata/mod.ts";
+import {
+  clientAddressOf,
+  formatMaxOf,
+  type MetadataState,
+  openSegmentOf,
+} from "../metadata/mod.ts";
 import { defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
 
 export function nodesReport(
@@ -28,6 +33,9 @@ export function nodesReport(
     isDeclaredLost: state.declaredLost.has(node.id),
     leaderCount: leaderCount.get(node.id) ?? 0,
     replicaCount: replicaCount.get(node.id) ?? 0,
+    version: node.build?.version ?? "unknown",
+    build: node.build?.commit ?? "unknown",
+    maxMetadataVersion: formatMaxOf(node),
   }));
 }
 

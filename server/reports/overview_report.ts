@@ -44,6 +44,7 @@ export interface ClusterOverview {
   readonly isRestored: boolean;
   /** See `MetadataState.expectedNodes`. */
   readonly expectedNodes: number;
+  readonly metadataVersion: number;
   readonly settingConflicts: readonly SettingConflict[];
   /** The number of topics with `backup.enable=false`, and the first few names. */
   readonly notBackedUp: { readonly count: number; readonly names: readonly string[] };
@@ -96,6 +97,7 @@ export async function overviewReport(
     isRestored,
     misplaced: misplaced.counts,
     expectedNodes: state.expectedNodes,
+    metadataVersion: state.format,
     settingConflicts: settingConflictsOf(state),
     notBackedUp: { count: notBackedUp.size, names: [...notBackedUp].slice(0, EXCLUDED_MAX) },
     recent: newestOf(recent).map((partition) => (

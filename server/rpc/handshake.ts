@@ -49,6 +49,7 @@
  */
 
 import { MAX_BODY_BYTES } from "../common/config.ts";
+import { METADATA_FORMAT } from "../common/metadata_version.ts";
 import {
   type Address,
   address,
@@ -90,10 +91,10 @@ import {
 } from "./proof.ts";
 
 /**
- * The inter-node protocol version. Nodes are compatible if their versions differ by at most one. A node can read
- * metadata versions up to the same number (server/metadata/command.ts).
+ * The inter-node protocol version. Nodes are compatible if their versions differ by at most one. It is also the
+ * newest metadata version that the node supports.
  */
-export const PROTOCOL_VERSION = 1;
+export const PROTOCOL_VERSION: number = METADATA_FORMAT;
 /** The cluster UUID of a node that belongs to no cluster yet. */
 export const NO_CLUSTER = "00000000-0000-0000-0000-000000000000";
 /** A `welcome` needs no nonce, because its proof covers the nonces of `hello` and `challenge`. */
@@ -169,6 +170,8 @@ export const RejectionCode = {
   noCluster: 7,
   /** The cluster requires a join token from new nodes. */
   needsToken: 8,
+  /** The node doesn't support the cluster's metadata version. Permanent until it is upgraded. */
+  tooOld: 9,
 } as const;
 /** One of {@link RejectionCode}, or a code of a later version. */
 export type RejectionCode = number;

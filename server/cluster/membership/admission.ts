@@ -13,7 +13,7 @@ import {
   type Rejection,
   RejectionCode,
 } from "../../rpc/mod.ts";
-import { type MetadataState, type NodeInfo, removedText } from "../../metadata/mod.ts";
+import { type MetadataState, type NodeInfo, removedText, tooOldText } from "../../metadata/mod.ts";
 import { isRolledBackCopy, rolledBackText } from "../../rpc/node_epochs.ts";
 
 /**
@@ -102,8 +102,7 @@ function admitByIdentity(
     return { reject: removedText(hello.nodeId), code: RejectionCode.removed };
   }
   const tooOld = tooOldText(hello, view.metadata.format);
-  // The node has not been removed. The `removed` code is used because it makes older versions stop.
-  if (tooOld !== null) return { reject: tooOld, code: RejectionCode.removed };
+  if (tooOld !== null) return { reject: tooOld, code: RejectionCode.tooOld };
   const registered = view.metadata.nodes.get(hello.nodeId);
   if (registered && registered.incarnation !== hello.incarnation) {
     return {
@@ -171,19 +170,6 @@ function passwordText({ needsPassword }: AdmissionView, { claim, nodeId }: Hello
   return `the cluster has a password, and node ${nodeId} has ${actual}: ${advice}`;
 }
 
-/**
- * Returns why a node cannot read the cluster's metadata, or `null` if it can. ⛔ Such a node stops applying metadata.
- * If it were admitted, it would appear live and be assigned segments, but accept no appends.
- */
-export function tooOldText(
-  { nodeId, version }: Pick<Hello, "nodeId" | "version">,
-  metadataFormat: number,
-): string | null {
-  if (version >= metadataFormat) return null;
-  return `node ${nodeId} supports metadata up to version ${version}, but the cluster ` +
-    `uses metadata version ${metadataFormat}: upgrade node ${nodeId}`;
-}
-
 function alreadyRunningText({ id, raftHost, raftPort }: NodeInfo): string {
   const address = formatAddress({ host: raftHost, port: raftPort });
   return `another process with the id and data directory of node ${id} is running at ${address}: ` +
@@ -205,7 +191,7 @@ export interface RejectionView {
  * ⛔ Any program can listen at the address of a node that is down. A rejection is therefore final only if the peer has
  * authenticated as a cluster member, regardless of how many peers send it.
  *
- * - *Removed*: final immediately.
+ * - *Removed*, *too old*: final immediately.
  * - *Rolled back*: final immediately. The directory has permanently lost state that the cluster has observed.
  * - *Already running*: final only after a delay, because the old connection stays open briefly after a host crash.
  *   The directory remains usable.
@@ -239,6 +225,7 @@ export class RejectionTracker {
     this.#last.set(from, { code, firstMs, lastMs: nowMs });
     switch (code) {
       case RejectionCode.removed:
+      case RejectionCode.tooOld:
       case RejectionCode.rolledBackCopy:
         return reason;
       case RejectionCode.alreadyRunning:

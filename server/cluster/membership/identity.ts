@@ -4,7 +4,7 @@
  *
  * | key | value |
  * | --- | ----- |
- * | `format` | {@link IDENTITY_FORMAT}. Other values are rejected |
+ * | `format` | the cluster's metadata version, as far as the node knows. ⛔ UP4. A build that doesn't support it rejects the directory |
  * | `nodeId` | the value of `--node-id` when the directory was initialized |
  * | `incarnation` | UUID generated when the directory was initialized |
  * | `clusterId` | UUID of the cluster; null until the node has created or joined one |
@@ -31,7 +31,7 @@ import {
   preserveDirectoryAdvice,
 } from "../../../storage/mod.ts";
 import { SerialTasks } from "../../common/mod.ts";
-import type { NodeInfo } from "../../metadata/mod.ts";
+import { METADATA_FORMAT, type NodeInfo } from "../../metadata/mod.ts";
 import { NO_PAST_NODE_EPOCHS, type PastNodeEpochs } from "../../rpc/node_epochs.ts";
 import { newKey } from "./sealed_secret.ts";
 
@@ -42,8 +42,6 @@ export const IDENTITY_FILES: readonly string[] = [COPY_NAME, FILE_NAME];
 const RESTORE_TEXT =
   `Restore ${FILE_NAME} or its copy ${COPY_NAME} from a backup. Without a backup, replace the node (replicated data), ` +
   `or export the messages with walrus dump and import them into a new node (unreplicated data)`;
-/** Format version of `node.json`. Increment it when the meaning of a key changes. */
-const IDENTITY_FORMAT = 1;
 
 /** The last known address of another node. */
 export interface PeerAddress {
@@ -101,7 +99,7 @@ export async function openIdentity(
 /** Creates the identity of a directory that belongs to no cluster yet. */
 export function newIdentity(nodeId: number, random: Random): Identity {
   return {
-    format: IDENTITY_FORMAT,
+    format: 1,
     nodeId,
     incarnation: random.uuid(),
     clusterId: null,
@@ -177,6 +175,11 @@ export class IdentityFile {
   save(): Promise<void> {
     return this.#saving.run(() => saveIdentity(this.#disk, this.identity));
   }
+
+  /** Resolves when all earlier saves have succeeded or failed. */
+  settled(): Promise<void> {
+    return this.#saving.run(() => Promise.resolve());
+  }
 }
 
 /**
@@ -202,9 +205,10 @@ function decode(bytes: Uint8Array | null, name: string): Identity | ForeignDirec
       `${name} in the data directory is corrupt: its checksum is ${crc}, expected ${expected}. ${RESTORE_TEXT}`,
     );
   }
-  if (identity.format === IDENTITY_FORMAT) return identity;
+  if (identity.format <= METADATA_FORMAT) return identity;
   throw new ForeignDirectoryError(
-    `the data directory has format ${identity.format}, but this version supports only format ${IDENTITY_FORMAT}`,
+    `the data directory has metadata version ${identity.format}, but this release supports 1 to ${METADATA_FORMAT}. ` +
+      "A newer release created the cluster or finalized its upgrade: upgrade this node. The data was not changed",
   );
 }
 

@@ -20,9 +20,14 @@ import {
   struct,
 } from "../../../world/mod.ts";
 import { errorCodeOf, RejectedError, UnavailableError } from "../../common/mod.ts";
-import { tooOldText } from "./admission.ts";
 import { type Identity, peersOf } from "./identity.ts";
-import { type Metadata, type NodeInfo, nodeInfo, otherDiskText } from "../../metadata/mod.ts";
+import {
+  type Metadata,
+  type NodeInfo,
+  nodeInfo,
+  otherDiskText,
+  tooOldText,
+} from "../../metadata/mod.ts";
 import {
   binary,
   defineService,

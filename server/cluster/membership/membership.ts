@@ -1,7 +1,7 @@
 /**
  * Keeps cluster membership up to date. Each node registers its addresses and its node epoch. The Raft leader also
- * promotes learners that have caught up, spreads the voters across zones (`placement/voters.ts`), and upgrades the
- * metadata version when every node supports it. Failed steps are retried.
+ * promotes learners that have caught up, and spreads the voters across zones (`placement/voters.ts`).
+ * Failed steps are retried.
  *
  * Rule Z4 is defined in docs/internals/placement.md.
  *
@@ -11,17 +11,13 @@
 import { MAX_VOTERS, type RaftNode } from "../../../raft/mod.ts";
 import { type Clock, encodeField, type Logger, type Timer } from "../../../world/mod.ts";
 import type { BackgroundJob, BackgroundJobs } from "../../common/mod.ts";
-import { type Metadata, METADATA_FORMAT, type NodeInfo, nodeInfo } from "../../metadata/mod.ts";
+import { type Metadata, type NodeInfo, nodeInfo } from "../../metadata/mod.ts";
 import { chooseVoters, Topology } from "../placement/mod.ts";
 
 /** Retry interval for unfinished steps, in milliseconds. A change of Raft status also triggers a retry. */
 const CHECK_MS = 200;
 /** Maximum lag, in Raft entries, at which a learner counts as caught up. */
 const CAUGHT_UP_ENTRIES = 64;
-/** The newest metadata version, and the first protocol version that supports it. */
-const NEWEST_FORMAT = { format: METADATA_FORMAT, sinceVersion: 1 };
-/** Time without contact after which a draining node no longer blocks a metadata upgrade, in milliseconds. */
-const DOWN_AFTER_MS = 5000;
 /** Maximum time since the last contact with a live voter, in milliseconds. Idle connections ping every 250 ms. */
 const LIVE_WITHIN_MS = 1000;
 /** Interval at which a node without a Raft leader runs peer discovery, in milliseconds. */
@@ -37,20 +33,15 @@ export interface MembershipDeps {
   clock: Clock;
   logger: Logger;
   self: NodeInfo;
-  /** Returns a node's protocol version from its handshake, or 0 if there was no handshake. */
-  versionOf: (node: number) => number;
   /** Returns the time since the last contact with a node, capped at this node's uptime, in milliseconds. */
   silentMs: (node: number) => number;
   /** Runs peer discovery. Never rejects. */
   findPeers: () => Promise<void>;
-  /** Default: {@link NEWEST_FORMAT}. */
-  newestFormat?: typeof NEWEST_FORMAT;
 }
 
-/** Registers this node in metadata. On the Raft leader, it also manages the voters and the metadata version. */
+/** Registers this node in metadata. On the Raft leader, it also manages the voters. */
 export class Membership {
   readonly #deps: MembershipDeps;
-  readonly #newestFormat: typeof NEWEST_FORMAT;
   readonly #job: BackgroundJob;
   #timer: Timer | null = null;
   #isBusy = false;
@@ -65,10 +56,9 @@ export class Membership {
     this.#deps = deps;
     this.#job = deps.jobs.register({
       name: "membership",
-      impact: "the node can't register itself, promote a learner or finish an upgrade",
+      impact: "the node can't register itself or promote a learner",
       advice: "Start the nodes that are down, and check the network between them",
     });
-    this.#newestFormat = deps.newestFormat ?? NEWEST_FORMAT;
     this.#nextDiscoveryMs = deps.clock.nowMs() + DISCOVERY_INTERVAL_MS;
   }
 
@@ -131,7 +121,7 @@ export class Membership {
   /** Schedules another check if work remains. Steps may fail, and Raft has no event for a learner's progress. */
   #armIfUnfinished(): void {
     if (this.#timer !== null || this.#isStopped) return;
-    if (this.#isAnnounced() && !this.#hasWrongVoters() && !this.#hasOldFormat()) return;
+    if (this.#isAnnounced() && !this.#hasWrongVoters()) return;
     this.#timer = this.#deps.clock.after(CHECK_MS, () => {
       this.#timer = null;
       this.#check();
@@ -140,22 +130,15 @@ export class Membership {
 
   #handleAnnounced(): void {
     if (this.#isRegistered()) { for (const resolve of this.#onRegistered.splice(0)) resolve(); }
-    if (this.#onAnnounced.length === 0 || !this.#isAnnounced() || this.#canRaiseFormat()) return;
+    if (this.#onAnnounced.length === 0 || !this.#isAnnounced()) return;
     for (const resolve of this.#onAnnounced.splice(0)) resolve();
   }
 
   async #runNextStep(): Promise<void> {
-    const { raft, metadata, self, logger } = this.#deps;
+    const { raft, metadata, self } = this.#deps;
     if (!this.#isAnnounced()) {
       if (raft.status.leader === null) return this.#maybeFindPeers();
       await metadata.propose({ kind: "registerNode", ...self }, { timeoutMs: CHANGE_TIMEOUT_MS });
-    }
-    if (this.#canRaiseFormat()) {
-      const { format } = this.#newestFormat;
-      await metadata.propose({ kind: "raiseFormat", format }, { timeoutMs: CHANGE_TIMEOUT_MS });
-      logger.log("info", "upgraded the metadata version; downgrade is no longer possible", {
-        metadataFormat: format,
-      });
     }
     if (raft.isLeader) await this.#changeVoters();
   }
@@ -205,26 +188,6 @@ export class Membership {
     const { metadata: { state }, self } = this.#deps;
     const registered = state.nodes.get(self.id);
     return registered !== undefined && textOf(registered) === textOf(self);
-  }
-
-  #hasOldFormat(): boolean {
-    const { metadata, raft } = this.#deps;
-    return raft.isLeader && metadata.state.format < this.#newestFormat.format;
-  }
-
-  /**
-   * ⛔ A node stops if it cannot decode a committed command, so every node must support the new version, including
-   * nodes that are down. Unresponsive draining nodes are exempt. Otherwise a node that failed before the upgrade could
-   * never be declared lost, because that requires a newer metadata version.
-   */
-  #canRaiseFormat(): boolean {
-    const { metadata, versionOf, silentMs } = this.#deps;
-    const { draining, nodes } = metadata.state;
-    const isGone = (id: number) => draining.has(id) && silentMs(id) >= DOWN_AFTER_MS;
-    return this.#hasOldFormat() && this.#isAnnounced() &&
-      [...nodes.keys()].every((id) =>
-        versionOf(id) >= this.#newestFormat.sinceVersion || isGone(id)
-      );
   }
 
   #hasWrongVoters(): boolean {

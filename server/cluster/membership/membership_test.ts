@@ -11,10 +11,7 @@ function nodeInfo(id: number): NodeInfo {
   return { id, incarnation: `disk-${id}`, nodeEpoch: `nodeEpoch-${id}`, ...address };
 }
 
-/** The metadata version and protocol version of a future release. */
-const NEXT = { format: 2, sinceVersion: 2 };
-
-/** Node 1 of three, the Raft leader. Node 3 is down and has an older protocol version. */
+/** Node 1 of three, the Raft leader. Node 3 is down. */
 function setUp(fields: Partial<NodeInfo> = {}) {
   const clock = new SimClock();
   const state = new MetadataState();
@@ -52,34 +49,12 @@ function setUp(fields: Partial<NodeInfo> = {}) {
     clock,
     logger: fake({ log }),
     self: { ...nodeInfo(1), ...fields },
-    versionOf: (node) => node === 3 ? 1 : 2,
-    newestFormat: NEXT,
     silentMs: (node) => silent.get(node) ?? 0,
     findPeers: () => Promise.resolve(),
   });
   const isVoteWanted = () => isWanted();
   return { clock, state, apply, lines, silent, membership, raft, promoted, isVoteWanted };
 }
-
-Deno.test("Membership upgrades the metadata version despite a dead draining node", async () => {
-  const { clock, lines, state, apply, silent, membership } = setUp();
-  membership.start();
-  await clock.runFor(10_000);
-  assert.equal(state.format, 1, "it may come back, and could not read it");
-  silent.set(3, 100);
-  apply({ kind: "drainNode", id: 3 });
-  await clock.runFor(10_000);
-  assert.equal(state.format, 1, "it is on its way out, and there");
-  assert.deepEqual(lines, []);
-  silent.set(3, 60_000);
-  await clock.runFor(10_000);
-  assert.equal(state.format, NEXT.format);
-  assert.match(
-    lines.join(),
-    /^info upgraded the metadata version; downgrade is no longer possible/,
-  );
-  membership.stop();
-});
 
 Deno.test("Membership logs once for each node that is declared lost", () => {
   const { apply, lines, membership } = setUp();

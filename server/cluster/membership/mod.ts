@@ -15,3 +15,4 @@ export * from "./node_secret.ts";
 export * from "./peer_addresses.ts";
 export * from "./peer_discovery.ts";
 export * from "./secret_rotation.ts";
+export * from "./upgrade.ts";

@@ -41,7 +41,9 @@ export const Node = z.object({
   isDeclaredLost: z.boolean().describe("Whether an operator declared the node permanently lost"),
   leaderCount: count.describe("Number of open segments that the node leads"),
   replicaCount: count.describe("Number of segment replicas on the node"),
-  version: z.string().nullable(),
+  version: z.string().describe("The release that the node ran at its last start"),
+  build: z.string().describe("The commit of that release"),
+  maxMetadataVersion: count.describe("The newest metadata version that the release supports"),
   isDiskFull: z.boolean().nullable(),
   storageFailure: z.string().nullable().describe("The storage error, if storage has failed"),
   storedBytes: count.nullable().describe("Size of the node's data files"),
@@ -102,6 +104,9 @@ export const Cluster = z.object({
   servedBy: count,
   nodes: z.array(Node),
   expectedNodes: count.describe("Expected cluster size. Default: the largest size so far"),
+  metadataVersion: count.describe(
+    "Decides which formats are written. Finalizing an upgrade raises it",
+  ),
   topicCount: count,
   partitionCount: count,
   segmentCount: count,
@@ -153,6 +158,15 @@ export const SecretRotation = z.object({
 
 /** See {@link SecretRotation}. */
 export type SecretRotation = z.infer<typeof SecretRotation>;
+
+/** The result of `POST /v1/cluster/finalize-upgrade`. */
+export const FinalizedUpgrade = z.object({
+  previousMetadataVersion: count,
+  metadataVersion: count.describe("Equals the previous version if there was nothing to finalize"),
+}).openapi("FinalizedUpgrade");
+
+/** See {@link FinalizedUpgrade}. */
+export type FinalizedUpgrade = z.infer<typeof FinalizedUpgrade>;
 
 /** The result of `POST /v1/backup/prefixes`. */
 export const BackupPrefix = z.object({
@@ -224,6 +238,13 @@ export const NODE_ROUTES: readonly Route[] = [
     response: jsonOf(SecretRotation, "The secret was rotated"),
   }, ({ broker }) => broker.rotateSecret()),
 
+  route("POST /v1/cluster/finalize-upgrade", {
+    summary: "Finalize an upgrade",
+    description: "Enables the formats of the new release. A rollback is no longer possible. " +
+      "Rejected unless all nodes are upgraded and running.",
+    response: jsonOf(FinalizedUpgrade, "The cluster uses the newest metadata version"),
+  }, ({ broker }) => broker.finalizeUpgrade()),
+
   route("POST /v1/backup/prefixes", {
     summary: "Move the backup to a new prefix",
     description: "Use it if a clone of this cluster writes to the same backup. " +
@@ -248,6 +269,7 @@ async function describeCluster(call: RouteCall): Promise<Cluster> {
     time: new Date(clock.wallMs()).toISOString(),
     servedBy: local.id,
     expectedNodes: overview.expectedNodes,
+    metadataVersion: overview.metadataVersion,
     nodes,
     topicCount: topics,
     partitionCount: partitions,
@@ -296,7 +318,6 @@ function nodeOf(node: NodeReport, status: NodeStatus | undefined): Node {
   const appends = status?.appends;
   return {
     ...node,
-    version: status?.version ?? null,
     isDiskFull: status?.isDiskFull ?? null,
     storageFailure: status?.storageFailure ?? null,
     storedBytes: status?.storedBytes ?? null,

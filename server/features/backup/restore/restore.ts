@@ -91,7 +91,7 @@ async function writeDirectory(
   const interruptedId = await requireEmpty(disk);
   await unfoldDownloaded(plan);
   const restoring = `${plan.backup.clusterId} ${plan.restorePoint.timeMs}`;
-  const identity = newIdentity(nodeId, random);
+  const identity = { ...newIdentity(nodeId, random), format: plan.state.format };
   const { newProducerId } = assignNewClusterId(identity, { plan, random });
   const save = (fields: Partial<Identity>) =>
     new IdentityFile(disk, { ...identity, ...fields }).save();

@@ -1,0 +1,47 @@
+/**
+ * Finalizes an upgrade at an operator's request. See `metadata/versions.ts`.
+ *
+ * @module
+ */
+
+import type { Logger } from "../../../world/mod.ts";
+import { RejectedError } from "../../common/mod.ts";
+import { formatMaxOf, type Metadata } from "../../metadata/mod.ts";
+
+/** The cluster's metadata version before and after the request. They are equal if there was nothing to finalize. */
+export interface FinalizedUpgrade {
+  previousMetadataVersion: number;
+  metadataVersion: number;
+}
+
+/** Dependencies of {@link finalizeUpgrade}. */
+export interface UpgradeDeps {
+  metadata: Pick<Metadata, "propose" | "refresh" | "state">;
+  isLive: (node: number) => boolean;
+  logger: Logger;
+}
+
+/**
+ * Raises the metadata version to the newest one that any node supports. Idempotent.
+ *
+ * @throws {RejectedError} if a node doesn't support that version, or is down.
+ */
+export async function finalizeUpgrade(
+  { isLive, logger, metadata }: UpgradeDeps,
+): Promise<FinalizedUpgrade> {
+  await metadata.refresh();
+  const { format: previous, nodes } = metadata.state;
+  const format = Math.max(previous, ...nodes.values().map(formatMaxOf));
+  if (format > previous) {
+    // The node may be down because of the new release, or because it is being rolled back.
+    const down = nodes.keys().find((id) => !isLive(id));
+    if (down !== undefined) {
+      throw new RejectedError(`node ${down} is down: start or remove it before you finalize`);
+    }
+    await metadata.propose({ kind: "raiseFormat", format });
+    logger.log("info", "finalized the upgrade; a rollback is no longer possible", {
+      metadataVersion: format,
+    });
+  }
+  return { previousMetadataVersion: previous, metadataVersion: format };
+}

@@ -1,0 +1,76 @@
+/**
+ * Metadata versions, as Kafka's `metadata.version` (KIP-778). One number decides which formats a cluster writes: in
+ * Raft, on disk, in the bucket and between nodes. Only an operator raises it, by finalizing an upgrade. Until then, the
+ * previous release can read everything. See docs/internals/upgrades.md for rules UP1 to UP4.
+ *
+ * @module
+ */
+
+import { RejectedError } from "../common/mod.ts";
+import { type NodeInfo, validateFormat } from "./command.ts";
+import type { Change } from "./outcome.ts";
+
+/** The part of the metadata state that versions depend on. */
+export interface VersionedState {
+  readonly nodes: ReadonlyMap<number, NodeInfo>;
+  format: number;
+}
+
+/** Returns the newest metadata version that a node supported at its last start. */
+export function formatMaxOf(node: NodeInfo): number {
+  return node.build?.formatMax ?? 1;
+}
+
+/**
+ * ⛔ UP1. Rejects a feature that writes a format which the previous release cannot read.
+ *
+ * @param feature `name` is the subject of the error message. `format` is the metadata version that introduced it.
+ * @throws {RejectedError} until the upgrade is finalized.
+ */
+export function requireFormat(
+  state: Pick<VersionedState, "format">,
+  feature: { name: string; format: number },
+): void {
+  if (state.format >= feature.format) return;
+  throw new RejectedError(
+    `${feature.name} needs metadata version ${feature.format}, but the cluster uses ${state.format}. ` +
+      "Upgrade all nodes, then run: walrus cli upgrade finalize",
+  );
+}
+
+/**
+ * Returns why a node cannot read the cluster's metadata, or `null` if it can. ⛔ UP3. Such a node stops applying
+ * metadata. If it were admitted, it would appear live and be assigned segments, but accept no appends.
+ */
+export function tooOldText(
+  { nodeId, version }: { nodeId: number; version: number },
+  metadataFormat: number,
+): string | null {
+  if (version >= metadataFormat) return null;
+  return `node ${nodeId} supports metadata up to version ${version}, but the cluster ` +
+    `uses metadata version ${metadataFormat}: upgrade node ${nodeId}`;
+}
+
+/**
+ * Applies `raiseFormat`. Returns the rejection reason, or `null`.
+ *
+ * ⛔ UP2. The state machine checks the nodes, because an older node may register while the command is in flight.
+ *
+ * @throws {MalformedError} if the command succeeds on other nodes, and this build doesn't support the version.
+ */
+export function raiseFormat(
+  state: VersionedState,
+  format: number,
+  changes: Change[],
+): string | null {
+  if (format <= state.format) return null;
+  const older = [...state.nodes.values()].filter((node) => formatMaxOf(node) < format);
+  if (older.length > 0) {
+    const names = older.map(({ id }) => `node ${id}`).join(", ");
+    return `metadata version ${format} is not supported by ${names}: upgrade or remove each of them first`;
+  }
+  state.format = validateFormat(format, "log");
+  // The new version may have additional registration fields, so nodes may need to register again.
+  for (const id of state.nodes.keys()) changes.push({ kind: "node", id });
+  return null;
+}
