@@ -84,7 +84,7 @@ Deno.test("nodesTable() and topicsTable() align their columns", () => {
     "12    voter, draining  NO    10.0.0.12:8080  10.0.0.12:6000        1        12  0.1.0    1a2b",
   ]);
   const placed = nodesTable([node(1, { zone: "a", machine: "m1" }), node(2)], { paint });
-  deepStrictEqual(placed.map((line) => line.split(/ +/).slice(-2).join()), [
+  deepStrictEqual(placed.map((line) => line.split(/ +/).slice(-4, -2).join()), [
     "zone,machine",
     "a,m1",
     "-,-",
