@@ -132,12 +132,12 @@ Deno.test("Every node serves the HTTP API for the whole cluster", async (t) => {
       const lag = async () => (await ask<GroupDetails>(three, path)).json.lag;
       const reset = (to: string, dryRun = false) =>
         ask<GroupChanges>(two, `${path}/reset`, { body: { topic: "orders", to, dryRun } });
-      assert.equal((await reset("first")).status, 200);
+      assert.equal((await reset("earliest")).status, 200);
       assert.equal(await lag(), 4);
-      const { json: { changes } } = await reset("end", true);
+      const { json: { changes } } = await reset("latest", true);
       assert.equal(changes.reduce((sum, { to }) => sum + to, 0), 4);
       assert.equal(await lag(), 4);
-      await reset("end");
+      await reset("latest");
       assert.equal(await lag(), 0);
     });
 
