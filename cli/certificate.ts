@@ -24,14 +24,16 @@ export interface CertificateWatchDeps {
 export function warnIfExpiring({ clock, endMs, logger }: CertificateWatchDeps): void {
   if (endMs() - clock.wallMs() >= EXPIRY_WARNING_MS) return;
   const state = endMs() <= clock.wallMs() ? "has expired" : "expires soon";
-  logger.log("warn", `TLS certificate ${state}: renew it and send SIGHUP`, {
-    expiry: new Date(endMs()).toISOString(),
-  });
+  logger.log(
+    "warn",
+    `TLS certificate ${state}: renew it, or the CA in its chain that has this expiry`,
+    {
+      expiry: new Date(endMs()).toISOString(),
+    },
+  );
 }
 
-/**
- * Checks the expiry once a day, because a node can outlive its certificate. It loads a new certificate only on SIGHUP.
- */
+/** Checks the expiry once a day, because a node can outlive its certificate. */
 export function watchCertificate(deps: CertificateWatchDeps): Timer {
   const check = () => {
     warnIfExpiring(deps);
@@ -45,11 +47,10 @@ const CERTIFICATES = /-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----/gs
 const PRIVATE_KEY = /-----BEGIN (?:\w+ )*PRIVATE KEY-----.*?-----END (?:\w+ )*PRIVATE KEY-----/s;
 const ENCRYPTED = /BEGIN ENCRYPTED |Proc-Type: *4,ENCRYPTED/;
 
-/** A node's certificate, its private key, and its expiry time in milliseconds since the Unix epoch. */
+/** A node's certificate chain and its private key, in PEM format. */
 export interface Identity {
   certificate: string;
   key: string;
-  endMs: number;
 }
 
 /**
@@ -61,8 +62,7 @@ export interface Identity {
  */
 export function parseIdentity(files: { certificate: string; key: string }): Identity {
   const certificate = (files.certificate.match(CERTIFICATES) ?? []).join("\n");
-  const endMs = parseExpiryMs(certificate);
-  if (endMs === null) {
+  if (parseCertificate(certificate) === null) {
     throw new FailureError("The --tls-cert file contains no certificate.");
   }
   const [key] = PRIVATE_KEY.exec(files.key) ?? [];
@@ -81,12 +81,45 @@ export function parseIdentity(files: { certificate: string; key: string }): Iden
         "Use a matching pair, and put the node's certificate first in its file.",
     );
   }
-  return { certificate, key, endMs };
+  return { certificate, key };
 }
 
-function parseExpiryMs(certificate: string): number | null {
+/**
+ * Returns the time at which a node's certificate can no longer be verified, in milliseconds since the Unix epoch. That
+ * is the earliest expiry on the path to a root (RFC 5280, section 6.1). With several paths, as during the renewal of a
+ * CA, the longest-lived one counts. Unrelated certificates in a bundle don't count.
+ *
+ * @param chain The result of {@link parseIdentity}.
+ * @param authorities The contents of the CA files.
+ */
+export function chainExpiryMs(chain: string, authorities: readonly string[]): number {
+  const [leaf, ...others] = [...new Set([chain, ...authorities].join().match(CERTIFICATES))]
+    .flatMap((pem) => parseCertificate(pem) ?? []);
+  return pathExpiryMs(leaf!, others);
+}
+
+function pathExpiryMs(certificate: X509Certificate, others: readonly X509Certificate[]): number {
+  const ownMs = Date.parse(certificate.validTo);
+  if (certificate.issuer === certificate.subject) return ownMs;
+  const rest = others.filter(({ subject }) => subject !== certificate.issuer);
+  const pathsMs = others.filter((issuer) => isIssuedBy(certificate, issuer))
+    .map((issuer) => pathExpiryMs(issuer, rest));
+  return pathsMs.length === 0 ? ownMs : Math.min(ownMs, Math.max(...pathsMs));
+}
+
+/** A new CA often has the name of the old one, so the signature decides. */
+function isIssuedBy(certificate: X509Certificate, issuer: X509Certificate): boolean {
+  if (certificate.issuer !== issuer.subject) return false;
   try {
-    return Date.parse(new X509Certificate(certificate).validTo);
+    return certificate.verify(issuer.publicKey);
+  } catch {
+    return true; // The runtime can't verify this algorithm.
+  }
+}
+
+function parseCertificate(pem: string): X509Certificate | null {
+  try {
+    return new X509Certificate(pem);
   } catch {
     return null;
   }

@@ -1,12 +1,12 @@
 import assert, { deepStrictEqual, throws } from "node:assert/strict";
 import { generateKeyPairSync } from "node:crypto";
 import { fake } from "../tests/helpers/fake.ts";
-import { makeCertificates } from "../tests/cluster/certificates.ts";
+import { makeCertificates, openssl } from "../tests/cluster/certificates.ts";
 import { inFolder, testThatNeeds } from "../tests/helpers/world/mod.ts";
 import { secureContextOf } from "../world/real/secured_connection.ts";
 import type { Logger } from "../world/mod.ts";
 import { SimClock } from "../tests/sim/world/mod.ts";
-import { parseIdentity, watchCertificate } from "./certificate.ts";
+import { chainExpiryMs, parseIdentity, watchCertificate } from "./certificate.ts";
 
 const DAY_MS = 86_400_000;
 
@@ -84,8 +84,46 @@ testThatNeeds("openssl")(
         const identity = parseIdentity({ certificate: text, key: text });
         // A node uses them in the same way.
         secureContextOf(identity);
-        deepStrictEqual(identity.endMs > Date.now(), true);
+        deepStrictEqual(chainExpiryMs(identity.certificate, []) > Date.now(), true);
       }
     });
   },
 );
+
+for (
+  const keyType of [
+    "rsa:2048",
+    "ed25519",
+    ...[256, 384].map((bits) => `ec -pkeyopt ec_paramgen_curve:P-${bits}`),
+  ]
+) {
+  testThatNeeds("openssl")(
+    `chainExpiryMs() returns the first expiry on the path to the root (${keyType})`,
+    () =>
+      inFolder(async (folder) => {
+        const issue = async (file: string, { by = "", days = 0, keyOf = "", name = file }) => {
+          const path = `${folder}/${file}`;
+          await openssl(
+            ...["req", "-x509", "-nodes", "-days", `${days}`, "-subj", `/CN=${name}`, "-out", path],
+            ...keyOf
+              ? ["-key", `${folder}/${keyOf}.key`]
+              : ["-newkey", ...keyType.split(" "), "-keyout", `${path}.key`],
+            ...by ? ["-CA", `${folder}/${by}`, "-CAkey", `${folder}/${by}.key`] : [],
+          );
+          return await Deno.readTextFile(path);
+        };
+        const root = await issue("root", { days: 5 });
+        const intermediate = await issue("intermediate", { days: 50, by: "root" });
+        const chain = await issue("node", { days: 800, by: "intermediate" }) + intermediate;
+        const daysWith = (bundle: string) =>
+          Math.round((chainExpiryMs(chain, [bundle]) - Date.now()) / DAY_MS);
+        assert.equal(daysWith(""), 50);
+        assert.equal(daysWith(root + await issue("unrelated", { days: 1 })), 5);
+        assert.equal(daysWith(root + await issue("new-key", { days: 900, name: "root" })), 5);
+        assert.equal(
+          daysWith(root + await issue("renewed", { days: 900, name: "root", keyOf: "root" })),
+          50,
+        );
+      }),
+  );
+}

@@ -21,7 +21,7 @@ export function processMetrics(certificateExpiryMs: () => number | null): Metric
       return (user + system) / 1e6;
     }),
     walrus_tls_certificate_expiry_timestamp_seconds: gauge(
-      "Expiry time of the TLS certificate, as Unix time. Present only if TLS is enabled.",
+      "Earliest expiry in the TLS certificate's chain, as Unix time. Present only if TLS is enabled.",
       () => {
         const endMs = certificateExpiryMs();
         return endMs && endMs / 1000;

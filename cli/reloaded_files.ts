@@ -1,30 +1,97 @@
 /**
- * SIGHUP handling: a running node reloads its certificates and passwords, and reopens its log files.
+ * A running node reloads its certificates and passwords when their files change. SIGHUP reloads them immediately, and
+ * also reopens the log files.
  *
  * @module
  */
 
 import type { BackgroundJob, JobDefinition } from "../server/common/mod.ts";
-import type { Logger } from "../world/mod.ts";
+import type { Clock, Logger, Timer } from "../world/mod.ts";
 
-/** A file that is reloaded on SIGHUP. If the new file is invalid, `read` throws and has no effect. */
+/** Interval between checks for changed files, in milliseconds. inotify misses changes on network file systems. */
+const POLL_MS = 2000;
+
+/** A file that is reloaded. If the new file is invalid, `read` throws and has no effect. */
 export interface ReloadedFile {
   name: "log file" | "audit log" | "certificates" | "passwords";
   read: () => void;
+  /** Without it, only SIGHUP reloads the file. */
+  changes?: FileChanges;
 }
 
 /** A file that fails to reload would also fail the next startup, so `walrus cli check` reports it immediately. */
 export const RELOAD_JOB: JobDefinition = {
   name: "file-reload",
   impact: "the node still uses the previous file, and may fail to restart",
-  advice: "Fix the file, then send SIGHUP to the node",
+  advice: "Fix the file. For a log file, also send SIGHUP to the node",
   graceMs: 0,
 };
+
+/** Detects changes of files that belong together, such as a certificate and its key. */
+export class FileChanges {
+  readonly #paths: readonly string[];
+  #reported: string;
+  #seen: string;
+
+  private constructor(paths: readonly string[], state: string) {
+    this.#paths = paths;
+    this.#reported = this.#seen = state;
+  }
+
+  /** Call it before the files are first read, so that no change is missed. */
+  static async of(paths: readonly (string | null)[]): Promise<FileChanges> {
+    const given = paths.filter((path) => path !== null);
+    return new FileChanges(given, await stateOf(given));
+  }
+
+  /** Returns true once for each change, when the files are as at the previous call. That skips half-written files. */
+  async poll(): Promise<boolean> {
+    const previous = this.#seen;
+    this.#seen = await stateOf(this.#paths);
+    if (this.#seen !== previous || this.#seen === this.#reported) return false;
+    this.#reported = this.#seen;
+    return true;
+  }
+}
+
+/** Follows symbolic links, which Kubernetes and certbot replace. Ignores a pipe, which can be read only once. */
+async function stateOf(paths: readonly string[]): Promise<string> {
+  const states = paths.map((path) =>
+    Deno.stat(path).then(
+      ({ ctime, ino, isFile, mtime, size }) => isFile && [ino, size, mtime, ctime],
+      (error) => error.name,
+    )
+  );
+  return JSON.stringify(await Promise.all(states));
+}
+
+/** Calls `reload` for each file that has changed, until it is cancelled. */
+export function watchFiles(
+  files: readonly ReloadedFile[],
+  { clock, reload }: { clock: Pick<Clock, "after">; reload: (file: ReloadedFile) => void },
+): Timer {
+  let isCancelled = false;
+  const poll = async () => {
+    for (const file of files) if (await file.changes?.poll() && !isCancelled) reload(file);
+    if (!isCancelled) timer = clock.after(POLL_MS, poll);
+  };
+  let timer = clock.after(POLL_MS, poll);
+  return {
+    cancel() {
+      isCancelled = true;
+      timer.cancel();
+    },
+  };
+}
 
 /** Reloads all files. One failure doesn't prevent the other reloads. `job` is `null` during startup. */
 export function reloadFiles(
   files: readonly ReloadedFile[],
-  { job, logger }: { job: BackgroundJob | null; logger: Logger },
+  { cause, job, logger }: {
+    cause: "SIGHUP" | "file changed";
+    job: BackgroundJob | null;
+    logger: Logger;
+  },
 ): void {
   const reloadedNames: string[] = [];
   const failures: { name: string; reason: string }[] = [];
@@ -38,7 +105,7 @@ export function reloadFiles(
     }
   }
   // Log after reloading, so that the line goes to the new log file.
-  logger.log("info", "reloaded (SIGHUP)", { files: reloadedNames.join(", ") || "none" });
+  logger.log("info", `reloaded (${cause})`, { files: reloadedNames.join(", ") || "none" });
   for (const { name, reason } of failures) {
     logger.log("error", `failed to reload the ${name}; keeping the previous version`, { reason });
   }

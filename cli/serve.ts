@@ -26,7 +26,7 @@ import {
   unblockedStderrSink,
 } from "../world/real/mod.ts";
 import type { UnixListener } from "../world/real/unix_socket.ts";
-import { parseIdentity, warnIfExpiring, watchCertificate } from "./certificate.ts";
+import { chainExpiryMs, parseIdentity, warnIfExpiring, watchCertificate } from "./certificate.ts";
 import { startCleanerThread } from "./cleaner_thread.ts";
 import {
   describeError,
@@ -46,7 +46,14 @@ import { monitorOldGeneration } from "./old_garbage.ts";
 import { prepareDataDirectory, volumeOf } from "./data_directory.ts";
 import { firstSteps } from "./first_steps.ts";
 import { type ProcessSignals, StopRequest } from "./process_signals.ts";
-import { RELOAD_JOB, type ReloadedFile, reloadFiles } from "./reloaded_files.ts";
+import { describeProcess, RecentLog } from "./process_report.ts";
+import {
+  FileChanges,
+  RELOAD_JOB,
+  type ReloadedFile,
+  reloadFiles,
+  watchFiles,
+} from "./reloaded_files.ts";
 import { openSockets } from "./sockets.ts";
 import { openTraceFile } from "./segment_trace_file.ts";
 import type { ServePlan, TlsFiles } from "./serve_options.ts";
@@ -123,11 +130,13 @@ interface ResolvedPlan extends ServePlan {
 
 async function serveFrom(
   plan: ResolvedPlan,
-  { auditLog, loadConsole, logger, logFile, signals, worker }: Log & BundledResources & {
+  { auditLog, loadConsole, logger, logFile, recentLog, signals, worker }: Log & BundledResources & {
     signals: ProcessSignals;
   },
 ): Promise<number> {
   const { dataDir, traceDirectory, passwordFile } = plan;
+  const tlsChanges = await FileChanges.of(Object.values(plan.tls ?? {}));
+  const passwordChanges = await FileChanges.of([passwordFile]);
   const tls = plan.tls && readTls(plan.tls, logger);
   const passwords = new Passwords(
     passwordFile === null ? [] : readPasswords("--cluster-password-file", passwordFile),
@@ -161,6 +170,7 @@ async function serveFrom(
     ...(objectStore &&
       { objectStore, buildObject: objectStore.buildObject, sha256: sha256InBackground }),
     volume: () => volumeOf(dataDir),
+    describeProcess: () => describeProcess(plan, recentLog),
     ...(auditLog !== null && { auditLogger: auditLoggerTo(auditLog) }),
     ...(traceDirectory !== null &&
       { segmentEvents: openTraceFile(traceDirectory, plan.config.nodeId) }),
@@ -176,14 +186,18 @@ async function serveFrom(
       network.replaceTls(settings);
       endMs = certificateExpiryMs;
     };
-    reloadableFiles.push({ name: "certificates", read });
+    reloadableFiles.push({ name: "certificates", read, changes: tlsChanges });
   }
   if (passwordFile !== null) {
     const read = () => passwords.replace(readPasswords("--cluster-password-file", passwordFile));
-    reloadableFiles.push({ name: "passwords", read });
+    reloadableFiles.push({ name: "passwords", read, changes: passwordChanges });
   }
   let reloadJob: BackgroundJob | null = null;
-  signals.onReload(() => reloadFiles(reloadableFiles, { job: reloadJob, logger }));
+  signals.onReload(() => reloadFiles(reloadableFiles, { cause: "SIGHUP", job: reloadJob, logger }));
+  const fileWatch = watchFiles(reloadableFiles, {
+    clock,
+    reload: (file) => reloadFiles([file], { cause: "file changed", job: reloadJob, logger }),
+  });
   const certificateWatch = watchCertificate({ clock, endMs: () => endMs ?? Infinity, logger });
   try {
     logger.log("info", `Walrus ${VERSION}`, { node: plan.config.nodeId, dataDir });
@@ -218,6 +232,7 @@ async function serveFrom(
     throw error;
   } finally {
     certificateWatch.cancel();
+    fileWatch.cancel();
     objectStore?.close();
     // ⛔ Remove the socket while the directory is locked. Afterwards it may belong to the next process.
     await ownerListener?.[Symbol.asyncDispose]();
@@ -249,16 +264,17 @@ function createOwnerToken(dataDir: string, logger: Logger): { localToken?: strin
   }
 }
 
-/** Reads the TLS files, and warns if the certificate expires soon. @throws {FailureError} */
+/** Reads the TLS files, and warns if a certificate expires soon. @throws {FailureError} */
 function readTls(
   files: TlsFiles,
   logger: Logger,
 ): { settings: TlsSettings; certificateExpiryMs: number } {
-  const { endMs, ...identity } = parseIdentity({
+  const identity = parseIdentity({
     certificate: readPem("--tls-cert", files.certificate),
     key: readPem("--tls-key", files.key),
   });
   const authorities = files.authority === null ? [] : [readPem("--tls-ca", files.authority)];
+  const endMs = chainExpiryMs(identity.certificate, authorities);
   warnIfExpiring({ clock: new RealClock(), endMs: () => endMs, logger });
   return { settings: { identity, authorities }, certificateExpiryMs: endMs };
 }
@@ -287,15 +303,20 @@ interface Log {
   /** `null` if the log goes to stderr. */
   logFile: LogFile | null;
   auditLog: LogFile | null;
+  recentLog: RecentLog;
 }
 
 /** @throws {FailureError} */
 function openLog(plan: ServePlan): Log {
   const logFile = openLogFile(plan.logFile);
-  const sink = logFile?.sink ?? unblockedStderrSink();
+  const write = logFile?.sink ?? unblockedStderrSink(), recentLog = new RecentLog();
+  const sink = (line: string) => {
+    write(line);
+    recentLog.add(line);
+  };
   const { logFormat: format, logThreshold: threshold } = plan;
   const logger = new LineLogger({ threshold, format, sink, clock: new RealClock() });
-  return { logger, logFile, auditLog: openLogFile(plan.auditLog) };
+  return { logger, logFile, recentLog, auditLog: openLogFile(plan.auditLog) };
 }
 
 /** @throws {FailureError} */

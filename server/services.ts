@@ -47,9 +47,14 @@ import {
   Volumes,
 } from "./cluster/mod.ts";
 import type { DecompressionBudget } from "./records/mod.ts";
-import { serveStatus, settingConflictLogger } from "./reports/mod.ts";
+import {
+  DIAGNOSTICS_RPC,
+  diagnosticsOf,
+  serveStatus,
+  settingConflictLogger,
+} from "./reports/mod.ts";
 import { type Change, Metadata, segmentOf, serveMetadata } from "./metadata/mod.ts";
-import type { Endpoints, RpcServer } from "./rpc/mod.ts";
+import { type Endpoints, type RpcServer, serve } from "./rpc/mod.ts";
 import {
   CursorSource,
   RangeCache,
@@ -337,8 +342,10 @@ export class Services {
       scrub,
       ...all,
     );
+    const diagnostics = () => diagnosticsOf({ ...base, describeProcess: world.describeProcess });
     this.broker = createClusterBroker({
       ...context,
+      diagnostics,
       features,
       leadershipChecks,
       secretRotation,
@@ -368,6 +375,7 @@ export class Services {
       ...servePartitions(routes, watermarkWatcher),
       deps.storageQuotas.endpoints,
       serveStatus(() => this.broker.status()),
+      serve(DIAGNOSTICS_RPC, { report: diagnostics }),
       ...all.flatMap((feature) => feature.endpoints),
     ];
     this.#startOrder = [

@@ -4,6 +4,7 @@
  * @module
  */
 
+import type { ProcessReport } from "./reports/mod.ts";
 import type { RaftStatus } from "../raft/mod.ts";
 import type { LogStore } from "../storage/mod.ts";
 import type { Address, Listener, Logger, World } from "../world/mod.ts";
@@ -54,6 +55,8 @@ export interface NodeWorld extends World, BucketWorld {
   startCleaner?: () => CleanerThread;
   /** Measures the data file system. If absent, or if it returns `null`, the node assumes enough free space. */
   volume?: () => Promise<{ sizeBytes: number; freeBytes: number } | null>;
+  /** Describes the process for a bug report. */
+  describeProcess?: () => ProcessReport;
 }
 
 /** See {@link Node.inspect}. */

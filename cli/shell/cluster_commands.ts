@@ -8,6 +8,7 @@ import type { Command } from "commander";
 import type { BackupPrefix, SecretRotation } from "../../server/protocols/http/api.ts";
 import { printableJson } from "../../world/mod.ts";
 import { durationOption, integerBetween, positiveInteger } from "../common/mod.ts";
+import { bugReportCommand } from "./bug_report.ts";
 import { checkCluster } from "./check.ts";
 import { nodesTable } from "./cluster_view.ts";
 import { printList } from "./lists.ts";
@@ -38,6 +39,7 @@ export function clusterCommands(deps: ShellDeps): Command[] {
     watchCommand(deps),
     backupCommand(deps),
     upgradeCommand(deps),
+    bugReportCommand(deps),
   ];
 }
 

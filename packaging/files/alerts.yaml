@@ -365,5 +365,5 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The certificate of node {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
-          description: "TLS connections fail after it expires. Replace the certificate files, then send SIGHUP to the node."
+          description: "TLS connections fail after it expires. Renew the certificate, or the CA in its chain that expires first."
           runbook_url: docs/operating/runbooks/certificate-expiring.md

@@ -262,6 +262,8 @@ export const BROKER_RULES: Rules<Broker> = {
   notReadyReason: { by: ({ broker }) => () => broker.notReadyReason() },
   nodes: { needs: cluster("describe") },
   metrics: { needs: cluster("describe"), shows: visibleMetrics },
+  // Logs and metrics name the topics, groups and users of all tenants.
+  diagnostics: { needs: cluster("alter") },
   raftReport: { needs: cluster("describe") },
   status: { needs: cluster("describe"), shows: visibleStatus },
   allStatuses: {

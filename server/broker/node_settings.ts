@@ -151,8 +151,15 @@ export class NodeSettings {
 
   /** Describes a node's settings. It reports local static values, because Kafka clients query each node directly. */
   async describe(node: number): Promise<DescribedSetting[]> {
-    const own = node === ALL_NODES ? {} : await this.#dynamicValues(node);
-    const cluster = await this.#dynamicValues(ALL_NODES);
+    await this.#dynamicValues(node);
+    return this.describeLocally(node);
+  }
+
+  /** Like {@link describe}, but from the local metadata, which may be stale. */
+  describeLocally(node: number = this.#config.nodeId): DescribedSetting[] {
+    const { nodeSettings } = this.#metadata.state;
+    const own = node === ALL_NODES ? {} : nodeSettings.get(node) ?? {};
+    const cluster = nodeSettings.get(ALL_NODES) ?? {};
     const replicas = this.#metadata.state.replicasFor(this.get("replicationFactor", node));
     const statics: Record<string, string> = {
       ...this.#metadata.state.startupSettings.resolved,

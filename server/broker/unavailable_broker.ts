@@ -62,6 +62,7 @@ const LOCAL_READS = [
   "describeCluster",
   "describeOffsetsTopic",
   "describeTopics",
+  "diagnostics",
   "fetch",
   "metrics",
   "nodes",

@@ -9,6 +9,7 @@
 
 export * from "./backup_problems.ts";
 export * from "./cluster_problems.ts";
+export * from "./diagnostics.ts";
 export * from "./group_lags.ts";
 export * from "./groups_report.ts";
 export * from "./job_problems.ts";

@@ -43,7 +43,8 @@ export async function makeSelfSigned(path: string): Promise<Omit<Certificates, "
   return { certificate, key };
 }
 
-async function openssl(...args: string[]): Promise<void> {
+/** Runs `openssl`. Throws if it fails. */
+export async function openssl(...args: string[]): Promise<void> {
   const { success, stderr } = await new Deno.Command("openssl", { args }).output();
   if (!success) throw new Error(`openssl ${args[0]}: ${new TextDecoder().decode(stderr)}`);
 }

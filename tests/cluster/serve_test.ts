@@ -201,7 +201,7 @@ Deno.test("A node writes a startup failure to its log file", async () => {
 });
 
 testThatNeeds("openssl")(
-  "SIGHUP reopens the log files, and reloads certificates and passwords",
+  "Changed certificates and passwords are reloaded, and SIGHUP reopens the log files",
   async () => {
     await inFolder(async (folder) => {
       const later = `${folder}/later`;
@@ -234,6 +234,7 @@ testThatNeeds("openssl")(
         for (const name of ["ca.crt", "node.crt", "node.key", "password"]) {
           await Deno.copyFile(`${later}/${name}`, `${folder}/${name}`);
         }
+        await until("it reloads without a signal", () => isAccepted(after));
         await Deno.rename(`${folder}/audit`, `${folder}/audit.1`);
         await hangUp(/INFO .*reloaded.*files="log file, audit log, certificates, passwords"/);
         await open.register("recorded");

@@ -150,6 +150,14 @@ const NodePath = z.object({
   id: integer(1, 2 ** 31 - 1).openapi({ example: 1 }),
 });
 
+/** A node's part of a bug report. */
+const Diagnostics = z.object({
+  process: z.record(z.string(), z.unknown()).describe("Runtime, host and startup options"),
+  settings: z.record(z.string(), z.string()),
+  metrics: z.array(z.string()).describe("The first samples of each metric"),
+  log: z.array(z.string()).describe("The latest log lines, oldest first"),
+}).openapi("Diagnostics");
+
 /** The result of `POST /v1/cluster/secret-rotations`. */
 export const SecretRotation = z.object({
   generation: count.describe("Number of rotations since the cluster was created"),
@@ -216,6 +224,14 @@ export const NODE_ROUTES: readonly Route[] = [
     params: NodePath,
     response: jsonOf(Node, "The node"),
   }, (call) => findNode(call, call.params.id)),
+
+  route("GET /v1/nodes/{id}/diagnostics", {
+    summary: "Get a node's settings, metrics and recent log",
+    description: "For `walrus cli bug-report`. Requires the `alter` ACL on the cluster.",
+    isUnstable: true,
+    params: NodePath,
+    response: jsonOf(Diagnostics, "The diagnostics, without secrets"),
+  }, async (call) => await call.broker.diagnostics((await findNode(call, call.params.id)).id)),
 
   route("DELETE /v1/nodes/{id}", {
     summary: "Remove a node from the cluster",
