@@ -66,7 +66,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
   protocols: filePart("ports, logins, proxies, bad clients, Prometheus and the web console", [
     ...clusterFiles("one_port", "mixed_protocols", "batch", "partitions", "listeners", "serve"),
     ...clusterFiles("access", "users", "secret_rotation", "inter_node_port", "proxy"),
-    ...clusterFiles("bad_clients", "http_fuzz", "prometheus"),
+    ...clusterFiles("bad_clients", "http_fuzz", "bug_report", "prometheus"),
     "tests/console/proxy_test.ts",
     "tests/console/worker_test.ts",
   ]),
@@ -95,6 +95,13 @@ export const PARTS: Readonly<Record<string, Part>> = {
         fileStep(`tests/release/${name}_test.ts`)
       ),
     )],
+  },
+  soak: {
+    summary: "the executable under load and kills, with flat memory, descriptors and disk",
+    phases: () => [oneByOne(taskStep("compile", "exit code"), {
+      ...fileStep("tests/soak/soak_test.ts"),
+      environment: { WALRUS_EXECUTABLE: "dist/walrus" },
+    })],
   },
   "kafka-clients": kafkaPart(["clients", "compacted", "logins", "transactions", "zones-3"]),
   "kafka-hostile": kafkaPart(["hostile"]),

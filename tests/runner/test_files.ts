@@ -12,6 +12,7 @@ const MULTI_PROCESS = [
   "tests/console",
   "tests/npm",
   "tests/release",
+  "tests/soak",
   "tests/docs/docs_test.ts",
   "tests/docs/guides_test.ts",
   "tests/docs/quickstart_test.ts",

@@ -1,0 +1,55 @@
+/**
+ * Samples the resources that a cluster uses, and finds those that keep growing.
+ *
+ * @module
+ */
+
+import type { LocalNode } from "../../tools/local/mod.ts";
+import { memoryMiB } from "../cluster/mod.ts";
+
+/** Growth from the third to the last quarter of the run that counts as flat. Single values vary with leadership. */
+const GROWTH_MAX = 1.1;
+/** Absolute growth that counts as flat, in the unit of any series. */
+const NOISE = 5;
+const REPORTED_PARTS = 8;
+
+/** Owns one series of samples for each resource. */
+export class Usage {
+  readonly #series: Map<string, number[]> = new Map();
+
+  /** Adds one sample to each series. All nodes must be running. */
+  async sample(nodes: readonly LocalNode[], bucket: string): Promise<void> {
+    const add = (name: string, value: number) => this.#series.getOrInsert(name, []).push(value);
+    for (const node of nodes) {
+      const { dataDir, nodeId } = node.options;
+      add(`node ${nodeId} memory, MiB`, await memoryMiB(node, "VmRSS"));
+      add(`node ${nodeId} descriptors`, [...Deno.readDirSync(`/proc/${node.pid}/fd`)].length);
+      add(`node ${nodeId} disk, MiB`, await diskMiB(dataDir));
+    }
+    add("bucket, MiB", await diskMiB(bucket));
+  }
+
+  /** Returns each series as text, with the median of each eighth of the run. */
+  report(): { text: string; isFlat: boolean }[] {
+    return [...this.#series].map(([name, values]) => {
+      const [, , third, last] = medians(values, 4);
+      return {
+        text: `${name}: ${medians(values, REPORTED_PARTS).map(Math.round).join(" ")}`,
+        isFlat: last! <= Math.max(GROWTH_MAX * third!, third! + NOISE),
+      };
+    });
+  }
+}
+
+function medians(values: readonly number[], parts: number): number[] {
+  return Array.from({ length: parts }, (_, i) => {
+    const part = values.slice(i * values.length / parts, (i + 1) * values.length / parts);
+    return part.sort((a, b) => a - b)[part.length >> 1]!;
+  });
+}
+
+/** Ignores the exit code, because files are deleted while `du` runs. */
+async function diskMiB(folder: string): Promise<number> {
+  const { stdout } = await new Deno.Command("du", { args: ["-sm", folder] }).output();
+  return parseInt(new TextDecoder().decode(stdout));
+}
