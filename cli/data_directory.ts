@@ -47,6 +47,17 @@ export async function prepareDataDirectory(
   if (logNames.some((name) => !name.startsWith(".."))) await makeDirectory(dataDir).catch(() => {});
 }
 
+/** Gives the files that root has created to the directory's owner, because the node runs as that user. */
+export async function chownToDirectoryOwner(dataDir: string): Promise<void> {
+  if (Deno.uid() !== 0) return;
+  const { lchown } = await import("node:fs/promises");
+  const { gid, uid } = await Deno.stat(dataDir);
+  for await (const { isFile, name } of Deno.readDir(dataDir)) {
+    const path = join(dataDir, name);
+    if (isFile && uid !== 0 && (await Deno.lstat(path)).uid === 0) await lchown(path, uid!, gid!);
+  }
+}
+
 /** Returns whether the name is that of a file that a node creates. */
 function isNodeFile(name: string): boolean {
   return isStoreFile(name) || IDENTITY_FILES.includes(name) || name === LOCK_FILE;

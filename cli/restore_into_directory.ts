@@ -15,7 +15,7 @@ import {
 import { openDisk, type RealDisk } from "../storage/disk/mod.ts";
 import { RealClock, RealRandom } from "../world/real/mod.ts";
 import { describeError, EXIT, FailureError } from "./common/mod.ts";
-import { prepareDataDirectory, volumeOf } from "./data_directory.ts";
+import { chownToDirectoryOwner, prepareDataDirectory, volumeOf } from "./data_directory.ts";
 import type { RestoreDeps, RestoreFlags } from "./restore_command.ts";
 import {
   describeLosses,
@@ -86,6 +86,7 @@ export async function restoreIntoDirectory(
       return losses.length > 0 ? EXIT.failure : EXIT.ok;
     } finally {
       await disk.close();
+      await chownToDirectoryOwner(dataDir);
     }
   });
 }

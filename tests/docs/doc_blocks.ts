@@ -6,6 +6,7 @@
  * | `sh` | runs in the same shell as the blocks above; every command must succeed |
  * | `sh not-run: REASON` | does not run |
  * | `sh run-by: PATH` | does not run here, since that file runs the same `deno` command |
+ * | `sh systemd: NAME` | does not run here; `tests/release/systemd_test.ts` runs it by its name |
  * | `sh terminal: TEXT` | runs in another terminal, which must show TEXT |
  * | `sh ctrl-c` | like `sh`, after Ctrl-C in all other terminals |
  * | `sh prompt` | its first line runs; the others are the input after `walrus> `, and the responses |
@@ -21,6 +22,7 @@ export type BlockKind =
   | "run"
   | "not-run"
   | "run-by"
+  | "systemd"
   | "terminal"
   | "ctrl-c"
   | "prompt"
@@ -42,7 +44,13 @@ export interface DocBlock {
 }
 
 const FENCE = /^( *)```([^\n`]*)\n([\s\S]*?)^\1```$/gm;
-const NEEDS_DETAIL: ReadonlySet<BlockKind> = new Set(["not-run", "run-by", "terminal", "file"]);
+const NEEDS_DETAIL: ReadonlySet<BlockKind> = new Set([
+  "not-run",
+  "run-by",
+  "systemd",
+  "terminal",
+  "file",
+]);
 
 /** All blocks, in order. @throws {Error} for an unknown info string, since that block would be ignored. */
 export function blocksOf(markdown: string): DocBlock[] {
@@ -68,7 +76,14 @@ function kindOf(info: string, line: number): Pick<DocBlock, "kind" | "language" 
 function kindNamed(language: string, name: string): BlockKind | null {
   if (language === "sh") {
     if (name === "") return "run";
-    const kinds: readonly string[] = ["not-run", "run-by", "terminal", "ctrl-c", "prompt"];
+    const kinds: readonly string[] = [
+      "not-run",
+      "run-by",
+      "systemd",
+      "terminal",
+      "ctrl-c",
+      "prompt",
+    ];
     return kinds.includes(name) ? name as BlockKind : null;
   }
   if (name === "") return "other";

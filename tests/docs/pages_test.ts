@@ -21,7 +21,9 @@ const PAGE_LINES_MAX = 260;
 Deno.test("Each page with commands is run by a test", () => {
   const run = [...KAFKA_PAGES, ...[...SESSIONS, ...GUIDE_SESSIONS].flatMap(({ pages }) => pages)];
   const hasCommands = (text: string) =>
-    blocksOf(text).some(({ kind }) => !["other", "not-run", "run-by", "file"].includes(kind));
+    blocksOf(text).some(({ kind }) =>
+      !["other", "not-run", "run-by", "systemd", "file"].includes(kind)
+    );
   const left = PAGES.entries().filter(([path, text]) => hasCommands(text) && !run.includes(path));
   assert.deepEqual(left.map(([path]) => path).toArray(), []);
 });

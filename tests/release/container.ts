@@ -68,9 +68,14 @@ export class Container implements AsyncDisposable {
     if (log !== undefined) throw new Error(`The container exited: ${log}`);
   }
 
+  /** Returns the id of the container's first process on this host. */
+  async pid(): Promise<number> {
+    return JSON.parse(await this.#crun("state", this.#id)).pid;
+  }
+
   /** Gives the container `address`, and runs a script on another host of its /24 network. Call it only once. */
   async fromOutside(address: string, script: string): Promise<string> {
-    const { pid } = JSON.parse(await this.#crun("state", this.#id)) as { pid: number };
+    const pid = await this.pid();
     await Deno.writeTextFile(
       `${this.#bundle}/outside.sh`,
       `

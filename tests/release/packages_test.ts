@@ -1,53 +1,17 @@
 import assert from "node:assert/strict";
 import { inFolder } from "../helpers/world/mod.ts";
 import { RELEASE, shell } from "./artifacts.ts";
-import { Container } from "./container.ts";
+import { bootDebian, installDebian } from "./debian.ts";
 
-/** What systemd needs to sandbox a service. */
-const CAPABILITIES = [
-  ...["CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "KILL", "MKNOD", "SETFCAP", "SETGID", "SETPCAP"],
-  ...["SETUID", "SYS_ADMIN", "SYS_CHROOT", "SYS_PTRACE", "AUDIT_WRITE"],
-].map((name) => `CAP_${name}`);
 const CLI = "walrus cli --password-file /etc/walrus/password --wait 60s";
 const SHARED_FILES =
   "/usr/bin/walrus /usr/share/man/man1/walrus.1.gz /usr/share/bash-completion/completions/walrus";
 
-/** Boots a new Debian 12 with systemd and rpm. The release is at `/mnt`, and `/var/lib/walrus` is a mount point. */
-async function boot(folder: string): Promise<Container> {
-  await shell(
-    folder,
-    `
-    chmod 755 .
-    apt-config dump | grep -i '^Acquire::http' >apt.conf || true
-    unshare --mount mmdebstrap --quiet --variant=essential --aptopt=apt.conf --include=systemd,passwd,procps,rpm bookworm rootfs
-    mkdir disk
-    crun spec`,
-  );
-  return await Container.start(folder, (config) => {
-    config.root.readonly = false;
-    config.process.args = ["/lib/systemd/systemd", "--unit=basic.target"];
-    config.process.env.push("container=crun");
-    config.process.capabilities = {
-      bounding: CAPABILITIES,
-      effective: CAPABILITIES,
-      permitted: CAPABILITIES,
-    };
-    const namespaces = ["pid", "network", "ipc", "uts", "mount", "cgroup"];
-    config.linux.namespaces = namespaces.map((type) => ({ type }));
-    config.mounts.find(({ type }) => type === "cgroup")!.options = ["rw"];
-    config.mounts.push(
-      { destination: "/run", type: "tmpfs", source: "tmpfs", options: ["mode=755"] },
-      { destination: "/mnt", type: "bind", source: RELEASE, options: ["bind", "ro"] },
-      { destination: "/var/lib/walrus", type: "bind", source: `${folder}/disk`, options: ["bind"] },
-    );
-  });
-}
-
 const FORMATS = {
-  deb: { install: "dpkg --install /mnt/*amd64.deb", remove: "dpkg --purge walrus" },
+  deb: { install: "dpkg --install /media/*amd64.deb", remove: "dpkg --purge walrus" },
   // rpm doesn't know the packages that dpkg has installed.
   rpm: {
-    install: "rpm --upgrade --replacepkgs --nodeps /mnt/*x86_64.rpm",
+    install: "rpm --upgrade --replacepkgs --nodeps /media/*x86_64.rpm",
     remove: "rpm --erase walrus",
   },
 };
@@ -55,13 +19,12 @@ const FORMATS = {
 for (const [format, { install, remove }] of Object.entries(FORMATS)) {
   Deno.test(`The .${format} installs, runs a node under systemd, and is removed without its data`, () =>
     inFolder(async (folder) => {
-      await using host = await boot(folder);
-      await host.waitFor("systemctl is-active basic.target");
+      await installDebian(folder, ["rpm"]);
+      await using host = await bootDebian(folder);
       await host.exec(`${install}; ls ${SHARED_FILES} /usr/share/zsh/*/_walrus`);
       const setPassword = `head -c 32 /dev/urandom | base64 >password
         install -m 0640 -g walrus password /etc/walrus/password`;
       await host.exec(`${setPassword}
-        mount --make-rshared /
         systemctl enable --now walrus
         ${CLI} register logs || { journalctl -u walrus; false; }
         ${CLI} put logs kept`);

@@ -96,6 +96,11 @@ export const PARTS: Readonly<Record<string, Part>> = {
       ),
     )],
   },
+  systemd: {
+    summary: "the emergency procedures, on three hosts with systemd and the .deb",
+    phases:
+      () => [oneByOne(taskStep("release", "exit code"), fileStep("tests/release/systemd_test.ts"))],
+  },
   soak: {
     summary: "the executable under load and kills, with flat memory, descriptors and disk",
     phases: () => [oneByOne(taskStep("compile", "exit code"), {

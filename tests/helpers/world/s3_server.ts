@@ -21,9 +21,14 @@ export interface S3Server extends AsyncDisposable {
   environment: Record<string, string>;
 }
 
+/** Returns the path of a server's executable. */
+export function s3ServerPath(name: S3ServerName): string {
+  return `${CACHE}/s3/${name}`;
+}
+
 /** Returns the reason to skip a test that needs this server, or `null` if it is installed. */
 export function whyNoS3Server(name: S3ServerName = "gofakes3"): string | null {
-  if (existsSync(`${CACHE}/s3/${name}`)) return null;
+  if (existsSync(s3ServerPath(name))) return null;
   if (name === "versitygw") return "versitygw is not installed";
   const hasGo = Deno.env.get("PATH")!.split(":").some((folder) => existsSync(`${folder}/go`));
   return hasGo ? "tests/conformance/kafka/install.sh was not run" : "go is not installed";
@@ -49,7 +54,7 @@ export async function startS3Server(name: S3ServerName = "gofakes3"): Promise<S3
   const environment = s3Environment(endpoint);
   const folder = await Deno.makeTempDir({ prefix: "walrus-s3-" });
   await Deno.mkdir(`${folder}/backups`);
-  const child = new Deno.Command(`${CACHE}/s3/${name}`, {
+  const child = new Deno.Command(s3ServerPath(name), {
     args: name === "gofakes3"
       ? ["-backend", "memory", "-initialbucket", "backups", "-quiet", "-host", address]
       : ["--quiet", "--port", address, "posix", folder],
