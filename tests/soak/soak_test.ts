@@ -37,7 +37,6 @@ const ENVIRONMENT = {
   WALRUS_MEMORY: "512MiB",
   WALRUS_BALANCE_AFTER_MS: "15000",
   WALRUS_BACKUP_INTERVAL_MS: "5000",
-  WALRUS_BACKUP_RETENTION_MS: "30000",
 };
 const EXPIRING = { "segment.ms": "15s", "retention.ms": "3m" };
 const TOPICS = {
@@ -132,7 +131,7 @@ async function soak(t: Deno.TestContext, folder: string): Promise<void> {
     const summaries = await runAll([
       kafkaWorkload(addresses, authority),
       ...WORKLOADS,
-      faults(running, () => usage.sample(running.nodes, bucket)),
+      faults(running, () => usage.sample(running.nodes)),
     ], () => WalrusClient.connect(addresses, { ...access, user: "soak" }));
     await t.step(`Healthy after ${summaries.join(", ")}`, () => assertHealthy(admin, running));
   }, { access });

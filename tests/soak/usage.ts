@@ -17,16 +17,17 @@ const REPORTED_PARTS = 8;
 export class Usage {
   readonly #series: Map<string, number[]> = new Map();
 
-  /** Adds one sample to each series. All nodes must be running. */
-  async sample(nodes: readonly LocalNode[], bucket: string): Promise<void> {
+  /**
+   * Adds one sample to each series. Only the first node's process counts, because the others restart. The bucket
+   * doesn't count, because its garbage collection runs once a day.
+   */
+  async sample(nodes: readonly LocalNode[]): Promise<void> {
     const add = (name: string, value: number) => this.#series.getOrInsert(name, []).push(value);
-    for (const node of nodes) {
-      const { dataDir, nodeId } = node.options;
-      add(`node ${nodeId} memory, MiB`, await memoryMiB(node, "VmRSS"));
-      add(`node ${nodeId} descriptors`, [...Deno.readDirSync(`/proc/${node.pid}/fd`)].length);
+    add("node 1 memory, MiB", await memoryMiB(nodes[0]!, "VmRSS"));
+    add("node 1 descriptors", [...Deno.readDirSync(`/proc/${nodes[0]!.pid}/fd`)].length);
+    for (const { options: { dataDir, nodeId } } of nodes) {
       add(`node ${nodeId} disk, MiB`, await diskMiB(dataDir));
     }
-    add("bucket, MiB", await diskMiB(bucket));
   }
 
   /** Returns each series as text, with the median of each eighth of the run. */
