@@ -11,8 +11,8 @@ import { hasIndex, makeDirectory } from "../storage/disk/mod.ts";
 import { isStoreFile } from "../storage/mod.ts";
 import { FailureError } from "./common/mod.ts";
 
-/** The configured and the active mount tables. Each line starts with a device and its mount point. */
-const MOUNT_TABLES = { configured: "/etc/fstab", mounted: "/proc/self/mounts" };
+/** The configured and the active mount tables. See fstab(5) and proc_pid_mountinfo(5). */
+const MOUNT_TABLES = { configured: "/etc/fstab", mounted: "/proc/self/mountinfo" };
 
 /**
  * Validates the data directory, and creates it if it will contain a log file. Rejects a new directory that contains
@@ -94,26 +94,36 @@ async function findUnmounted(
   tables: typeof MOUNT_TABLES,
 ): Promise<string | undefined> {
   const path = await Deno.realPath(dataDir).catch(() => resolve(dataDir));
-  const [configured, mounted] = await Promise.all(
-    [tables.configured, tables.mounted].map(mountPointsIn),
-  );
-  const enclosingMounts = configured!.filter((point) =>
-    point !== "/" && `${path}/`.startsWith(`${point}/`)
-  );
-  return enclosingMounts.find((point) => !mounted!.includes(point));
+  const mounted = mountedDisks(await readMountTable(tables.mounted));
+  return (await readMountTable(tables.configured))
+    .flatMap(([source, point]) =>
+      point?.startsWith("/") && point !== source ? [resolve(point)] : []
+    )
+    .find((point) =>
+      point !== "/" && `${path}/`.startsWith(`${point}/`) && !mounted.includes(point)
+    );
 }
 
-/** Returns the mount points in a mount table, or none if the file doesn't exist. */
-async function mountPointsIn(table: string): Promise<string[]> {
+/** Omits directories that are bound onto themselves. systemd's sandbox does that with the data directory. */
+function mountedDisks(mountInfo: readonly string[][]): string[] {
+  const mounts = mountInfo.map(([id, parentId, device, root = "", point = ""]) => (
+    { id, parentId, device, root, point }
+  ));
+  const byId = new Map(mounts.map((mount) => [mount.id, mount]));
+  return mounts.filter(({ device, parentId, point, root }) => {
+    const parent = byId.get(parentId);
+    return !parent || parent.device !== device ||
+      join(parent.root, relative(parent.point, point)) !== root;
+  }).map(({ point }) => point);
+}
+
+/** Returns the fields of each line, or no lines if the file doesn't exist. Spaces and tabs are escaped in octal. */
+async function readMountTable(table: string): Promise<string[][]> {
+  const unescape = (field: string) =>
+    field.replace(/\\([0-7]{3})/g, (_, code) => String.fromCharCode(parseInt(code, 8)));
   const text = await Deno.readTextFile(table).catch(() => "");
-  return text.split("\n").filter((line) => !line.trimStart().startsWith("#"))
-    .map((line) => line.trim().split(/\s+/)[1] ?? "")
-    .filter((point) => point.startsWith("/"))
-    // Spaces and tabs are escaped in octal.
-    .map((point) =>
-      point.replace(/\\([0-7]{3})/g, (_, code) => String.fromCharCode(parseInt(code, 8)))
-    )
-    .map((point) => resolve(point));
+  return text.split("\n").map((line) => line.trim()).filter((line) => /^[^#]/.test(line))
+    .map((line) => line.split(/\s+/).map(unescape));
 }
 
 /** Returns the size and free space of the directory's file system, or `null` if they are unavailable. */

@@ -68,7 +68,9 @@ Deno.test("prepareDataDirectory() rejects an empty directory whose disk isn't mo
       tables.configured,
       `# ${point}\n/dev/a / ext4\nUUID=b ${written} ext4 defaults\n`,
     );
-    await Deno.writeTextFile(tables.mounted, "/dev/a / ext4 rw 0 0\n");
+    // systemd's sandbox binds the directory onto itself.
+    const root = "2 1 8:0 / / rw\n";
+    await Deno.writeTextFile(tables.mounted, `${root}3 2 8:0 ${written} ${written} rw\n`);
     const dataDir = `${point}/walrus`;
     await Deno.mkdir(dataDir, { recursive: true });
     for (const directory of [dataDir, point, `${dataDir}/new`]) {
@@ -80,7 +82,7 @@ Deno.test("prepareDataDirectory() rejects an empty directory whose disk isn't mo
     await prepareDataDirectory(`${point} and another`, [null], tables);
     await Deno.writeTextFile(
       tables.mounted,
-      `/dev/a / ext4 rw 0 0\n/dev/b ${written} ext4 rw 0 0\n`,
+      `${root}3 2 8:16 / ${written} rw\n4 3 8:16 / ${written} rw\n`,
     );
     await prepareDataDirectory(dataDir, [null], tables);
     // A node that already uses the directory without the mount still starts.
