@@ -1,28 +1,8 @@
 import assert from "node:assert/strict";
 import config from "../deno.json" with { type: "json" };
-
-/** The part of a declaration in `deno doc --json` that the tests use. */
-interface Documented {
-  name: string;
-  jsDoc?: { doc?: string; tags?: { kind: string }[] };
-  def?: Partial<Record<"constructors" | "methods" | "properties", Documented[]>>;
-}
+import { exportsOf, isExperimental, membersOf } from "./helpers/exports.ts";
 
 const urlOf = (path: string) => new URL(`../${path}`, import.meta.url);
-
-async function exportsOf(path: string): Promise<Documented[]> {
-  const { href } = urlOf(path);
-  const args = ["doc", "--json", href];
-  const { stdout } = await new Deno.Command(Deno.execPath(), { args, stderr: "inherit" }).output();
-  const symbols: { name: string; declarations: { declarationKind: string }[] }[] =
-    JSON.parse(new TextDecoder().decode(stdout)).nodes[href].symbols;
-  return symbols.flatMap(({ declarations, name }) =>
-    declarations.filter((each) => each.declarationKind === "export").map((each) => ({
-      ...each,
-      name,
-    }))
-  );
-}
 
 for (const path of Object.values(config.exports)) {
   Deno.test(`${path} lists its exports by name`, async () => {
@@ -37,11 +17,9 @@ for (const path of Object.values(config.exports)) {
 }
 
 Deno.test("The client marks exactly its unstable exports and members as experimental", async () => {
-  const marked = (await exportsOf("client/mod.ts")).flatMap((parent) => {
-    const { constructors = [], methods = [], properties = [] } = parent.def ?? {};
-    const members = [...constructors, ...methods, ...properties];
-    return [parent, ...members.map((each) => ({ ...each, name: `${parent.name}.${each.name}` }))];
-  }).filter(({ jsDoc }) => jsDoc?.tags?.some(({ kind }) => kind === "experimental"));
+  const marked = (await exportsOf("client/mod.ts")).flatMap((
+    parent,
+  ) => [parent, ...membersOf(parent)]).filter(isExperimental);
   assert.deepEqual(marked.map(({ name }) => name).sort(), [
     "ClientOptions.clock",
     "ClientOptions.network",

@@ -186,7 +186,7 @@ async function copyFolder(from: string, to: string): Promise<void> {
   await Deno.mkdir(to, { recursive: true });
   for await (const entry of Deno.readDir(from)) {
     if (entry.isDirectory) await copyFolder(`${from}/${entry.name}`, `${to}/${entry.name}`);
-    else if (entry.name.endsWith(".ts")) {
+    else if (/\.(ts|json\.gz)$/.test(entry.name)) {
       await Deno.copyFile(`${from}/${entry.name}`, `${to}/${entry.name}`);
     }
   }

@@ -17,6 +17,7 @@ import { PLANTED_BUCKET_BUGS } from "./planted_bucket_bugs.ts";
 import { PLANTED_COMPACTION_BUGS } from "./planted_compaction_bugs.ts";
 import { PLANTED_ERASURE_BUGS } from "./planted_erasure_bugs.ts";
 import { PLANTED_FOLD_BUGS } from "./planted_fold_bugs.ts";
+import { PLANTED_FORMAT_BUGS } from "./planted_format_bugs.ts";
 import { PLANTED_INTEGER_BUGS } from "./planted_integer_bugs.ts";
 import { PLANTED_RAFT_BUGS } from "./planted_raft_bugs.ts";
 import { PLANTED_QUOTA_BUGS } from "./planted_quota_bugs.ts";
@@ -97,6 +98,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   ...PLANTED_FAILOVER_BUGS,
   ...PLANTED_ZONE_READ_BUGS,
   ...PLANTED_COMPACTION_BUGS,
+  ...PLANTED_FORMAT_BUGS,
   ...PLANTED_INTEGER_BUGS,
   ...PLANTED_QUOTA_BUGS,
   ...PLANTED_TRUST_BUGS,

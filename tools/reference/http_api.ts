@@ -13,7 +13,7 @@ interface Stability {
 }
 
 /** The subset of JSON Schema that the document uses. */
-interface Schema extends Stability {
+export interface Schema extends Stability {
   $ref?: string;
   type?: string | string[];
   format?: string;
@@ -54,9 +54,7 @@ type Endpoint = Operation & { request: string };
 
 /** Returns the sections of http-api.md, by name. */
 export function httpSections(): Record<string, string> {
-  // No request is served, so the routes need no node.
-  const app = makeApp({ loadConsole: null } as Parameters<typeof makeApp>[0]);
-  const { components, paths }: OpenApi = JSON.parse(JSON.stringify(openApiOf(app)));
+  const { components, paths } = openApiDocument();
   const endpoints = Object.entries(paths).flatMap(([path, methods]) =>
     Object.entries(methods)
       .map(([method, operation]) => ({ ...operation, request: `${method.toUpperCase()} ${path}` }))
@@ -181,4 +179,11 @@ function unstableMark(item: Stability): string {
 
 function linkTo(heading: string): string {
   return `[${heading}](#${heading.toLowerCase().replace(/[^\w -]/g, "").replaceAll(" ", "-")})`;
+}
+
+/** Returns the OpenAPI document of the HTTP API. */
+export function openApiDocument(): OpenApi {
+  // No request is served, so the routes need no node.
+  const app = makeApp({ loadConsole: null } as Parameters<typeof makeApp>[0]);
+  return JSON.parse(JSON.stringify(openApiOf(app)));
 }

@@ -1,0 +1,149 @@
+/**
+ * Checks the contents of a cluster that started from frozen data. Each release stores the probes to run and their
+ * required results, so add a probe for a new feature, and don't change the meaning of an existing one.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import { isPasswordOf } from "../../../server/auth/scram.ts";
+import type { ClusterBroker } from "../../../server/broker/cluster_broker.ts";
+import { messagesOf } from "../../../server/records/mod.ts";
+import type { Site } from "../../sim/bucket/site.ts";
+import { sendHttp } from "../../sim/http_client.ts";
+import { differences, plainOf } from "../differences.ts";
+
+/** The probes to run, in order. Some change the cluster. */
+export type Contents = [probe: keyof typeof PROBES, argument: string, result: unknown][];
+
+/** The user of the workload. */
+export const USER = "reader";
+/** The queue of the workload. */
+export const QUEUE = { topic: "jobs", queue: "workers" } as const;
+/** One hour, in milliseconds. */
+export const HOUR_MS = 3_600_000;
+
+/** Calls the broker of a running node, and runs the simulation until the call ends. */
+export function call<T>(site: Site, request: (broker: ClusterBroker) => Promise<T>): Promise<T> {
+  return site.settle(`${request}`, request(site.broker));
+}
+
+/** Acquires up to `count` available messages of the queue, and returns their offsets. */
+export async function acquire(site: Site, count: number): Promise<number[]> {
+  const taken = await call(site, ({ queues }) =>
+    queues.take({
+      queue: QUEUE.queue,
+      topics: [{ topic: QUEUE.topic, partitions: null }],
+      holder: "holder",
+      worker: "worker",
+      count,
+      isPortable: true,
+      bytesMax: () => 100_000,
+      leaseMs: HOUR_MS,
+      waitMs: 500,
+      signals: [],
+    }));
+  return taken.flatMap(({ spans }) => spans)
+    .flatMap(({ end, first }) => Array.from({ length: end - first }, (_, at) => first + at));
+}
+
+function get(site: Site, path: string): ReturnType<typeof sendHttp> {
+  return site.settle(path, sendHttp(site, { line: `GET ${path}` }));
+}
+
+const PROBES = {
+  /** The committed messages of a topic, as `offset key=value`. */
+  async messages(site, topic) {
+    const messages = [];
+    for (let from = "offset=0";;) {
+      const { json, status } = await get(site, `/v1/topics/${topic}/messages?${from}`);
+      assert.equal(status, 200, JSON.stringify(json));
+      for (const { key, offset, value } of json.messages) {
+        messages.push(`${offset} ${key}=${value}`);
+      }
+      if (json.isEnd) return messages;
+      from = `after=${json.after}`;
+    }
+  },
+  async http(site, path) {
+    const { json, status } = await get(site, path);
+    return { json, status };
+  },
+  topic: (site, name) => call(site, (broker) => broker.describeTopic(name)),
+  group: (site, name) => call(site, (broker) => broker.describeGroup(name)),
+  /** No probe logs in: PBKDF2 runs on a real thread, and simulated time would race ahead meanwhile. */
+  password: (site, text) =>
+    isPasswordOf(
+      site.metadata.users.byName.get(USER)!.credentials[0]!,
+      new TextEncoder().encode(text),
+    ),
+  queueSettings: (site, name) => call(site, ({ queues }) => queues.explicitSettings(name)),
+  async nodeSetting(site, name) {
+    const settings = await call(site, (broker) => broker.nodeSettings(1));
+    return settings.find(({ setting }) => setting.name === name)?.synonyms[0]?.value;
+  },
+  user: async (site, name) =>
+    (await call(site, ({ users }) => users.list())).find((user) => user.name === name),
+  async consume(site, topic) {
+    const consumed = await call(site, (broker) => broker.consume(topic, 1));
+    return [...messagesOf({ firstOffset: 0, ...consumed })].map(({ value }) =>
+      new TextDecoder().decode(value!)
+    );
+  },
+  /** Appends a batch to `orders`, and returns its offset. */
+  append: (site, hex) =>
+    call(site, (broker) => broker.openAppends().append("orders", Uint8Array.fromHex(hex))),
+  commit: (site, transactionalId) =>
+    call(site, async ({ transactionCalls: calls }) => {
+      const open = (await calls.describe(transactionalId))!;
+      await calls.end(open, { isCommit: true, isAwaited: true });
+      return open.partitions;
+    }),
+  /** Advances the wall clock by some hours, and acquires all available messages. */
+  async acquire(site, hours) {
+    if (hours !== "0") {
+      site.end();
+      site.clock.jumpWall(Number(hours) * HOUR_MS);
+      await site.start();
+      await awaitLeaders(site);
+    }
+    const offsets = [];
+    for (let more; (more = await acquire(site, 100)).length > 0;) offsets.push(...more);
+    return offsets.sort((a, b) => a - b);
+  },
+} satisfies Record<string, (site: Site, argument: string) => Promise<unknown>>;
+
+async function awaitLeaders(site: Site): Promise<void> {
+  await site.poll(
+    "all nodes are ready",
+    () =>
+      site.machines.every(({ isCertain, node }) =>
+        isCertain && node!.broker.notReadyReason() === null
+      ),
+  );
+  await site.settle(
+    "the coordinator responds",
+    site.insist(site.random, (broker) => broker.transactionCalls.list()),
+  );
+  for (const { name } of site.broker.describeTopics()) {
+    await site.settle(
+      `${name} has a leader`,
+      site.insist(site.random, (broker) => broker.offsets(name)),
+    );
+  }
+}
+
+/** Runs the probes, stops the cluster, and returns the differences from the required results. */
+export async function checkContents(site: Site, contents: Contents): Promise<string[]> {
+  try {
+    await awaitLeaders(site);
+    const problems = [];
+    for (const [probe, argument, frozen] of contents) {
+      const current = plainOf(await PROBES[probe](site, argument));
+      problems.push(...differences(`${probe}(${argument})`, { frozen, current }));
+    }
+    return problems;
+  } finally {
+    site.end();
+  }
+}

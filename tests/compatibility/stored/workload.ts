@@ -1,0 +1,318 @@
+/**
+ * Uses every feature that stores data, and freezes the cluster. Each feature states its required contents, so they
+ * don't depend on the code that reads them.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import { pbkdf2Sync } from "node:crypto";
+import { credentialOfSalted } from "../../../server/auth/scram.ts";
+import { ANONYMOUS } from "../../../server/common/mod.ts";
+import { DELIVER_AFTER } from "../../../server/features/queues/control_headers.ts";
+import { isFolded } from "../../../server/metadata/mod.ts";
+import { BatchWriter } from "../../../server/records/mod.ts";
+import { crc32cByTables as crc32c } from "../../../storage/mod.ts";
+import { keyedBatch } from "../../helpers/records/mod.ts";
+import type { Site } from "../../sim/bucket/site.ts";
+import { openTransaction } from "../../sim/open_transaction.ts";
+import { acquire, call, type Contents, HOUR_MS, QUEUE, USER } from "./contents.ts";
+import { filesOf, type FrozenCluster, newSite } from "./site.ts";
+
+/** The contents of a feature. `always` applies to every start, and is checked first. */
+type FeatureContents = Partial<FrozenCluster["contents"] & { always: Contents }>;
+
+const ENCODER = new TextEncoder();
+const FEATURES = [
+  tieredTopic,
+  compactedTopic,
+  producers,
+  groups,
+  transactions,
+  queue,
+  sharedCursor,
+  settings,
+  users,
+];
+const OBJECT_KINDS = [
+  "cluster.json",
+  "claims",
+  "segments",
+  "manifests",
+  "tail/minutes",
+  "tail/pieces",
+  "meta",
+  "restore-points",
+];
+
+/** Runs the workload, and returns the stopped cluster. */
+export async function freezeCluster(): Promise<FrozenCluster> {
+  const site = newSite("frozen"), { bucket, machines } = site;
+  await site.start();
+  const features: FeatureContents[] = [];
+  for (const use of FEATURES) features.push(await use(site));
+  const restorePoints = () =>
+    bucket.names().filter((name) => /restore-points(?!.*partial)/.test(name)).length;
+  const before = restorePoints();
+  await site.poll("a whole backup cycle has run", () => restorePoints() >= before + 2);
+
+  const { clusterId } = site.broker.describeCluster(0);
+  for (const kind of OBJECT_KINDS) {
+    assert.ok(bucket.names(`${clusterId}/${kind}`)[0], `the bucket has ${kind}`);
+  }
+  const objects = [...bucket.objects].map(([name, { bytes, modifiedMs }]) => ({
+    name,
+    hex: bytes.toHex(),
+    modifiedMs,
+  }));
+  // The nodes must not record an upload that the frozen bucket lacks.
+  bucket.intercept = () => "refused";
+  const { raft, store } = machines[0]!.node!.inspect();
+  assert.ok(raft.snapshotIndex > 0, "Raft has a snapshot");
+  assert.ok(store.stats.coldLogs > 0, "the log store has cold logs");
+
+  await createTopic(site, "journaled");
+  machines[2]!.stop();
+  await site.until("node 3 stops", () => machines[2]!.state === "off");
+  features.push({
+    opened: [["messages", "journaled", [
+      await append(site, { topic: "journaled", value: "last" }),
+    ]]],
+  });
+  machines[0]!.kill();
+  machines[1]!.crash("lost");
+
+  const after = (start: keyof FrozenCluster["contents"]) =>
+    features.flatMap((each) => each.always ?? []).concat(
+      features.flatMap((each) => each[start] ?? []),
+    );
+  return {
+    clusterId,
+    wallMs: site.clock.wallMs(),
+    directories: machines.map(({ drive }) => filesOf(drive)),
+    objects,
+    contents: {
+      opened: after("opened"),
+      restored: after("restored"),
+      restoredLater: after("restoredLater"),
+    },
+  };
+}
+
+function createTopic(site: Site, name: string, settings = {}) {
+  return call(site, (broker) => broker.createTopic(name, { partitions: 1, settings }));
+}
+
+/** Appends one message, and returns it in the form of the `messages` probe. */
+async function append(
+  site: Site,
+  { delayMs, key = "k", topic, value }: {
+    topic: string;
+    key?: string;
+    value: string | null;
+    delayMs?: number;
+  },
+): Promise<string> {
+  const writer = new BatchWriter(), timestampMs = site.clock.wallMs();
+  writer.add({
+    offset: 0,
+    timestampMs,
+    key: ENCODER.encode(key),
+    value: value === null ? null : ENCODER.encode(value),
+    headers: delayMs
+      ? [{ name: DELIVER_AFTER, value: ENCODER.encode(`${timestampMs + delayMs}`) }]
+      : [],
+  });
+  const batch = writer.finish({ leaderEpoch: 0, crc32c });
+  return `${await call(
+    site,
+    (broker) => broker.openAppends().append(topic, batch),
+  )} ${key}=${value}`;
+}
+
+function begin(site: Site, { id, topic }: { id: string; topic: string }) {
+  return openTransaction({ administer: (request) => call(site, request) }, id, {
+    [topic]: [{ key: "k", value: id }],
+  });
+}
+
+async function tieredTopic(site: Site): Promise<FeatureContents> {
+  const topic = "tiered", messages = [];
+  await createTopic(site, topic, { "remote.storage.enable": "true", "local.retention.ms": "0" });
+  await (await begin(site, { id: "folded", topic }))({ isCommit: false });
+  for (let n = 0; n < 30; n++) messages.push(await append(site, { topic, value: `v${n}` }));
+  await site.poll(
+    "segments are folded",
+    () => site.metadata.partitions.get(topic)!.segments.some(isFolded),
+  );
+  return { always: [["messages", topic, messages]] };
+}
+
+async function compactedTopic(site: Site): Promise<FeatureContents> {
+  const topic = "compacted", messages = [];
+  await createTopic(site, topic, { "cleanup.policy": "compact" });
+  for (const [n, key] of [..."abbcbde"].entries()) {
+    messages.push(await append(site, { topic, key, value: `v${n}` }));
+  }
+  await site.poll(
+    "a segment is compacted",
+    () => site.metadata.partitions.get(topic)!.segments[0]!.generation > 0,
+  );
+  return { always: [["messages", topic, messages.toSpliced(1, 2)]] };
+}
+
+async function producers(site: Site): Promise<FeatureContents> {
+  const { topicId } = await createTopic(site, "orders");
+  const producerId = site.broker.newProducerId();
+  // Large enough for a tail object of its own.
+  const valueOf = (n: number) => `v${n}`.repeat(n === 7 ? 600 : 1);
+  const batch = (n: number) =>
+    keyedBatch([{ key: "k", value: valueOf(n) }], { producerId, epoch: 0, sequence: n });
+  for (let n = 0; n < 8; n++) {
+    await call(site, (broker) => broker.openAppends().append("orders", batch(n)));
+  }
+  await call(site, (broker) => broker.deleteRecords("orders", 1));
+  const retries: Contents = [5, 7, 8].map((n) => ["append", batch(n).toHex(), n]);
+  return {
+    always: [["messages", "orders", [1, 2, 3, 4, 5, 6, 7].map((n) => `${n} k=${valueOf(n)}`)]],
+    opened: [["topic", "orders", { topicId }], ...retries],
+    restored: retries,
+  };
+}
+
+async function groups(site: Site): Promise<FeatureContents> {
+  const { groups } =
+    site.machines[await call(site, ({ groups }) => groups.coordinator()) - 1]!.node!.broker;
+  const member = { memberId: "member", instanceId: null };
+  const { epoch } = await call(site, () =>
+    groups.consumerHeartbeat("billing", {
+      ...member,
+      clientId: "client",
+      clientHost: "client",
+      epoch: 0,
+      rebalanceTimeoutMs: 60_000,
+      topics: ["orders"],
+      pattern: null,
+      assignor: null,
+      owned: [],
+    }));
+  const offsets = [{ partition: "orders", offset: 3, leaderEpoch: -1, metadata: "note" }];
+  assert.deepEqual(
+    await call(site, () => groups.commit("billing", { ...member, generation: epoch }, offsets)),
+    [null],
+  );
+  return {
+    always: [["http", "/v1/groups/billing", {
+      json: { offsets: [{ topic: "orders", committedOffset: 3 }] },
+    }]],
+    opened: [["group", "billing", { members: [{ clientId: "client" }] }]],
+  };
+}
+
+async function transactions(site: Site): Promise<FeatureContents> {
+  const topic = "payments";
+  await createTopic(site, topic);
+  await (await begin(site, { id: "committed", topic }))({ isCommit: true });
+  await (await begin(site, { id: "aborted", topic }))({ isCommit: false });
+  await begin(site, { id: "open", topic });
+  const first = "0 k=committed", last = await append(site, { topic, value: "plain" });
+  const restored: Contents = [["messages", topic, [first, last]]];
+  return {
+    opened: [["messages", topic, [first]], ["commit", "open", [topic]], ["messages", topic, [
+      first,
+      "4 k=open",
+      last,
+    ]]],
+    restored,
+    restoredLater: restored,
+  };
+}
+
+/** Offset 0 is accepted, 1 is a dead letter, 2 is leased, 3 to 8 are delayed, 9 is accepted, and 10 is available. */
+async function queue(site: Site): Promise<FeatureContents> {
+  const { topic } = QUEUE, delayed = [3, 4, 5, 6, 7, 8];
+  const settings = { "share.release.backoff.ms": "1" };
+  await createTopic(site, topic);
+  await call(site, ({ queues }) => queues.configure(QUEUE.queue, settings));
+  for (let n = 0; n < 10; n++) {
+    await append(site, { topic, value: `v${n}`, delayMs: delayed.includes(n) ? n * HOUR_MS : 0 });
+  }
+  for (const offset of [0, 1, 2, 9]) assert.deepEqual(await acquire(site, 1), [offset]);
+  // Only a renewed lease is stored.
+  const acks = ([[0, "accept"], [1, "reject"], [2, "renew"], [9, "accept"]] as const)
+    .map(([first, action]) => ({ holder: "holder", action, first, end: first + 1, ms: HOUR_MS }));
+  await call(
+    site,
+    ({ queues }) => queues.acknowledge({ ...QUEUE, partition: 0 }, acks, { isAllOrNothing: true }),
+  );
+  while (
+    (await call(site, ({ queues }) => queues.deadLetters(QUEUE, { from: 0 }))).deadLetters
+      .length === 0
+  ) await site.wait(100);
+  await append(site, { topic, value: "v10" });
+  const path = `/v1/topics/${topic}/queues/${QUEUE.queue}`;
+  const someDue: Contents[number] = ["acquire", "5.5", [2, 3, 4, 5, 10]];
+  return {
+    always: [["http", `${path}/dead-letters`, {
+      json: { deadLetters: [{ offset: 1, attempts: 1, preview: "v1" }] },
+    }], ["queueSettings", QUEUE.queue, settings]],
+    opened: [["acquire", "0", [10]], someDue],
+    restored: [someDue],
+    restoredLater: [["acquire", "0", [2, ...delayed, 10]]],
+  };
+}
+
+async function sharedCursor(site: Site): Promise<FeatureContents> {
+  await createTopic(site, "text");
+  for (const value of "abc") {
+    await call(site, (broker) => broker.put("text", [ENCODER.encode(value)]));
+  }
+  await call(site, (broker) => broker.consume("text", 1));
+  return { always: [["consume", "text", ["b"]]] };
+}
+
+async function settings(site: Site): Promise<FeatureContents> {
+  const ownSettings = { "max.message.bytes": "12345" }, name = "segment.move.bytes.per.second";
+  for (const topic of ["changed", "deleted"]) await createTopic(site, topic);
+  await call(site, (broker) => broker.changeSettings("changed", ownSettings));
+  await call(site, (broker) => broker.addPartitions("changed", 2));
+  await call(site, (broker) => broker.deleteTopic("deleted"));
+  await call(site, (broker) => broker.changeNodeSettings(0, { [name]: "7654321" }));
+  return {
+    always: [
+      ["topic", "changed", { ownSettings, partitions: [{ index: 0 }, { index: 1 }] }],
+      ["topic", "deleted", null],
+      ["nodeSetting", name, "7654321"],
+    ],
+  };
+}
+
+async function users(site: Site): Promise<FeatureContents> {
+  const password = "frozen-test-password",
+    salt = ENCODER.encode("frozen-test-salt"),
+    iterations = 4096;
+  const salted = pbkdf2Sync(password, salt, iterations, 32, "sha256");
+  const credentials = [
+    credentialOfSalted(salted, { mechanism: "SCRAM-SHA-256", iterations, salt }),
+  ];
+  const quota = {
+    producerByteRate: 1e7,
+    consumerByteRate: 2e7,
+    connections: 30,
+    partitions: 40,
+    groupBytes: 5e6,
+  };
+  const acls = (["topic", "group"] as const).map((
+    resource,
+  ) => ({ operation: "read", resource, isPrefix: true, name: "" } as const));
+  await call(site, (broker) => broker.rotateSecret());
+  await call(site, ({ users }) => users.put(USER, { credentials, quota }));
+  for (const name of [USER, ANONYMOUS]) {
+    await call(site, ({ users }) => users.alterAcls(name, { add: acls }));
+  }
+  return {
+    always: [["user", USER, { quota, acls }], ["password", password, true], ["http", "/v1/users", {
+      status: 403,
+    }]],
+  };
+}
