@@ -16,4 +16,6 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # upgrade tests export the last release
       - run: .ci/run

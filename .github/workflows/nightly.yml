@@ -21,6 +21,8 @@ jobs:
       TLA2TOOLS_JAR: /tmp/tla2tools.jar
     steps:
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # upgrade tests export the last release
       - uses: ./.github/actions/setup
         with:
           task: nightly

@@ -15,12 +15,13 @@ export interface CommandResult {
   error: string;
 }
 
-/** Runs `walrus` in a child process. */
+/** Runs `walrus` in a child process. `script` is the `main.ts` of another source tree. */
 export async function walrus(
   args: readonly string[],
   environment: Record<string, string> = {},
+  { script }: { script?: string } = {},
 ): Promise<CommandResult> {
-  const { args: first, env, program } = launchOptions(Deno.env.get("WALRUS_EXECUTABLE"));
+  const { args: first, env, program } = launchOptions(Deno.env.get("WALRUS_EXECUTABLE"), script);
   const options = { args: [...first, ...args], env: { ...env, ...environment } };
   const { code, stderr, stdout } = await new Deno.Command(program, options).output();
   const decoder = new TextDecoder();

@@ -80,6 +80,8 @@ export const SUITES = {
     simulationPhase(simulationFiles().filter((file) => !SHORT_SIMULATIONS.includes(file))),
     oneByOne(
       ...CLUSTER_FILES.filter((file) => !SHORT_FILES.includes(file)).map(fileStep),
+      // Not in `test:cluster`, because it needs the git history and a Kafka client.
+      ...clusterFiles("rolling_upgrade").map(fileStep),
       taskStep("test:kafka clients kcat confluent-kafka"),
       taskStep("test:kafka hostile confluent-kafka"),
       fileStep("tests/npm/library_test.ts"),

@@ -52,7 +52,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
   ...Object.fromEntries(Array.from({ length: BUG_PARTS }, (_, i) => [`bugs-${i + 1}`, bugPart(i)])),
   failover: filePart("kills, pauses, restarts and network partitions of real nodes", [
     ...clusterFiles("restart", "paused_node", "network_partition", "conformance", "membership"),
-    ...clusterFiles("accept_loss", "rolling_upgrade", "metrics", "client_kills", "groups"),
+    ...clusterFiles("accept_loss", "metrics", "client_kills", "groups"),
   ]),
   disks: filePart("power cuts, and full, corrupt, missing or rolled-back disks", [
     ...clusterFiles("power_cut", "full_disk", "corrupt_disk", "missing_disk"),
@@ -63,6 +63,13 @@ export const PARTS: Readonly<Record<string, Part>> = {
     ...clusterFiles("queue_kills", "delays"),
     ...clusterFiles("restore", "tiered_storage", "backup_misconfiguration", "check_bucket"),
   ]),
+  upgrades: {
+    ...filePart("upgrades to a newer format, on real nodes and in the simulation", [
+      ...clusterFiles("format_upgrade"),
+      "tests/sim/mixed_builds_test.ts",
+    ]),
+    effort: 20,
+  },
   protocols: filePart("ports, logins, proxies, bad clients, Prometheus and the web console", [
     ...clusterFiles("one_port", "mixed_protocols", "batch", "partitions", "listeners", "serve"),
     ...clusterFiles("access", "users", "secret_rotation", "inter_node_port", "proxy"),

@@ -17,7 +17,6 @@ const ACCEPTED_SKIPS: readonly RegExp[] = [
   /the limit of open files is \d+/,
   /(KARAPACE_PYTHON|CONFLUENT_LIBS) is not set/, // not available from any package manager
   /versitygw is not installed/, // it takes minutes to build, so CI uses gofakes3
-  /WALRUS_PREVIOUS names no older version/,
   /^expected: /, // `EXPECTED` in tests/conformance/kafka/results.ts
 ];
 

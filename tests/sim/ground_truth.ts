@@ -61,8 +61,10 @@ export interface TrimmedSegments {
   readonly removed: readonly SegmentHistory[];
 }
 
-/** Callbacks of {@link GroundTruth}. */
+/** Options of {@link GroundTruth}. */
 export interface GroundTruthOptions {
+  /** An empty state of the newest build in the cluster. Default: of the working tree. */
+  state?: MetadataState;
   onTrim: (trim: TrimmedSegments) => void;
   /** Called once with each command that has changed metadata, after it was applied. */
   onCommand?: (command: Command) => void;
@@ -72,7 +74,7 @@ export interface GroundTruthOptions {
 /** Owns the actual history of one simulation. It receives the trace events of all nodes. */
 export class GroundTruth {
   /** The metadata after the last command that any node has applied. */
-  readonly state = new MetadataState();
+  readonly state: MetadataState;
   readonly #lives = new Map<string, TopicLife[]>();
   readonly #segments = new Map<string, SegmentHistory>();
   readonly #options: GroundTruthOptions;
@@ -85,6 +87,7 @@ export class GroundTruth {
 
   constructor(options: GroundTruthOptions) {
     this.#options = options;
+    this.state = options.state ?? new MetadataState();
   }
 
   /** Number of trimmed segments. */

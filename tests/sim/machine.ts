@@ -5,16 +5,14 @@
  */
 
 import { REQUEST_BUG_MESSAGE } from "../../server/common/mod.ts";
-import * as bucketCode from "../../server/features/backup/mod.ts";
-import { BOOTSTRAP_WAIT_MS, type Node, type NodeConfig, startNode } from "../../server/mod.ts";
+import { BOOTSTRAP_WAIT_MS, type Node, type NodeConfig } from "../../server/mod.ts";
 import {
   type SegmentEvent,
   SegmentTrace,
   type TraceEvent,
 } from "../../server/replication/segment/mod.ts";
 import { dataFileNumber } from "../../storage/layout/mod.ts";
-import { DiskFullError, MissingFileError, StoreFailedError } from "../../storage/mod.ts";
-import { type Address, DiskError } from "../../world/mod.ts";
+import type { Address } from "../../world/mod.ts";
 import type { AppendEvent } from "../conformance/transactions/checker.ts";
 import {
   type SeededRandom,
@@ -23,6 +21,7 @@ import {
   SimDrive,
   type SimNetwork,
 } from "./world/mod.ts";
+import { type Build, CURRENT_BUILD } from "./build.ts";
 import { Gate, ProcessClock, ProcessDisk, ProcessNetwork, processStore } from "./process_world.ts";
 import type { Shape } from "./shape.ts";
 import { type Transcript, TranscriptLogger } from "./transcript.ts";
@@ -30,6 +29,9 @@ import { type Transcript, TranscriptLogger } from "./transcript.ts";
 /** The inter-node port and the client port of every node. */
 export const RAFT_PORT = 6000;
 export const CLIENT_PORT = 8080;
+
+/** Matches the reasons of a node that exits because it lacks the cluster's metadata version. */
+export const TOO_OLD = /version \d+.*: upgrade (this node|node \d+)/;
 
 /** Time between two attempts to start a node on a failing disk. */
 const RESTART_MS = 500;
@@ -44,7 +46,7 @@ export interface MachineEnvironment {
   /** Nodes use this bucket if the shape has bucket settings. */
   readonly bucket?: Pick<SimBucket, "store">;
   /** Overrides for parts of the backup code. */
-  readonly bucketCode?: Partial<typeof bucketCode>;
+  readonly bucketCode?: Partial<Build["backup"]>;
   /** Called when a node violates an invariant. */
   readonly onFailure: (message: string) => void;
   /** Called with the nodes' trace events, in the terms of the TLA+ specification. */
@@ -82,6 +84,10 @@ export class Machine {
   volumeBytes = Infinity;
   /** The node's `--zone` and `--machine`, effective at the next start. */
   location: Pick<NodeConfig, "zone" | "machine"> = {};
+  /** The code that the node runs, effective at the next start. */
+  build: Build = CURRENT_BUILD;
+  /** Resolves when the last start has succeeded or failed. */
+  started: Promise<void> = Promise.resolve();
   /** Overrides for the settings from the shape, effective at the next start. */
   settings: Partial<NodeConfig> = {};
   /** Number of power losses while a process was running, and the total number of cold logs at those times. */
@@ -136,7 +142,7 @@ export class Machine {
     if (this.state !== "off") return;
     const { bucket, clock, network, random, shape, transcript } = this.#in;
     const gate = this.#gate = new Gate(clock);
-    const start = ++this.#starts;
+    const start = ++this.#starts, { build } = this;
     this.state = "starting";
     this.#uncertain = null;
     transcript.add(this.host, `start ${start}`);
@@ -145,6 +151,7 @@ export class Machine {
       return this.#in.onBytes(this, remote, bytes);
     };
     this.#clock = new ProcessClock(clock, gate, this.#usualRate);
+    this.#clock.scheduler = new build.world.Scheduler(this.#clock);
     this.#clock.dateErrorMs = this.dateErrorMs;
     const world = {
       clock: this.#clock,
@@ -159,7 +166,7 @@ export class Machine {
       }),
       ...(bucket && shape.bucket &&
         {
-          bucketCode: { ...bucketCode, ...this.#in.bucketCode },
+          bucketCode: { ...build.backup, ...this.#in.bucketCode },
           objectStore: processStore(bucket.store(this.host), gate),
         }),
       volume: () => {
@@ -177,7 +184,8 @@ export class Machine {
         },
       },
     };
-    startNode({ ...this.#config(), ...this.settings }, world).then((node) => {
+    const config = { ...this.#config(), ...this.settings };
+    this.started = build.server.startNode(config, world).then((node) => {
       if (gate.isDead) return;
       this.node = node;
       this.state = "up";
@@ -295,7 +303,7 @@ export class Machine {
       balanceAfterMs: shape.balanceAfterMs,
       ...movesEagerly && { moveBytesPerSecond: shape.moveBytesPerSecond! },
       maxFrameBytes: 1024 * 1024,
-      version: "simulated",
+      version: this.build.name,
       ...(shape.bucket &&
         {
           clusterSettings: {
@@ -347,6 +355,8 @@ export class Machine {
     this.#in.transcript.add(this.host, `would not start: ${error.message}`);
     this.#end("ended");
     this.drive.kill();
+    const { DiskFullError, MissingFileError, StoreFailedError } = this.build.storage;
+    const { DiskError } = this.build.world;
     if (error instanceof MissingFileError && this.#absent.length > 0) {
       for (const restoreCluster of this.#absent.splice(0)) restoreCluster();
       this.#in.clock.after(RESTART_MS, () => this.start());
@@ -370,6 +380,8 @@ export class Machine {
     const isBug = message === REQUEST_BUG_MESSAGE || /Invariant broken/.test(text);
     if (isBug) return this.#in.onFailure(`${this.host}: ${text}`);
     if (this.isDiskFaulty || this.isCorrupt) return;
+    // The node exits with this reason, and `refusal` reports it.
+    if (TOO_OLD.test(text)) return;
     if (/stopped after a fatal error|storage failed|is corrupt/.test(message)) {
       this.#in.onFailure(`${this.host}: ${text}`);
     }

@@ -4,22 +4,12 @@
  * @module
  */
 
-import { type Edit, PLANTED_BUGS, SEEDS_MAX } from "./planted_bugs.ts";
+import { copySource, PROGRAM_PATHS } from "../helpers/source_copy.ts";
+import { PLANTED_BUGS, SEEDS_MAX } from "./planted_bugs.ts";
 import { V8_FLAGS } from "./parallel_seeds.ts";
 
-/** The directories that a simulation needs. */
-const COPIED = [
-  "cli",
-  "world",
-  "ffi",
-  "storage",
-  "raft",
-  "client",
-  "server",
-  "tools",
-  "tests",
-] as const;
-const ROOT_FILES = ["deno.json", "deno.lock"] as const;
+/** The files and directories that a simulation needs. */
+const COPIED = [...PROGRAM_PATHS, "tools", "tests"];
 
 /** The result of the search for one planted bug. */
 export interface PlantedBugFinding {
@@ -64,8 +54,7 @@ export class RepositoryCopy implements AsyncDisposable {
   /** Copies the source files below `root` into a temporary directory. */
   static async of(root: string): Promise<RepositoryCopy> {
     const copy = await Deno.makeTempDir({ prefix: "walrus-bug-" });
-    for (const folder of COPIED) await copyFolder(`${root}/${folder}`, `${copy}/${folder}`);
-    for (const file of ROOT_FILES) await Deno.copyFile(`${root}/${file}`, `${copy}/${file}`);
+    copySource(root, { to: copy, paths: COPIED });
     return new RepositoryCopy(root, copy);
   }
 
@@ -77,13 +66,12 @@ export class RepositoryCopy implements AsyncDisposable {
   async find(name: string, options: SearchOptions = {}): Promise<PlantedBugFinding> {
     const bug = PLANTED_BUGS[name];
     if (!bug) throw new Error(`There is no bug ${name}: ${Object.keys(PLANTED_BUGS).join(", ")}`);
+    const edited = { to: this.#copy, paths: bug.edits.map(({ file }) => file) };
     try {
-      for (const edit of bug.edits) await plant(edit, this.#copy);
+      copySource(this.#root, { ...edited, edits: bug.edits });
       return await search(name, this.#copy, options);
     } finally {
-      for (const { file } of bug.edits) {
-        await Deno.copyFile(`${this.#root}/${file}`, `${this.#copy}/${file}`);
-      }
+      copySource(this.#root, edited);
     }
   }
 
@@ -169,25 +157,4 @@ async function findByTest(
 function detectionIn(report: string, what: "refused" | "failed"): Detection | null {
   const found = new RegExp(`^seed (\\d+) ${what}:\\n {2}(.*)$`, "m").exec(report);
   return found && { seed: Number(found[1]), why: found[2]! };
-}
-
-async function plant(edit: Edit, root: string): Promise<void> {
-  const path = `${root}/${edit.file}`;
-  const parts = (await Deno.readTextFile(path)).split(edit.from);
-  if (parts.length !== 2) {
-    throw new Error(
-      `${edit.file} has ${parts.length - 1} times the line that a bug replaces: ${edit.from}`,
-    );
-  }
-  await Deno.writeTextFile(path, parts.join(edit.to));
-}
-
-async function copyFolder(from: string, to: string): Promise<void> {
-  await Deno.mkdir(to, { recursive: true });
-  for await (const entry of Deno.readDir(from)) {
-    if (entry.isDirectory) await copyFolder(`${from}/${entry.name}`, `${to}/${entry.name}`);
-    else if (/\.(ts|json\.gz)$/.test(entry.name)) {
-      await Deno.copyFile(`${from}/${entry.name}`, `${to}/${entry.name}`);
-    }
-  }
 }

@@ -8,6 +8,7 @@
  * @module
  */
 
+import type { Edit } from "../helpers/source_copy.ts";
 import type { SituationName } from "./failovers.ts";
 import { PLANTED_DISK_BUGS } from "./planted_disk_bugs.ts";
 import { PLANTED_ZONE_READ_BUGS } from "./planted_zone_read_bugs.ts";
@@ -22,6 +23,7 @@ import { PLANTED_INTEGER_BUGS } from "./planted_integer_bugs.ts";
 import { PLANTED_RAFT_BUGS } from "./planted_raft_bugs.ts";
 import { PLANTED_QUOTA_BUGS } from "./planted_quota_bugs.ts";
 import { PLANTED_TRUST_BUGS } from "./planted_trust_bugs.ts";
+import { PLANTED_UPGRADE_BUGS } from "./planted_upgrade_bugs.ts";
 import { PLANTED_WORKER_BUGS } from "./planted_worker_bugs.ts";
 import { PLANTED_TRANSACTION_BUGS } from "./planted_transaction_bugs.ts";
 import { PLANTED_QUEUE_BUGS } from "./planted_queue_bugs.ts";
@@ -70,12 +72,7 @@ export interface PlantedBug {
  */
 export const SEEDS_MAX = 200;
 
-/** Replaces a string that occurs exactly once in a file. */
-export interface Edit {
-  readonly file: string;
-  readonly from: string;
-  readonly to: string;
-}
+export type { Edit };
 
 const REPLICAS = "server/replication/follower/replicas.ts";
 const RECOVERY = "server/replication/recovery/recovery.ts";
@@ -104,6 +101,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   ...PLANTED_TRUST_BUGS,
   ...PLANTED_WORKER_BUGS,
   ...PLANTED_SECRET_BUGS,
+  ...PLANTED_UPGRADE_BUGS,
   ...PLANTED_TRANSACTION_BUGS,
   ...PLANTED_QUEUE_BUGS,
   ...PLANTED_REQUEST_BUGS,

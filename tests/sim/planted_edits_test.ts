@@ -1,13 +1,15 @@
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
+import { NEXT_BUILD_EDITS } from "../compatibility/next_build.ts";
 import { describePlantedBug } from "./planted_bug_list.ts";
 import { PLANTED_BUGS } from "./planted_bugs.ts";
 
 const ROOT = new URL("../..", import.meta.url).pathname;
+const EDITED = { ...PLANTED_BUGS, "the next build": { edits: NEXT_BUILD_EDITS } };
 
-Deno.test("Every planted bug replaces a string that occurs exactly once in its file", async () => {
+Deno.test("Every edit replaces a string that occurs exactly once in its file", async () => {
   const problems: string[] = [];
-  for (const [name, { edits }] of Object.entries(PLANTED_BUGS)) {
+  for (const [name, { edits }] of Object.entries(EDITED)) {
     for (const { file, from } of edits) {
       const count = (await Deno.readTextFile(`${ROOT}${file}`)).split(from).length - 1;
       if (count !== 1) problems.push(`${name}: ${file} has ${count} times: ${from}`);
@@ -16,9 +18,9 @@ Deno.test("Every planted bug replaces a string that occurs exactly once in its f
   assert.equal(problems.join("\n"), "", "name the line that carries the rule now");
 });
 
-Deno.test("Every module that a planted bug imports exists", () => {
+Deno.test("Every module that an edit imports exists", () => {
   const problems: string[] = [];
-  for (const [name, { edits }] of Object.entries(PLANTED_BUGS)) {
+  for (const [name, { edits }] of Object.entries(EDITED)) {
     for (const { file, to } of edits) {
       for (const [, specifier] of to.matchAll(/(?:from |import\()"(\.[^"]+)"/g)) {
         const module = new URL(specifier!, `file://${ROOT}${file}`);

@@ -114,7 +114,8 @@ const POLL_MS = 1e-4;
  * by the same amount.
  */
 export class ProcessClock implements Clock {
-  readonly scheduler: Scheduler = new Scheduler(this);
+  /** A machine replaces it with the scheduler of its build. */
+  scheduler: Scheduler = new Scheduler(this);
   readonly #base: SimClock;
   readonly #gate: Gate;
   #rate: number;

@@ -5,7 +5,6 @@
  */
 
 import {
-  encodeSnapshot,
   type MetadataState,
   openSegmentOf,
   type PartitionInfo,
@@ -217,15 +216,14 @@ export function findLeftover(machines: readonly Machine[], state: MetadataState)
   return null;
 }
 
-/** Returns a machine whose metadata differs from `state`, or `null`. */
+/** Returns a machine whose metadata differs from the snapshot `expected`, or `null`. */
 export function findOtherMetadata(
   machines: readonly Machine[],
-  state: MetadataState,
+  expected: Uint8Array,
 ): string | null {
-  const expected = encodeSnapshot(state);
-  for (const { host, node } of machines) {
+  for (const { build, host, node } of machines) {
     if (!node) return `${host} does not run`;
-    const found = encodeSnapshot(node.inspect().metadata);
+    const found = build.metadata.encodeSnapshot(node.inspect().metadata);
     if (found.length !== expected.length || found.some((byte, at) => byte !== expected[at])) {
       return `the metadata of ${host} differs from what was committed`;
     }

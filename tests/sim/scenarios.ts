@@ -48,6 +48,21 @@ const GROUP_LOAD = {
   restartMsMax: 600,
 } as const satisfies Readonly<Partial<Shape>>;
 
+/** Shared by the scenarios with two builds (`build.ts`). `upgrader.ts` adds restarts to these faults. */
+const MIXED_BUILDS = {
+  ...GROUP_LOAD,
+  nodes: 3,
+  hasQueues: true,
+  bucket: { everyMs: 1000, keepMs: 60_000 },
+  storage: LIGHT_STORAGE,
+  diskLatencyMs: { min: 0.05, max: 1 },
+  consumers: 1,
+  thinkMsMax: 200,
+  faults: { ...GROUP_LOAD.faults, pause: 2, crashAll: 1, blockRaft: 2, fillDisk: 1, stall: 2 },
+  faultPhaseMs: 7000,
+  faultEveryMs: 1200,
+} as const satisfies Readonly<Partial<Shape>>;
+
 const TRANSACTION_LOAD = {
   ...GROUP_LOAD,
   hasTransactions: true,
@@ -202,7 +217,7 @@ export const SCENARIOS = {
     isPipelined: true,
     faultEveryMs: 500,
   },
-  /** Rolling upgrades. Clients see closed connections, but no errors. */
+  /** Rolling restarts. Clients see closed connections, but no errors. */
   upgrades: {
     lateNodes: 0,
     replicationFactor: 3,
@@ -507,6 +522,10 @@ export const SCENARIOS = {
     faults: { failSync: 5, crashOne: 4, killOne: 1 },
     faultEveryMs: 800,
   },
+  /** Nodes alternate between the last release and the working tree. */
+  lastRelease: MIXED_BUILDS,
+  /** Nodes alternate between the working tree and a build with a newer format, while an operator tries to finalize. */
+  nextBuild: MIXED_BUILDS,
 } as const satisfies Record<string, Readonly<Partial<Shape>>>;
 
 /** Scenarios that run only on request. A seed never selects them. */
@@ -518,7 +537,9 @@ export const ON_DEMAND: ReadonlySet<string> = new Set([
   "briefTransactions",
   "compaction",
   "fullDisks",
+  "lastRelease",
   "lateAppends",
+  "nextBuild",
   "queues",
   "stalledDisks",
   "transactions",

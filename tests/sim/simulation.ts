@@ -6,11 +6,12 @@
  */
 
 import { onBrokenInvariant, sleep } from "../../world/mod.ts";
-import { SeededRandom, SimClock, SimNetwork, SimStalledError } from "./world/mod.ts";
+import { SeededRandom, SimBucket, SimClock, SimNetwork, SimStalledError } from "./world/mod.ts";
 import type { TraceEvent } from "../../server/replication/segment/mod.ts";
 import { ConformanceChecker } from "../conformance/replication/checker.ts";
 import { type AppendEvent, TransactionChecker } from "../conformance/transactions/checker.ts";
 import { type BucketScenarioName, isBucketScenario, simulateBucket } from "./bucket/mod.ts";
+import { type Build, type BuildPair, buildsOf, CURRENT_BUILD } from "./build.ts";
 import { GroundTruth } from "./ground_truth.ts";
 import { SimClient } from "./client.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
@@ -46,6 +47,7 @@ import { type CrashScenarioName, isCrashScenario, shapeOf, StepCrasher } from ".
 import { checkHistory } from "./topic_history.ts";
 import { Transcript } from "./transcript.ts";
 import { COPIES_TOPIC, SETTLED_MS_MAX, TransactionLoad, ZONES } from "./transactions/mod.ts";
+import { Upgrader } from "./upgrader.ts";
 import { Workload } from "./workload.ts";
 import { simulateZoneOutages } from "./zone_outages.ts";
 import { type Load, type LoadName, loadsOf } from "./loads.ts";
@@ -148,7 +150,7 @@ export async function simulate(options: SimOptions): Promise<SimResult> {
   const { scenario } = options;
   if (scenario && isBucketScenario(scenario)) return await simulateBucket(scenario, options);
   if (scenario === "zoneOutages") return await simulateZoneOutages(options);
-  const simulation = new Simulation(options);
+  const simulation = new Simulation(options, await buildsOf(scenario));
   const onRejection = (event: PromiseRejectionEvent) => {
     event.preventDefault();
     simulation.fail(`unhandled rejection: ${event.reason?.stack ?? event.reason}`);
@@ -187,6 +189,8 @@ class Simulation {
   readonly #queues: QueueLoad | null;
   readonly #topicAdmin: TopicAdmin;
   readonly #operator: Operator;
+  readonly #upgrader: Upgrader | null;
+  readonly #newestBuild: Build;
   readonly #nemesis: Nemesis;
   readonly #steps: StepCrasher | null;
   readonly #metadata: MetadataChecker;
@@ -198,7 +202,8 @@ class Simulation {
   #recoveryMs = 0;
   #lost = 0;
 
-  constructor(options: SimOptions) {
+  constructor(options: SimOptions, builds: BuildPair | null) {
+    this.#newestBuild = builds?.newer ?? CURRENT_BUILD;
     this.#seed = options.seed;
     this.#refusals = options.refusals ?? "fails";
     const scenario = options.scenario ?? null;
@@ -217,6 +222,7 @@ class Simulation {
     });
     const network = this.#network;
     const environment = {
+      ...shape.bucket && { bucket: new SimBucket({ clock, random: random.fork("bucket") }) },
       clock,
       network,
       random,
@@ -245,6 +251,7 @@ class Simulation {
     const hosts = machines.map((machine) => machine.host);
     const onFailure = (message: string) => this.fail(message);
     const groundTruth = this.#groundTruth = new GroundTruth({
+      state: new this.#newestBuild.metadata.MetadataState(),
       onTrim: (trim) => trim.topic.name !== TABLE_TOPIC && this.#topicAdmin.onTrim(trim),
       onFailure,
     });
@@ -305,6 +312,9 @@ class Simulation {
       : null;
     this.#metadata = new MetadataChecker(() => clock.nowMs(), onFailure);
     this.#operator = new Operator({ clock, transcript, machines, onFailure });
+    const { state } = groundTruth;
+    this.#upgrader = builds &&
+      new Upgrader({ ...of, ...builds, machines, state, random: random.fork("upgrader") });
     this.#nemesis = new Nemesis({
       operator: this.#operator,
       clock,
@@ -364,6 +374,7 @@ class Simulation {
       alarms: this.#metadata.alarms,
       lost: this.#lost,
       faults: Object.fromEntries(this.#nemesis.counts),
+      reached: { ...this.#upgrader?.reached },
       steps: this.#steps?.steps ?? 0,
       lines: this.#transcript.lines,
     };
@@ -379,6 +390,7 @@ class Simulation {
     this.#transactions?.start();
     this.#queues?.start();
     this.#topicAdmin.start();
+    this.#upgrader?.start();
     await this.#settle(
       "the fault phase",
       this.#steps?.run() ?? this.#nemesis.run(),
@@ -390,6 +402,8 @@ class Simulation {
     this.#groupMembers.calm();
     this.#transactions?.calm();
     this.#queues?.calm();
+    const upgrade = this.#upgrader?.finish();
+    if (upgrade) await this.#settle("the upgrade ends", upgrade, OPERATOR_MS_MAX);
     const { failing } = this.#nemesis;
     if (failing !== null) {
       const others = this.#machines.filter((machine) => machine !== failing);
@@ -496,6 +510,7 @@ class Simulation {
   #monitor(): void {
     this.#clock.after(CHECK_MS, () => {
       for (const machine of this.#machines) this.#metadata.check(machine);
+      this.#upgrader?.check();
       this.#monitor();
     });
   }
@@ -604,7 +619,8 @@ class Simulation {
   /** Returns a leftover segment or diverging metadata on any node, or `null`. */
   #findLeftovers(): string | null {
     const { state } = this.#groundTruth;
-    return findLeftover(this.#machines, state) ?? findOtherMetadata(this.#machines, state);
+    return findLeftover(this.#machines, state) ??
+      findOtherMetadata(this.#machines, this.#newestBuild.metadata.encodeSnapshot(state));
   }
 
   /** Deletes all topics, and waits until their segments are removed from the disks. */

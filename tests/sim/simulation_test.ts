@@ -59,7 +59,8 @@ Deno.test("Simulated clusters uphold all guarantees under faults, and recover fr
 
 Deno.test("Simulated clusters uphold all guarantees when one kind of fault is frequent", async () => {
   const scenarios = (Object.keys(SCENARIOS) as FaultScenarioName[]).filter((scenario) =>
-    scenario !== "beyondPromise"
+    // These have their own tests.
+    !["beyondPromise", "lastRelease", "nextBuild"].includes(scenario)
   );
   const seeds = testSeeds(1);
   await assertSeedsPass(

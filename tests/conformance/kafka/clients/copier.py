@@ -1,4 +1,4 @@
-"""Clients for tests/cluster/transaction_kills_test.ts, which use the old transaction protocol:
+"""Clients for tests/cluster/transaction_kills_test.ts and upgrades.ts, which use the old transaction protocol:
 copier.py BOOTSTRAP copy ID TIMEOUT_MS      copies `input` to `left` and `right`, and aborts some transactions
 copier.py BOOTSTRAP abandon ID TIMEOUT_MS   writes to both, and exits without a commit or an abort
 copier.py BOOTSTRAP read                    prints their committed messages"""

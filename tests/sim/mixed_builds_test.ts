@@ -1,0 +1,123 @@
+import assert from "node:assert/strict";
+import type { Broker } from "../../server/broker/mod.ts";
+import { DiskError, NetworkError } from "../../world/mod.ts";
+import { NEXT_FORMAT, NEXT_SETTING, type NextBroker } from "../compatibility/next_build.ts";
+import { testSeeds } from "../helpers/world/mod.ts";
+import { type Build, type BuildPair, buildsOf } from "./build.ts";
+import { directedCluster, STEP_MS_MAX } from "./directed_cluster.ts";
+import { type Machine, TOO_OLD } from "./machine.ts";
+import { addTotals, replayCommand } from "./parallel_seeds.ts";
+import { simulate } from "./simulation.ts";
+
+/** Starts a cluster of the working tree, with one message in topic `t`, and upgrades each node to the next build. */
+async function upgradedCluster(nodes: number) {
+  const builds = await buildsOf("nextBuild") as BuildPair, lines: string[] = [];
+  const cluster = directedCluster("mixed builds", { nodes, onLine: (line) => lines.push(line) });
+  const until = (condition: () => boolean) =>
+    cluster.clock.runUntil(condition, { maxMs: STEP_MS_MAX });
+  const restart = async (machine: Machine, build: Build) => {
+    machine.stop();
+    await until(() => machine.state !== "stopping");
+    machine.kill();
+    machine.build = build;
+    machine.start();
+    await until(() => machine.state !== "starting");
+  };
+  const ask = async (host: string, request: string) => await (await cluster.connect(host))(request);
+  await cluster.start();
+  for (const request of ["REGISTER t", "PUT t kept"]) assert.equal(await ask("n1", request), "OK");
+  for (const machine of cluster.machines) await restart(machine, builds.newer);
+  return { ...cluster, ...builds, ask, lines, restart, until };
+}
+
+for (const scenario of ["lastRelease", "nextBuild"] as const) {
+  Deno.test(`Simulated clusters of two builds uphold all guarantees: ${scenario}`, async () => {
+    const totals: Record<string, number> = {};
+    for (const seed of testSeeds(2)) {
+      const result = await simulate({ seed, scenario }), { problems } = result;
+      assert.equal(problems[0], undefined, `${problems[0]}\n${replayCommand({ seed, scenario })}`);
+      addTotals(totals, result);
+    }
+    for (const count of ["upgrades", "rollbacks", "transactions", "commits"]) {
+      assert.ok(totals[count]! > 0, `no ${count}`);
+    }
+  });
+}
+
+Deno.test("A seed replays a cluster of two builds exactly", async () => {
+  const options = { seed: 3, scenario: "nextBuild" } as const;
+  assert.equal((await simulate(options)).digest, (await simulate(options)).digest);
+});
+
+Deno.test("Another build has its own classes, and recognizes the simulated world's errors", async () => {
+  const { world } = (await buildsOf("nextBuild"))!.newer;
+  const error: Error = new DiskError("write", "NoSpace", "file", "full");
+  assert.notEqual(world.NetworkError, NetworkError);
+  assert.deepEqual([error instanceof world.DiskError, error instanceof world.NetworkError], [
+    true,
+    false,
+  ]);
+});
+
+Deno.test("An older node tolerates unknown RPC methods, and preserves unknown settings", async () => {
+  const { administer, ask, finish, lines, machines, older, restart } = await upgradedCluster(3);
+  assert.equal(await ask("n1", `REGISTER u ${NEXT_SETTING}=true`), "OK");
+  // Restart both, so that an older node becomes the Raft leader and receives the one-way messages.
+  for (const machine of machines.slice(1)) await restart(machine, older);
+  await restart(machines[0]!, machines[0]!.build);
+  lines.length = 0;
+  await assert.rejects(
+    administer((broker) => (broker as Broker & NextBroker).labelAt(2)),
+    /RPC metadata\.label failed: node 2 does not support .* upgrade node 2/,
+  );
+  for (let i = 0; i < 20; i++) assert.equal(await ask("n1", `REGISTER t${i}`), "OK");
+  assert.deepEqual(lines.filter((line) => /\b(warn|error)\b/i.test(line)), []);
+  assert.equal(await ask("n2", "REGISTER u retention.ms=5000"), "OK");
+  assert.deepEqual(machines[1]!.node!.inspect().metadata.topics.get("u")!.ownSettings, {
+    [NEXT_SETTING]: "true",
+    "retention.ms": "5000",
+  });
+  finish();
+});
+
+Deno.test("Peers reject a node that was rolled back and missed the finalization", async () => {
+  const { administer, ask, finish, machines, newer, older, restart } = await upgradedCluster(3);
+  // It was restarted last, so it is not the Raft leader. It still counts as live for a moment.
+  const late = machines[2]!;
+  late.pause();
+  await administer((broker) => broker.finalizeUpgrade());
+  late.kill();
+  late.resume();
+  await restart(late, older);
+  assert.match(late.refusal, /node 3 supports metadata up to version \d+, .* upgrade node 3/);
+  await restart(late, newer);
+  assert.equal(await ask("n3", "GET t"), "OK kept");
+  finish();
+});
+
+Deno.test("The older build stops if the power failed before node.json had the new version", async () => {
+  const { ask, finish, machines, newer, older, restart, until } = await upgradedCluster(1);
+  const machine = machines[0]!, node = machine.node!;
+  node.broker.finalizeUpgrade();
+  await until(() => node.inspect().metadata.format === NEXT_FORMAT);
+  machine.crash("lost");
+  await restart(machine, older);
+  assert.match(machine.refusal, TOO_OLD);
+  assert.match(machine.refusal, /metadata log has version/);
+  await restart(machine, newer);
+  assert.equal(await ask("n1", "GET t"), "OK kept");
+  finish();
+});
+
+Deno.test("A new cluster has the newest metadata version, and an older node can't join it", async () => {
+  const { newer } = (await buildsOf("nextBuild"))!;
+  const { clock, finish, machines } = directedCluster("new cluster", { nodes: 2 });
+  const [first, second] = machines as [Machine, Machine];
+  first.build = newer;
+  for (const machine of machines) machine.start();
+  await clock.settle(Promise.all([first.started, second.started]));
+  assert.match(second.refusal, TOO_OLD);
+  const { format, nodes } = first.node!.inspect().metadata;
+  assert.deepEqual([format, [...nodes.keys()]], [NEXT_FORMAT, [1]]);
+  finish();
+});
