@@ -20,6 +20,8 @@ const HEADS_CHARS_MAX = 64 * 1024;
 /** Memory of a pipelined request, excluding its headers, in bytes. */
 const PIPELINED_BYTES = 6 * 1024;
 
+const SHUTTING_DOWN = "node is shutting down: connect to another node";
+
 /** The interface of the HTTP server that a session uses. */
 export interface SessionServer {
   /** Parses requests from the session's stream and calls the session's `begin` for each. */
@@ -55,6 +57,8 @@ export class HttpSession implements Session {
   /** Total header size of the open requests, in characters. */
   #headChars = 0;
   #requests = 0;
+  /** Whether {@link end} has sent its response. */
+  #isEnded = false;
   #failure: unknown = null;
   /** Resolves when the most recent request has been handled. */
   #responded: Promise<unknown> = Promise.resolve();
@@ -153,7 +157,10 @@ export class HttpSession implements Session {
         this.#open.delete(request);
         this.#headChars -= headChars;
         this.#startReads = this.stream.reads;
-        if (this.finishing.aborted && this.#open.size === 0) this.stream.end();
+        if (!this.finishing.aborted || this.#open.size > 0) return;
+        // If the headers were sent before the shutdown, the client expects to reuse the connection.
+        if (response.shouldKeepAlive && this.stream.writableLength === 0) this.end(SHUTTING_DOWN);
+        else this.stream.end();
       }),
     );
     return closed;
@@ -165,6 +172,8 @@ export class HttpSession implements Session {
    */
   async inOrder(respond: () => Promise<void>, closed: Promise<void>): Promise<void> {
     if (this.#open.size > PIPELINED_MAX || this.#headChars > HEADS_CHARS_MAX) this.stream.destroy();
+    // ⛔ The client takes the final response for the rejection of this request, and may retry it.
+    if (this.#isEnded) this.stream.destroy();
     const previousResponse = this.#responded;
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#responded = promise;
@@ -183,14 +192,19 @@ export class HttpSession implements Session {
     }
   }
 
+  /**
+   * An idle connection gets a 503 before it closes. A request may be on its way, and a bare close would leave its
+   * outcome unknown.
+   */
   finish(): void {
     this.#finish.abort();
-    if (this.#open.size === 0) this.stream.destroy();
+    if (this.#open.size === 0) this.end(SHUTTING_DOWN);
   }
 
   /** Builds the response without problems.ts, whose libraries are loaded only with the HTTP server. */
   end(detail: string, { isTimeout = false }: EndOptions = {}): void {
-    if (this.#open.size > 0 || this.stream.destroyed) return void this.stream.destroy();
+    if (this.#open.size > 0 || !this.stream.writable) return void this.stream.destroy();
+    this.#isEnded = true;
     const problem: Problem = isTimeout
       ? { title: "Request Timeout", status: 408, detail, code: "requestTimeout" }
       : { title: "Service Unavailable", status: 503, detail, code: "unavailable" };

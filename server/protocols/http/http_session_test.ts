@@ -440,8 +440,13 @@ Deno.test("HttpSession.finish() closes idle connections and live streams, but co
   const idle = new TestClient();
   await idle.send("GET /live HTTP/1.1\nHost: localhost\n\n");
   await idle.until(/live\n$/);
+  // This request crosses the shutdown.
+  const sent = idle.send(`${POST}Content-Length: 1\n\n1`).catch(() => {});
   idle.session.finish();
+  assert.match(await idle.until(/}\n$/), /^HTTP\/1.1 503 .*Connection: close.*shutting down/s);
+  await sent;
   await idle.ended;
+  assert.equal(await idle.memory.describeTopic("logs", { create: false }), null);
 
   const live = new TestClient();
   await live.send(`${POST}Content-Length: 1\n\n1`);
