@@ -11,6 +11,7 @@ import {
   Passwords,
   startNode,
 } from "../server/mod.ts";
+import { readIdentity } from "../server/cluster/membership/identity.ts";
 import { openDisk } from "../storage/disk/mod.ts";
 import type { BackgroundJob } from "../server/common/mod.ts";
 import { formatAddress, isLoopback, type Logger } from "../world/mod.ts";
@@ -187,6 +188,8 @@ async function serveFrom(
   const certificateWatch = watchCertificate({ clock, endMs: () => endMs ?? Infinity, logger });
   try {
     logger.log("info", `Walrus ${VERSION}`, { node: plan.config.nodeId, dataDir });
+    // ⛔ UP4. Refuse the directory of a newer release before its owner token is replaced.
+    await readIdentity(disk);
     const memoryBytes = chooseMemoryBytes(plan.memoryBytes, { ...readMemoryLimits(), logger });
     const collector = new GarbageCollector();
     monitorOldGeneration(collector);

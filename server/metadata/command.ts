@@ -602,9 +602,16 @@ export function readFormat(reader: ByteReader, what: string): number {
 /** Returns `format`. @throws {MalformedError} if this build doesn't support that metadata version. */
 export function validateFormat(format: number, what: string): number {
   if (format >= 1 && format <= METADATA_FORMAT) return format;
-  throw new MalformedError(
-    `metadata ${what} has version ${format}, but this build supports 1 to ${METADATA_FORMAT}: upgrade this node`,
-  );
+  throw new UnsupportedFormatError(format, what);
+}
+
+/** A command or snapshot has a metadata version that this build doesn't support. */
+export class UnsupportedFormatError extends MalformedError {
+  constructor(readonly format: number, what: string) {
+    super(
+      `metadata ${what} has version ${format}, but this build supports 1 to ${METADATA_FORMAT}: upgrade this node`,
+    );
+  }
 }
 
 /**

@@ -19,6 +19,7 @@ import {
 import type { ObjectSource } from "../data_object.ts";
 import { type ListedRestorePoint, listRestorePoints, readRestorePoint } from "../restore_point.ts";
 import { closedObjectName } from "../names.ts";
+import { METADATA_FORMAT, UnsupportedFormatError } from "../../../metadata/mod.ts";
 import { RecordBatchError } from "../../../records/mod.ts";
 
 /** Backoff before each retry of a failed request, in milliseconds. */
@@ -46,12 +47,19 @@ export class CorruptRestorePointError extends RestoreError {
   readonly timeMs: number;
 
   constructor(timeMs: number, cause: Error) {
-    const hasClearMessage = cause instanceof MalformedError || cause instanceof ObjectStoreError;
-    const detail = cause.message.replace(/^Invariant broken: /, "expected: ").replace(/\.$/, "");
-    const reason = hasClearMessage ? detail : `Its content is inconsistent (${detail})`;
-    super(`the restore point at ${isoText(timeMs)} is unusable. ${reason}.`, { cause });
+    super(`the restore point at ${isoText(timeMs)} is unusable. ${reasonOf(cause)}.`, { cause });
     this.timeMs = timeMs;
   }
+}
+
+function reasonOf(cause: Error): string {
+  if (cause instanceof UnsupportedFormatError && cause.format > METADATA_FORMAT) {
+    return `It has metadata version ${cause.format}, but this release supports 1 to ${METADATA_FORMAT}. ` +
+      "Restore it with a newer release";
+  }
+  const hasClearMessage = cause instanceof MalformedError || cause instanceof ObjectStoreError;
+  const detail = cause.message.replace(/^Invariant broken: /, "expected: ").replace(/\.$/, "");
+  return hasClearMessage ? detail : `Its content is inconsistent (${detail})`;
 }
 
 /**
