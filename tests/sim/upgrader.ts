@@ -19,7 +19,7 @@ import type { SeededRandom, SimClock } from "./world/mod.ts";
 const POLL_MS = 50;
 /** Maximum time between two actions, in milliseconds. */
 const ACTION_MS_MAX = 1000;
-/** Probability that an action is a rollback. */
+/** Probability that an action is a rollback, while a node has the older build. */
 const ROLLBACK_CHANCE = 0.3;
 
 /** Dependencies of {@link Upgrader}. */
@@ -55,7 +55,7 @@ export class Upgrader {
     this.#calls.push(this.#run());
   }
 
-  /** Checks UP2, and upgrades each node that has exited because it is too old. Call it periodically. */
+  /** Checks UP1 and UP2, and upgrades each node that has exited because it is too old. Call it periodically. */
   check(): void {
     const { machines, newer, onFailure, state } = this.#deps;
     for (const node of state.nodes.values().filter((node) => formatMaxOf(node) < state.format)) {
@@ -63,6 +63,10 @@ export class Upgrader {
     }
     for (const machine of machines.filter(({ state }) => state === "refused")) {
       if (!TOO_OLD.test(machine.refusal)) onFailure(`${machine.host}: ${machine.refusal}`);
+      // An older node may be the first to apply `raiseFormat`. `finish()` checks that case.
+      if (!this.#isFinalized && !machine.refusal.includes("metadata log has")) {
+        onFailure(`UP1: ${machine.host} exited before the finalization: ${machine.refusal}`);
+      }
       this.reached.tooOld++;
       this.#restart(machine, newer);
     }
@@ -94,14 +98,17 @@ export class Upgrader {
 
   async #run(): Promise<void> {
     const { clock, machines, newer, older, random } = this.#deps;
+    // Most seeds would otherwise finalize early, and spend little time with two builds.
+    const finalizes = random.chance(0.5);
     for (; this.#isRunning; await sleep(clock, random.between(0, ACTION_MS_MAX))) {
       const outdated = machines.filter(({ build }) => build === older);
-      const isRollback = random.chance(ROLLBACK_CHANCE);
-      if (outdated.length === 0 && !this.#isFinalized) await this.#race();
+      const isRollback = outdated.length === 0 || random.chance(ROLLBACK_CHANCE);
+      if (finalizes && outdated.length === 0 && !this.#isFinalized) await this.#race();
       else if (isRollback) this.#restart(random.pick(machines), older);
-      else if (outdated.length > 0) this.#restart(random.pick(outdated), newer);
+      else this.#restart(random.pick(outdated), newer);
       if (!this.#isRunning) return;
       this.#calls.push(this.#useNewFeature());
+      if (!finalizes) continue;
       this.#calls.push(sleep(clock, random.between(0, ACTION_MS_MAX)).then(() => this.#finalize()));
     }
   }
