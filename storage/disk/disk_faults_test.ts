@@ -8,6 +8,13 @@ import { FaultyVolume, skippable } from "../../tests/helpers/world/mod.ts";
 import { buildShim } from "../../ffi/build.ts";
 import { openDisk } from "./mod.ts";
 
+/**
+ * Code that fills the array `open`. Deno sets up its signal handling shortly after startup, and panics if it gets no
+ * descriptor then. A listener makes it do so first, as in a node.
+ */
+const USE_ALL_DESCRIPTORS = `Deno.addSignalListener("SIGHUP", () => {});
+  try { for (;;) open.push(fs.openSync("/dev/null")); } catch {}`;
+
 const encode = (text: string) => new TextEncoder().encode(text);
 
 async function run(command: string, ...args: string[]): Promise<{ ok: boolean; text: string }> {
@@ -397,7 +404,7 @@ Deno.test({
         const options = { directory: ${JSON.stringify(directory)}, disableUring: true };
         const disk = await openDisk(options);
         const open = [];
-        try { for (;;) open.push(fs.openSync("/dev/null")); } catch {}
+        ${USE_ALL_DESCRIPTORS}
         fs.closeSync(open.pop()); // Enough for only the first one.
         const codes = [];
         for (let i = 0; i < 3; i++) {
@@ -439,7 +446,7 @@ Deno.test({
         };
         await commit(files[0]);
         const open = [], outcomes = [];
-        try { for (;;) open.push(fs.openSync("/dev/null")); } catch {}
+        ${USE_ALL_DESCRIPTORS}
         for (const file of files.slice(1)) outcomes.push(await commit(file));
         for (const fd of open) fs.closeSync(fd);
         await disk.close();
@@ -477,7 +484,7 @@ Deno.test({
         Deno.removeSignalListener("SIGUSR2", listener);
         for (const left of [0, 1]) {
           const open = [];
-          try { for (;;) open.push(fs.openSync("/dev/null")); } catch {}
+          ${USE_ALL_DESCRIPTORS}
           for (let i = 0; i < left; i++) fs.closeSync(open.pop());
           const error = await files.write("a", Uint8Array.of(2)).catch((error) => error);
           for (const fd of open) fs.closeSync(fd);
