@@ -5,7 +5,8 @@
  */
 
 import type { Command } from "commander";
-import { ClientError, type WalrusClient } from "../../client/mod.ts";
+import { ClientError } from "../../client/errors.ts";
+import type { WalrusClient } from "../../client/mod.ts";
 import type { Cluster, LocalNode } from "../../server/protocols/http/api.ts";
 import { counted } from "../../world/units.ts";
 import { FailureError, systemReason } from "../common/mod.ts";

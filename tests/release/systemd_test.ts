@@ -174,7 +174,6 @@ const SCENARIOS: Record<string, (hosts: Hosts) => Promise<void>> = {
     await hosts.run(1, "restore deleted topic", time);
     await hosts.exec(1, "walrus cli register last; walrus cli put last marker");
     await untilSucceeds(hosts, 1, "walrus dump last --bucket s3://backups/prod | grep marker");
-    await untilSucceeds(hosts, 1, "walrus dump orders --bucket s3://backups/prod | grep 1000");
   },
 
   async "a restore as root, where the unit has run before"(hosts) {

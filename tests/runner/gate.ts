@@ -26,7 +26,7 @@ const LINT: Step = { name: "lint", args: ["lint"], report: "exit code" };
 /** Runs the examples in comments and documents. */
 const EXAMPLES: Step = {
   name: "examples",
-  args: ["test", "-A", "--no-check", "--doc", "--ignore=**/*_test.ts,**/*_test.tsx,dist"],
+  args: ["test", "-A", "--no-check", "--doc", "--ignore=**/*_test.ts,**/*_test.tsx,dist,.cache"],
   report: "junit",
 };
 const README_TESTS = taskStep("test");

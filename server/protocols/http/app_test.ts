@@ -95,9 +95,10 @@ Deno.test("The OpenAPI document marks exactly the unstable routes and fields", (
   const markedIn = (parent: object = {}) =>
     Object.entries(parent).filter(([, item]) => item["x-unstable"] === true).map(([name]) => name);
   for (const [path, methods] of Object.entries(paths!)) {
-    const isUnstable = /^\/v1\/(imports|session|metrics)|\/(producers|batches|produce|poll)$/.test(
-      path,
-    );
+    const isUnstable =
+      /^\/v1\/(imports|session|metrics)|\/(producers|batches|produce|poll|diagnostics)$/.test(
+        path,
+      );
     assert.deepEqual(markedIn(methods), isUnstable ? Object.keys(methods) : [], path);
   }
   const fields = Object.entries(components!.schemas!).flatMap(([name, schema]) =>
