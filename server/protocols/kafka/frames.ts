@@ -37,6 +37,8 @@ import {
 const HEADER_BYTES = 10;
 /** Maximum length of a client id in log lines, in bytes. */
 const CLIENT_ID_BYTES_MAX = 100;
+/** No Kafka API has a higher version. Printable text in the version field exceeds it. */
+const PLAUSIBLE_VERSION_MAX = 31;
 
 export { APIS };
 
@@ -77,6 +79,11 @@ export class UnsupportedRequestError extends Error {
   constructor(readonly header: RequestHeader, readonly api: ApiName | null) {
     const others = api === null ? "" : ` (supported: ${APIS[api].versions.join(" to ")})`;
     super(`Version ${header.version} of API ${api ?? header.apiKey} is not supported${others}.`);
+  }
+
+  /** Whether the frame looks like a Kafka request. */
+  get isPlausible(): boolean {
+    return this.header.version >= 0 && this.header.version <= PLAUSIBLE_VERSION_MAX;
   }
 }
 

@@ -461,6 +461,12 @@ export class KafkaSession implements Session {
     } catch (error) {
       const isUnsupported = error instanceof UnsupportedRequestError;
       if (!isUnsupported || error.api !== "ApiVersions") {
+        // ⛔ The reason is logged. If the frame is a bare SASL token, its "header" contains the password.
+        if (isUnsupported && !error.isPlausible) {
+          throw new DisconnectError(
+            "the frame is not a Kafka request: if it is a SASL token, send it in a SaslAuthenticate request",
+          );
+        }
         const hint = isUnsupported ? VERSION_HINT : "";
         const client = clientIdIn(frame);
         throw new DisconnectError(`client id "${client}": ${(error as Error).message}${hint}`);

@@ -333,6 +333,19 @@ Deno.test("KafkaSession reports which client is too old and how to fix it", asyn
   );
 });
 
+Deno.test("KafkaSession reports no part of a SASL token that arrives in place of a request", async () => {
+  for (const user of ["alice", "A", ""]) {
+    const reasons = [];
+    for (const password of ["the-first-password", "another-long-secret"]) {
+      const client = new TestClient(new MemoryBroker());
+      await assert.rejects(client.exchange(new TextEncoder().encode(`\0${user}\0${password}`)));
+      reasons.push(await client.ended.then(() => "", (error) => error.message));
+    }
+    assert.equal(reasons[0], reasons[1]);
+    assert.match(reasons[0], /SaslAuthenticate/);
+  }
+});
+
 Deno.test("KafkaSession responds to an unsupported ApiVersions version with the supported versions", async () => {
   const client = new TestClient(new MemoryBroker());
   const request = Uint8Array.of(0, 18, 0, 99, 0, 0, 0, 1);
