@@ -9,6 +9,7 @@ import { type Crc32c, TooLargeError } from "../../../storage/mod.ts";
 import type { Clock } from "../../../world/mod.ts";
 import { explicitValueOf, type SettingValues, valueOf } from "../../common/mod.ts";
 import {
+  BatchReader,
   codecOf,
   type DecompressionBudget,
   firstTimestampOf,
@@ -57,7 +58,9 @@ export class BatchChecks {
     }
     const needsKeys = isCompacted(topic), hasCreateTime = !hasAppendTime(settings);
     const isRequired = hasCreateTime && this.#mayHaveWrongTimestamp(batch);
-    const decompresses = (needsKeys || isRequired) && codecOf(batch) !== "none";
+    const needsOldest = hasCreateTime &&
+      valueOf(TOPIC_SETTINGS.timestampBeforeMsMax, settings) < Infinity;
+    const decompresses = (needsKeys || needsOldest || isRequired) && codecOf(batch) !== "none";
     if (decompresses && this.#decompression.isSpent) return false;
     const timestampMs = validateBatchRecords(batch, this.#decompression, { isRequired });
     if (needsKeys) this.#validateKeys(batch);
@@ -96,12 +99,19 @@ export class BatchChecks {
     const lastMs = maxTimestampOf(batch);
     if (lastMs <= this.#lastWallMs + afterMs && beforeMs === Infinity) return;
     const nowMs = this.#lastWallMs = Math.round(this.#clock.wallMs());
-    const firstMs = firstTimestampOf(batch);
     if (lastMs > nowMs + afterMs) {
       throw invalidTimestampError(lastMs, { nowMs, limit: "after", ms: afterMs });
     }
-    if (firstMs < nowMs - beforeMs && firstMs >= 0) {
-      throw invalidTimestampError(firstMs, { nowMs, limit: "before", ms: beforeMs });
+    if (beforeMs === Infinity) return;
+    // The header has the first timestamp, which need not be the oldest.
+    const startMs = this.#decompression.nowMs();
+    try {
+      for (const reader = new BatchReader(batch); reader.next();) {
+        if (reader.timestampMs < 0 || reader.timestampMs >= nowMs - beforeMs) continue;
+        throw invalidTimestampError(reader.timestampMs, { nowMs, limit: "before", ms: beforeMs });
+      }
+    } finally {
+      this.#decompression.spendSince(startMs);
     }
   }
 }

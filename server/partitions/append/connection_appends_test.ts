@@ -356,3 +356,16 @@ Deno.test("ConnectionAppends.append() rejects timestamps outside the topic's con
     "INVALID_TIMESTAMP",
   ]);
 });
+
+Deno.test("ConnectionAppends.append() rejects an old timestamp anywhere in a batch", async () => {
+  const settings = { "message.timestamp.before.max.ms": "60000" };
+  for (const codec of ["none", "gzip"] as const) {
+    const { appends, clock, settled } = setUp((_, messages) => messages.map(() => 0), settings);
+    const append = (agesMs: number[]) => {
+      const rows = agesMs.map((ms) => ({ key: "k", value: "v", timestampMs: clock.wallMs() - ms }));
+      return appends.append("t", keyedBatch(rows, { codec }));
+    };
+    const [recent, old] = await settled([append([0, 30_000, 0]), append([0, 90_000, 0])]);
+    assert.deepEqual([recent, (old as RecordBatchError).code], [0, "INVALID_TIMESTAMP"]);
+  }
+});
