@@ -10,6 +10,8 @@ import type { Clock, Logger, Timer } from "../world/mod.ts";
 
 /** Interval between checks for changed files, in milliseconds. inotify misses changes on network file systems. */
 const POLL_MS = 2000;
+/** Number of checks after which a failed reload is retried. */
+const RETRY_POLLS = 15;
 
 /** A file that is reloaded. If the new file is invalid, `read` throws and has no effect. */
 export interface ReloadedFile {
@@ -32,6 +34,7 @@ export class FileChanges {
   readonly #paths: readonly string[];
   #reported: string;
   #seen: string;
+  #pollsUntilRetry = Infinity;
 
   private constructor(paths: readonly string[], state: string) {
     this.#paths = paths;
@@ -48,9 +51,16 @@ export class FileChanges {
   async poll(): Promise<boolean> {
     const previous = this.#seen;
     this.#seen = await stateOf(this.#paths);
-    if (this.#seen !== previous || this.#seen === this.#reported) return false;
+    if (this.#seen !== previous) return false;
+    if (this.#seen === this.#reported && --this.#pollsUntilRetry > 0) return false;
     this.#reported = this.#seen;
+    this.#pollsUntilRetry = Infinity;
     return true;
+  }
+
+  /** Reports the last change again later. A valid file can fail to load, for example without a free descriptor. */
+  retryLater(): void {
+    this.#pollsUntilRetry = RETRY_POLLS;
   }
 }
 
@@ -95,12 +105,14 @@ export function reloadFiles(
 ): void {
   const reloadedNames: string[] = [];
   const failures: { name: string; reason: string }[] = [];
-  for (const { name, read } of files) {
+  for (const { changes, name, read } of files) {
     try {
       read();
       reloadedNames.push(name);
       job?.succeeded(name);
     } catch (error) {
+      // SIGHUP also reads pipes, and a retry would block on them.
+      if (cause === "file changed") changes?.retryLater();
       failures.push({ name, reason: (error as Error).message });
     }
   }

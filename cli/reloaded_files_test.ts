@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { inFolder } from "../tests/helpers/world/mod.ts";
-import { FileChanges } from "./reloaded_files.ts";
+import { silentLogger } from "../world/mod.ts";
+import { FileChanges, reloadFiles } from "./reloaded_files.ts";
 
 Deno.test("FileChanges reports a change once, after all files are written", () =>
   inFolder(async (folder) => {
@@ -19,4 +20,19 @@ Deno.test("FileChanges reports a change once, after all files are written", () =
     assert.deepEqual(await polls(), [false, true, false], "a replaced link");
     await Deno.remove(`${folder}/certificate`);
     assert.deepEqual(await polls(), [false, true, false], "a deleted file");
+  }));
+
+Deno.test("A failed reload is retried until it succeeds, although the file doesn't change again", () =>
+  inFolder(async (folder) => {
+    const changes = await FileChanges.of([`${folder}/password`]), attempts: number[] = [];
+    await Deno.writeTextFile(`${folder}/password`, "new");
+    for (let poll = 0; poll < 100; poll++) {
+      if (!await changes.poll()) continue;
+      const read = () => {
+        if (attempts.push(poll) < 3) throw new Error("Too many open files");
+      };
+      const options = { cause: "file changed", job: null, logger: silentLogger } as const;
+      reloadFiles([{ name: "passwords", read, changes }], options);
+    }
+    assert.deepEqual(attempts, [1, 16, 31]);
   }));
