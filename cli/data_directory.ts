@@ -94,14 +94,25 @@ async function findUnmounted(
   tables: typeof MOUNT_TABLES,
 ): Promise<string | undefined> {
   const path = await Deno.realPath(dataDir).catch(() => resolve(dataDir));
-  const mounted = mountedDisks(await readMountTable(tables.mounted));
+  const mountInfo = await readMountTable(tables.mounted), mounted = mountedDisks(mountInfo);
   return (await readMountTable(tables.configured))
+    .filter((entry) => !isMountedSubvolume(entry, mountInfo))
     .flatMap(([source, point]) =>
       point?.startsWith("/") && point !== source ? [resolve(point)] : []
     )
     .find((point) =>
       point !== "/" && `${path}/`.startsWith(`${point}/`) && !mounted.includes(point)
     );
+}
+
+/** A nested Btrfs subvolume, such as `@/var` below the root `@`, looks like a directory that is bound onto itself. */
+function isMountedSubvolume(
+  [, point = "", , options = ""]: readonly string[],
+  mountInfo: readonly string[][],
+): boolean {
+  const subvolume = /(?:^|,)subvol=([^,]+)/.exec(options)?.[1];
+  return subvolume !== undefined &&
+    mountInfo.some(([, , , root, at]) => root === resolve("/", subvolume) && at === resolve(point));
 }
 
 /** Omits directories that are bound onto themselves. systemd's sandbox does that with the data directory. */

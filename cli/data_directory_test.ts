@@ -90,3 +90,20 @@ Deno.test("prepareDataDirectory() rejects an empty directory whose disk isn't mo
     await Deno.writeTextFile(`${dataDir}/LOCK`, "");
     await prepareDataDirectory(dataDir, [null], tables);
   }));
+
+Deno.test("prepareDataDirectory() recognizes a mounted Btrfs subvolume that is nested in the root's", () =>
+  inFolder(async (folder) => {
+    const tables = { configured: `${folder}/fstab`, mounted: `${folder}/mounts` };
+    const point = `${await Deno.realPath(folder)}/var`;
+    await Deno.writeTextFile(
+      tables.mounted,
+      `2 1 0:30 /@ / rw\n3 2 0:30 /@${point} ${point} rw\n`,
+    );
+    const prepare = async (options: string) => {
+      await Deno.writeTextFile(tables.configured, `UUID=a ${point} btrfs ${options} 0 0\n`);
+      await prepareDataDirectory(`${point}/walrus`, [], tables);
+    };
+    await prepare(`subvol=/@${point}`);
+    await prepare(`noatime,subvol=@${point},ssd`);
+    await assert.rejects(prepare("subvol=@data"), /isn't mounted/);
+  }));
