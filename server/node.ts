@@ -48,6 +48,7 @@ import {
   admit,
   BootstrapGuard,
   ClusterKeys,
+  IdentitySaver,
   isClusterAt,
   joinCluster,
   logExistingMembership,
@@ -153,6 +154,7 @@ class RunningNode implements Node {
   #store: LogStore | null = null;
   #rollbackDetector!: RollbackDetector;
   #identityFile!: IdentityFile;
+  #identitySaver!: IdentitySaver;
   #epochs!: NodeEpochHistory;
   #secret!: NodeSecret;
   #rpcServer: RpcServer | null = null;
@@ -252,8 +254,9 @@ class RunningNode implements Node {
   }
 
   async start(): Promise<void> {
-    const { disk, random } = this.#world;
+    const { clock, disk, random } = this.#world;
     this.#identityFile = await openIdentity(disk, this.nodeId, random);
+    this.#identitySaver = new IdentitySaver(this.#identityFile, { clock, jobs: this.jobs });
     // ⛔ Open the log store before any write. If files are missing, the directory must remain untouched.
     this.#store = await openNodeStore(this.#config, this.#world, {
       logger: this.#logger,
@@ -600,7 +603,7 @@ class RunningNode implements Node {
     this.#addresses = new PeerAddresses({
       identityFile: this.#identityFile,
       peers: this.#peers!,
-      logger: this.#logger,
+      identitySaver: this.#identitySaver,
       nodeEpoch: this.#epochs.current,
     });
     this.#machine.subscribe((change) => {
@@ -736,9 +739,7 @@ class RunningNode implements Node {
 
   #updateIdentity(fields: Partial<Identity>): void {
     Object.assign(this.#identity, fields);
-    this.#identityFile.save().catch((error) => {
-      this.#logger.log("warn", "failed to save the identity file", { reason: error.message });
-    });
+    this.#identitySaver.save();
   }
 
   async #stop(): Promise<void> {
@@ -788,7 +789,7 @@ class RunningNode implements Node {
     await this.#raft?.stop();
     this.#peers?.close();
     this.#stopErasure?.();
-    await this.#identityFile?.settled();
+    await this.#identitySaver?.stop();
     await this.#store?.close();
     this.#logger.log("info", "stopped", {
       raft: this.#self ? formatAddress(this.raftAddress) : undefined,

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import type { Broker } from "../../server/broker/mod.ts";
+import { IDENTITY_FILES } from "../../server/mod.ts";
 import { DiskError, NetworkError } from "../../world/mod.ts";
 import { NEXT_FORMAT, NEXT_SETTING, type NextBroker } from "../compatibility/next_build.ts";
 import { testSeeds } from "../helpers/world/mod.ts";
@@ -106,6 +107,20 @@ Deno.test("The older build stops if the power failed before node.json had the ne
   assert.match(machine.refusal, /metadata log has version/);
   await restart(machine, newer);
   assert.equal(await ask("n1", "GET t"), "OK kept");
+  finish();
+});
+
+Deno.test("A node reports and retries a failed write of the new version to node.json", async () => {
+  const { administer, clock, finish, machines, older, restart } = await upgradedCluster(1);
+  const machine = machines[0]!, { jobs } = machine.node!;
+  await clock.runFor(5000); // The startup also saves the identity.
+  machine.drive.fail({ op: "write", code: "NoSpace", file: IDENTITY_FILES[0]!, times: 2 });
+  await administer((broker) => broker.finalizeUpgrade());
+  await clock.runFor(5000);
+  machine.kill();
+  await restart(machine, older);
+  assert.match(machine.refusal, /The data was not changed/);
+  assert.equal(jobs.report.find(({ name }) => name === "identity-save")!.failures, 2);
   finish();
 });
 

@@ -9,6 +9,7 @@ export * from "./admission.ts";
 export * from "./unavailable_nodes.ts";
 export * from "./bootstrap_guard.ts";
 export * from "./cluster_keys.ts";
+export * from "./identity_saver.ts";
 export * from "./join.ts";
 export * from "./membership.ts";
 export * from "./node_secret.ts";

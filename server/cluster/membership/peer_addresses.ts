@@ -5,8 +5,8 @@
  */
 
 import type { RaftStatus } from "../../../raft/mod.ts";
-import type { Logger } from "../../../world/mod.ts";
 import { type IdentityFile, peersOf } from "./identity.ts";
+import type { IdentitySaver } from "./identity_saver.ts";
 import type { Change, MetadataState } from "../../metadata/mod.ts";
 import type { Peers } from "../../rpc/mod.ts";
 
@@ -14,7 +14,7 @@ import type { Peers } from "../../rpc/mod.ts";
 export interface PeerAddressesDeps {
   identityFile: IdentityFile;
   peers: Pick<Peers, "remove" | "setAddress">;
-  logger: Logger;
+  identitySaver: Pick<IdentitySaver, "save">;
   /** The node epoch of this process. */
   nodeEpoch: string;
 }
@@ -37,7 +37,7 @@ export class PeerAddresses {
 
   /** Handles a change to the nodes in metadata. `change` is `null` after a snapshot. */
   nodesChanged(nodes: MetadataState["nodes"], change: Change | null): void {
-    const { identityFile, logger, peers } = this.#deps;
+    const { identityFile, identitySaver, peers } = this.#deps;
     const { identity } = identityFile;
     // A new node may reuse the id of a removed one.
     for (const id of nodes.keys()) this.#pendingRemoval.delete(id);
@@ -50,9 +50,7 @@ export class PeerAddresses {
     for (const { id, host, port } of addresses) peers.setAddress(id, { host, port });
     if (JSON.stringify(addresses) === JSON.stringify(identity.peers)) return;
     identity.peers = addresses;
-    identityFile.save().catch((error) => {
-      logger.log("warn", "failed to save the peer addresses", { reason: error.message });
-    });
+    identitySaver.save();
   }
 
   /** Disconnects removed nodes once they have left Raft's configuration. */

@@ -7,7 +7,8 @@ import { PeerAddresses, type PeerAddressesDeps } from "./peer_addresses.ts";
 function setUp() {
   const removed: number[] = [];
   const addresses = new PeerAddresses(fake<PeerAddressesDeps>({
-    identityFile: { identity: { nodeId: 1, peers: [] }, save: () => Promise.resolve() },
+    identityFile: { identity: { nodeId: 1, peers: [] } },
+    identitySaver: { save: () => {} },
     peers: { setAddress: () => {}, remove: (id: number) => void removed.push(id) },
     nodeEpoch: "epoch",
   }));
