@@ -4,10 +4,11 @@
  * @module
  */
 
-import { join, relative, resolve } from "node:path";
+import { basename, join, relative, resolve } from "node:path";
 import { IDENTITY_FILES } from "../server/mod.ts";
 import { LOCK_FILE } from "../storage/disk/directory_lock.ts";
 import { hasIndex, makeDirectory } from "../storage/disk/mod.ts";
+import { TEMPORARY_SUFFIX } from "../storage/disk/small_files.ts";
 import { isStoreFile } from "../storage/mod.ts";
 import { FailureError } from "./common/mod.ts";
 
@@ -47,12 +48,16 @@ export async function prepareDataDirectory(
   if (logNames.some((name) => !name.startsWith(".."))) await makeDirectory(dataDir).catch(() => {});
 }
 
-/** Gives the files that root has created to the directory's owner, because the node runs as that user. */
+/**
+ * Gives the node's files that root has created to the directory's owner, because the node runs as that user.
+ * ⛔ Other files keep their owner. A used directory may also contain root's keys or scripts.
+ */
 export async function chownToDirectoryOwner(dataDir: string): Promise<void> {
   if (Deno.uid() !== 0) return;
   const { lchown } = await import("node:fs/promises");
   const { gid, uid } = await Deno.stat(dataDir);
   for await (const { isFile, name } of Deno.readDir(dataDir)) {
+    if (!isNodeFile(basename(name, TEMPORARY_SUFFIX))) continue;
     const path = join(dataDir, name);
     if (isFile && uid !== 0 && (await Deno.lstat(path)).uid === 0) await lchown(path, uid!, gid!);
   }

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { openDisk } from "../storage/disk/mod.ts";
 import { openLogStore } from "../storage/mod.ts";
 import { RealClock, RealRandom } from "../world/real/mod.ts";
-import { prepareDataDirectory } from "./data_directory.ts";
+import { chownToDirectoryOwner, prepareDataDirectory } from "./data_directory.ts";
 import { inFolder } from "../tests/helpers/world/mod.ts";
 
 const inDataDirectory = (test: (dataDir: string) => Promise<void>) =>
@@ -107,3 +107,24 @@ Deno.test("prepareDataDirectory() recognizes a mounted Btrfs subvolume that is n
     await prepare(`noatime,subvol=@${point},ssd`);
     await assert.rejects(prepare("subvol=@data"), /isn't mounted/);
   }));
+
+Deno.test(
+  "chownToDirectoryOwner() changes only the node's files",
+  { ignore: Deno.uid() !== 0 },
+  () =>
+    inDataDirectory(async (dataDir) => {
+      const disk = await openDisk({ directory: dataDir });
+      await (await openLogStore({ disk, clock: new RealClock(), random: new RealRandom() }))
+        .close();
+      await disk.close();
+      for (const name of ["node.json", "ca.key"]) {
+        await Deno.writeTextFile(`${dataDir}/${name}`, "");
+      }
+      await Deno.chown(dataDir, 1234, 1234);
+      await chownToDirectoryOwner(dataDir);
+      const names = [...Deno.readDirSync(dataDir)].map(({ name }) => name);
+      assert.deepEqual(names.filter((name) => Deno.statSync(`${dataDir}/${name}`).uid === 0), [
+        "ca.key",
+      ]);
+    }),
+);
