@@ -99,16 +99,14 @@ export class BatchChecks {
     const lastMs = maxTimestampOf(batch);
     if (lastMs <= this.#lastWallMs + afterMs && beforeMs === Infinity) return;
     const nowMs = this.#lastWallMs = Math.round(this.#clock.wallMs());
-    if (lastMs > nowMs + afterMs) {
-      throw invalidTimestampError(lastMs, { nowMs, limit: "after", ms: afterMs });
-    }
+    validateTimestamp(lastMs, { nowMs, settings });
     if (beforeMs === Infinity) return;
     // The header has the first timestamp, which need not be the oldest.
     const startMs = this.#decompression.nowMs();
     try {
       for (const reader = new BatchReader(batch); reader.next();) {
-        if (reader.timestampMs < 0 || reader.timestampMs >= nowMs - beforeMs) continue;
-        throw invalidTimestampError(reader.timestampMs, { nowMs, limit: "before", ms: beforeMs });
+        const { timestampMs } = reader;
+        if (timestampMs < nowMs - beforeMs) validateTimestamp(timestampMs, { nowMs, settings });
       }
     } finally {
       this.#decompression.spendSince(startMs);
@@ -116,11 +114,16 @@ export class BatchChecks {
   }
 }
 
-function invalidTimestampError(
+/** Checks a message's timestamp, in Unix milliseconds, against a topic's limits. @throws {RecordBatchError} */
+export function validateTimestamp(
   timeMs: number,
-  { limit, ms, nowMs }: { nowMs: number; limit: "after" | "before"; ms: number },
-): RecordBatchError {
+  { nowMs, settings }: { nowMs: number; settings: SettingValues },
+): void {
+  const { timestampAfterMsMax: after, timestampBeforeMsMax: before } = TOPIC_SETTINGS;
+  const limit = timeMs > nowMs ? "after" : "before",
+    ms = valueOf({ after, before }[limit], settings);
+  if (timeMs < 0 || Math.abs(timeMs - nowMs) <= ms || hasAppendTime(settings)) return;
   const text = `timestamp ${timeMs} is more than ${ms} ms ${limit} the current time ${nowMs}: ` +
     `use Unix time in milliseconds, or raise the topic's message.timestamp.${limit}.max.ms`;
-  return new RecordBatchError("INVALID_TIMESTAMP", text);
+  throw new RecordBatchError("INVALID_TIMESTAMP", text);
 }

@@ -17,6 +17,7 @@
  */
 
 export { Accumulator } from "./accumulator.ts";
+export { validateTimestamp } from "./batch_checks.ts";
 export { ConnectionAppends } from "./connection_appends.ts";
 export { serveAppends } from "./forward.ts";
 export type { BatchWaiter } from "./pending_append.ts";

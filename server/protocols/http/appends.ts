@@ -15,9 +15,16 @@ import {
   type BatchProducer,
   BatchWriter,
   type Message,
+  RecordBatchError,
   setSequenceHint,
 } from "../../records/mod.ts";
-import { parsePartitionName, partitionName, TOPIC_SETTINGS } from "../../metadata/mod.ts";
+import {
+  isCompacted,
+  parsePartitionName,
+  partitionName,
+  TOPIC_SETTINGS,
+} from "../../metadata/mod.ts";
+import { validateTimestamp } from "../../partitions/mod.ts";
 import { problemWithHeaders } from "../../features/queues/mod.ts";
 import { HttpError, invalidRequest, problemOf, withDetail } from "./problems.ts";
 import type { RouteCall } from "./routes.ts";
@@ -86,6 +93,7 @@ export async function appendMessages(
     routed.push({ key, value, partition: name, isPinned: partition !== undefined });
   }
   const request = { topic, idempotencyKey, messages, timestampMs };
+  await validateForTopic(broker, request);
   const routing = await routingOf(deps, request, routed);
   const copies = await tombstoneCopies(deps, routing.routed);
   const appends = broker.openAppends();
@@ -111,6 +119,34 @@ interface MessagesRequest {
   readonly idempotencyKey: string | undefined;
   readonly messages: readonly MessageToAppend[];
   readonly timestampMs: number;
+}
+
+/**
+ * Checks timestamps and keys. Each partition checks them too, but by then the others may have stored their messages.
+ *
+ * @throws {HttpError | RecordBatchError}
+ */
+async function validateForTopic(
+  broker: Broker,
+  { messages, timestampMs: nowMs, topic }: MessagesRequest,
+): Promise<void> {
+  const keyless = messages.findIndex(({ key }) => key === null);
+  const hasMixedKeys = keyless >= 0 && messages.some(({ key }) => key !== null);
+  if (!hasMixedKeys && messages.every(({ timestampMs }) => timestampMs === undefined)) return;
+  const { settings = {} } = await broker.describeTopic(topic) ?? {};
+  if (hasMixedKeys && isCompacted({ settings })) {
+    const text = `message ${
+      keyless + 1
+    } has no key, but the topic is compacted. Nothing was stored`;
+    throw new RecordBatchError("INVALID_RECORD", text);
+  }
+  for (const [index, { timestampMs = nowMs }] of messages.entries()) {
+    try {
+      validateTimestamp(timestampMs, { nowMs, settings });
+    } catch (error) {
+      throw invalidRequest(`message ${index + 1}: ${(error as Error).message}. Nothing was stored`);
+    }
+  }
 }
 
 /** The partitions of a request's messages. */
