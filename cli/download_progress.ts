@@ -14,7 +14,7 @@ const CLEAR_LINE = "\r\x1b[K";
 
 /** Runs `work`, which reports the bytes completed so far. The first reported value is excluded from the rate. */
 export async function withProgress<T>(
-  { output, totalBytes }: { output: Output; totalBytes: number },
+  { output, totalBytes }: { output: Pick<Output, "error" | "isTerminal">; totalBytes: number },
   work: (onProgress: (bytes: number) => void) => Promise<T>,
 ): Promise<T> {
   const startMs = performance.now();

@@ -19,7 +19,7 @@ import { crc32cByTables } from "../storage/mod.ts";
 import { LogLimiter, ObjectStoreError, printableText } from "../world/mod.ts";
 import { RealClock, sha256InBackground } from "../world/real/mod.ts";
 import { openBucket } from "./bucket_thread.ts";
-import { FailureError } from "./common/mod.ts";
+import { FailureError, type Output } from "./common/mod.ts";
 import type { BackupFlags, RestoreDeps } from "./restore_command.ts";
 import { bytesText, counted, durationText, grouped } from "../world/units.ts";
 
@@ -31,7 +31,7 @@ const RETRY_LOG_INTERVAL_MS = 10_000;
 /** Plans the restore, passes the plan to `use`, and then closes the bucket. */
 export async function withPlan<T>(
   { at, bucket, cluster, runningId, topic }: BackupFlags & { topic?: string; runningId?: string },
-  { output, worker }: RestoreDeps,
+  { output, worker }: Pick<RestoreDeps, "worker"> & { output: Pick<Output, "error"> },
   use: (plan: RestorePlan) => Promise<T>,
 ): Promise<T> {
   const opened = await openShim({}), clock = new RealClock();

@@ -46,12 +46,7 @@ export async function restoreIntoDirectory(
     try {
       await requireEmpty(disk);
       output.out([restorePointLine(fullPlan), ...warningsOf(fullPlan)].join(""));
-      const availableBytes = await freeSpaceOf(dataDir, disk);
-      const isSmallBackup = fullPlan.bytes <= Math.min(availableBytes, FULL_DOWNLOAD_BYTES_MAX) &&
-        isUnfoldable(fullPlan);
-      const downloadsAll = flags.download === undefined ? isSmallBackup : flags.download === "all";
-      const plan = downloadsAll ? fullPlan : await planInPlace(fullPlan);
-      requireFreeSpace(plan, { dataDir, availableBytes });
+      const plan = await planDownload(fullPlan, { dataDir, disk, download: flags.download });
       const world = { disk, clock: new RealClock(), random: new RealRandom(), crc32c: disk.crc32c };
       const { holes } = await withProgress(
         { output, totalBytes: plan.bytes },
@@ -89,6 +84,24 @@ export async function restoreIntoDirectory(
       await chownToDirectoryOwner(dataDir);
     }
   });
+}
+
+/** Decides which segments stay in the bucket. @throws {FailureError} if the others don't fit on the disk. */
+export async function planDownload(
+  fullPlan: RestorePlan,
+  { dataDir, disk, download }: {
+    dataDir: string;
+    disk: RealDisk;
+    download?: RestoreFlags["download"];
+  },
+): Promise<RestorePlan> {
+  const availableBytes = await freeSpaceOf(dataDir, disk);
+  const isSmallBackup = fullPlan.bytes <= Math.min(availableBytes, FULL_DOWNLOAD_BYTES_MAX) &&
+    isUnfoldable(fullPlan);
+  const downloadsAll = download === undefined ? isSmallBackup : download === "all";
+  const plan = downloadsAll ? fullPlan : await planInPlace(fullPlan);
+  requireFreeSpace(plan, { dataDir, availableBytes });
+  return plan;
 }
 
 /** Returns the space available for the restore, including the files of an interrupted restore. */

@@ -170,6 +170,13 @@ async function serveFrom(
     startCleaner: () => startCleanerThread(worker),
     ...(objectStore &&
       { objectStore, buildObject: objectStore.buildObject, sha256: sha256InBackground }),
+    ...(plan.bootstrap !== "empty" && {
+      beforeBootstrap: async () => {
+        if (objectStore === null) return;
+        const { checkOrRestoreBackup } = await import("./bootstrap.ts");
+        await checkOrRestoreBackup(plan, { disk, logger, objectStore, worker });
+      },
+    }),
     volume: () => volumeOf(dataDir),
     describeProcess: () => describeProcess(plan, recentLog),
     ...(auditLog !== null && { auditLogger: auditLoggerTo(auditLog) }),

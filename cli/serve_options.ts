@@ -45,6 +45,7 @@ import {
   tlsCaOption,
   UsageError,
 } from "./common/mod.ts";
+import { type BootstrapMode, bootstrapMode } from "./bootstrap_mode.ts";
 import { PROCESS_SETTINGS } from "./process_settings.ts";
 import { VERSION } from "./version.ts";
 
@@ -74,6 +75,7 @@ export interface ServeFlags {
   zone?: string;
   machine?: string;
   bucket?: string;
+  bootstrap?: BootstrapMode;
   publicMetrics?: boolean;
   trustedProxy?: TrustedProxies;
   tlsCert?: string;
@@ -105,6 +107,7 @@ export interface ServePlan {
   dataDir: string | null;
   /** `null` disables backups. `bytesPerSecond` is the upload rate limit. */
   bucket: { url: string; bytesPerSecond: number } | null;
+  bootstrap: BootstrapMode;
   /** Proxies that are trusted to report client addresses, or `null` if there are none. */
   proxies: TrustedProxies | null;
   /** `null` disables TLS. */
@@ -148,6 +151,7 @@ export function makeServeCommand(): Command {
     .option("--zone <name>", "rack or zone, for replica placement", domainName)
     .option("--machine <name>", "host, for placement (default: the host name)", domainName)
     .option("--bucket <url>", "back up to s3://bucket/prefix or file:///path", bucketUrl)
+    .option("--bootstrap <mode>", "empty (default), guarded or restore=<cluster>", bootstrapMode)
     .option("--memory <size>", "memory, e.g. 2GiB (default: cgroup limit)", memorySize)
     .option("--client-port <port>", "port for clients; 0 for any", port, CLIENT_PORT_DEFAULT)
     .option("--client-host <host>", "listen address", host, LOOPBACK)
@@ -295,6 +299,11 @@ function domainName(text: string): string {
 export function planServe(flags: ServeFlags, environment: Environment): ServePlan {
   checkPorts(flags);
   checkDev(flags);
+  if (typeof flags.bootstrap === "object" && flags.bucket === undefined) {
+    throw new UsageError(
+      "--bootstrap restore=<cluster> requires --bucket <url>, as on the original nodes.",
+    );
+  }
   const raftAdvertiseHost = flags.raftAdvertiseHost ?? flags.raftHost;
   if (isWildcardHost(raftAdvertiseHost)) {
     throw new UsageError(
@@ -339,6 +348,7 @@ export function planServe(flags: ServeFlags, environment: Environment): ServePla
     bucket: flags.bucket === undefined
       ? null
       : { url: flags.bucket, bytesPerSecond: settings.backupBytesPerSecond },
+    bootstrap: flags.bootstrap ?? "empty",
     proxies: flags.trustedProxy ?? null,
     tls: tlsFiles(flags),
     passwordFile: flags.clusterPasswordFile || null,

@@ -75,3 +75,25 @@ Deno.test("The bootstrap node creates no second cluster while the other nodes ar
   const starting = startNode(config, { ...parts, disk, network }, { signal: end.signal });
   await assert.rejects(clock.settle(starting), /it still waits/);
 });
+
+Deno.test("beforeBootstrap runs only when all nodes report no cluster, and its error leaves the disk empty", async () => {
+  const clock = new SimClock(), random = new SeededRandom(1), end = new AbortController();
+  const network = new SimNetwork(clock, random);
+  const parts = { clock, random, logger: silentLogger };
+  const [n1, ...otherMembers] = ["n1", "n2", "n3"].map((host): Address => ({ host, port: 6000 }));
+  const start = (id: number, disk = new SimDrive(parts).mount()) =>
+    startNode(configOf(id, `n${id}`, id === 1 ? { join: null, otherMembers } : { join: n1! }), {
+      ...parts,
+      disk,
+      network: network.host(`n${id}`),
+      beforeBootstrap: () => Promise.reject(new Error("a backup exists")),
+    }, { signal: end.signal }).then(() => "started", (error) => error.message);
+  const disk = new SimDrive(parts).mount(), first = start(1, disk), second = start(2);
+  await clock.runFor(60_000);
+  assert.equal(await Promise.race([first, "waiting"]), "waiting");
+  const third = start(3);
+  assert.equal(await clock.settle(first), "a backup exists");
+  assert.deepEqual(await clock.settle(disk.list()), []);
+  end.abort(new Error("aborted"));
+  assert.deepEqual(await clock.settle(Promise.all([second, third])), ["aborted", "aborted"]);
+});

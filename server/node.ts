@@ -41,7 +41,13 @@ import {
   withLimit,
 } from "./common/mod.ts";
 import { NodeEpochHistory } from "./cluster/membership/node_epoch_history.ts";
-import { type Identity, type IdentityFile, openIdentity } from "./cluster/membership/identity.ts";
+import {
+  type Identity,
+  IdentityFile,
+  needsCluster,
+  newIdentity,
+  openIdentity,
+} from "./cluster/membership/identity.ts";
 import { QUOTA_RPC, StorageQuotas, UserQuotas } from "./quotas/mod.ts";
 import { RollbackDetector } from "./cluster/rollback_detection/mod.ts";
 import {
@@ -104,6 +110,9 @@ export async function startNode(
   { signal }: { signal?: AbortSignal } = {},
 ): Promise<Node> {
   checkConfig(config);
+  if (world.beforeBootstrap && config.join === null && await needsCluster(world.disk)) {
+    config = await prepareBootstrap(config, world, signal);
+  }
   const node = new RunningNode(config, world);
   signal?.addEventListener("abort", () => node.abortStart(signal.reason), { once: true });
   try {
@@ -114,6 +123,19 @@ export async function startNode(
     throw error;
   }
   return node;
+}
+
+/** Runs {@link NodeWorld.beforeBootstrap} unless a cluster exists. Returns the configuration to start with. */
+async function prepareBootstrap(
+  config: NodeConfig,
+  { ownerListener: _, ...world }: NodeWorld,
+  signal: AbortSignal = new AbortController().signal,
+): Promise<NodeConfig> {
+  const hasCluster = await new RunningNode(config, world).findClusterOrPrepare(signal);
+  if (!hasCluster) return { ...config, bootstrapWaitMs: 0 };
+  // ⛔ The node must join, even if the only member that responded stops now.
+  const [join, ...otherMembers] = membersOf(config);
+  return { ...config, join: join!, otherMembers };
 }
 
 class RunningNode implements Node {
@@ -152,7 +174,7 @@ class RunningNode implements Node {
 
   // `start` creates these in this order. They are closed in reverse order.
   #store: LogStore | null = null;
-  #rollbackDetector!: RollbackDetector;
+  #rollbackDetector: RollbackDetector | null = null;
   #identityFile!: IdentityFile;
   #identitySaver!: IdentitySaver;
   #epochs!: NodeEpochHistory;
@@ -350,6 +372,36 @@ class RunningNode implements Node {
     this.#store.failed.then((error) => this.#isolate(error));
   }
 
+  /**
+   * An alternative to {@link start} that returns whether another node has a cluster, and otherwise runs
+   * `beforeBootstrap`. It listens, so that liveness probes succeed during a long restore. Its identity is never saved,
+   * because the restore owns the directory.
+   */
+  async findClusterOrPrepare(signal: AbortSignal): Promise<boolean> {
+    const { clock, random } = this.#world, logger = this.#logger;
+    const noDisk = { writeSmall: () => Promise.resolve() };
+    this.#identityFile = new IdentityFile(noDisk, newIdentity(this.nodeId, random));
+    this.#epochs = await NodeEpochHistory.begin(this.#identityFile, {
+      uuid: random.uuid(),
+      logger,
+    });
+    this.#secret = new NodeSecret(this.#identityFile);
+    try {
+      await this.#listen();
+      const deps = { clock, logger, peers: this.#peers!, signal };
+      if (await isClusterAt(deps, membersOf(this.#config), { needsAll: true })) return true;
+      await this.#bootstrapGuard.waitUntilUnclaimed(this.#config, deps);
+      const preparing = this.#world.beforeBootstrap!();
+      await untilAborted([signal], preparing);
+      signal.throwIfAborted();
+      await preparing;
+      return false;
+    } finally {
+      this.#clients?.close();
+      this.#disconnectPeers();
+    }
+  }
+
   /** Makes {@link start} fail with `reason`, unless it has finished. */
   abortStart(reason: unknown): void {
     if (!this.#isServing) this.#disconnectPeers();
@@ -517,7 +569,7 @@ class RunningNode implements Node {
       raftAddress: { host: this.#self.raftHost, port: this.#self.raftPort },
       clientAddress: this.clientAddress,
       pastNodeEpochs: this.#epochs.former,
-      rollbackCounter: this.#rollbackDetector.counterAtStart,
+      rollbackCounter: this.#rollbackDetector?.counterAtStart ?? 0,
     };
   }
 
@@ -533,7 +585,7 @@ class RunningNode implements Node {
         false,
       needsPassword: this.#passwords.areNeeded,
       isOpen: this.#access.isOpen || (this.#isUpToDate || this.#identity.hadUsers ? false : null),
-      isRolledBack: (hello: Hello) => this.#rollbackDetector.isRolledBackCopy(hello),
+      isRolledBack: (hello: Hello) => this.#rollbackDetector?.isRolledBackCopy(hello) ?? false,
     };
     const admission = admit(view, hello, side);
     const isEarly = clusterId === null && side === "incoming" && "reject" in admission;

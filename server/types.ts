@@ -55,6 +55,11 @@ export interface NodeWorld extends World, BucketWorld {
   startCleaner?: () => CleanerThread;
   /** Measures the data file system. If absent, or if it returns `null`, the node assumes enough free space. */
   volume?: () => Promise<{ sizeBytes: number; freeBytes: number } | null>;
+  /**
+   * Called before the node bootstraps a cluster, once all other nodes in `--join` have reported that they have none. It
+   * may restore a backup to the disk, or throw to prevent the start.
+   */
+  beforeBootstrap?: () => Promise<void>;
   /** Describes the process for a bug report. */
   describeProcess?: () => ProcessReport;
 }

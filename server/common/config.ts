@@ -286,7 +286,7 @@ export const NODE_SETTINGS = defineSettings("node", {
     name: "fsync",
     type: FSYNC_POLICY,
     default: "each",
-    description: "When to fsync: each (every append), none (never) or <n>ms (at an interval).",
+    description: "When to fsync: each (append), none or <n>ms.",
     isReadOnly: true,
     hasFlag: true,
     kafka: null,

@@ -60,20 +60,29 @@ export class BootstrapGuard {
     return callers.find(({ clusterId }) => !this.#callers.has(`${clusterId} ${nodeId}`));
   }
 
+  /** Bootstraps a new cluster after {@link waitUntilUnclaimed}. */
+  async makeCluster(
+    identity: Identity,
+    config: Pick<NodeConfig, "nodeId" | "bootstrapWaitMs">,
+    { logger, random, signal }: { logger: Logger; random: Random; signal: AbortSignal },
+  ): Promise<void> {
+    await this.waitUntilUnclaimed(config, { logger, signal });
+    bootstrapCluster(identity, random);
+    logger.log("info", "bootstrapped a new cluster", { cluster: identity.clusterId });
+  }
+
   /**
-   * Bootstraps a new cluster as soon as no existing cluster claims this node as a member.
+   * Resolves as soon as no existing cluster claims this node as a member.
    *
    * ⛔ An empty node cannot authenticate callers, so a connection attempt must never make it exit. The node only waits
    * until the attempts stop.
    *
    * @throws the signal's reason if it aborts.
    */
-  async makeCluster(
-    identity: Identity,
+  async waitUntilUnclaimed(
     { nodeId, bootstrapWaitMs: waitMs = 0 }: Pick<NodeConfig, "nodeId" | "bootstrapWaitMs">,
-    deps: { logger: Logger; random: Random; signal: AbortSignal },
+    { logger, signal }: { logger: Logger; signal: AbortSignal },
   ): Promise<void> {
-    const { logger, random, signal } = deps;
     if (waitMs > 0) {
       logger.log("info", "waiting for connections from an existing cluster before bootstrapping", {
         waitMs,
@@ -86,8 +95,6 @@ export class BootstrapGuard {
       if (claimant === undefined || !warnings.admit(this.#clock.nowMs())) continue;
       logger.log("warn", claimText(nodeId, claimant));
     }
-    bootstrapCluster(identity, random);
-    logger.log("info", "bootstrapped a new cluster", { cluster: identity.clusterId });
   }
 }
 

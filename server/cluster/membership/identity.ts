@@ -138,6 +138,12 @@ export async function readIdentity(disk: Disk): Promise<Identity | null> {
   );
 }
 
+/** Whether the directory is new, has never joined a cluster, or contains an unfinished restore. */
+export async function needsCluster(disk: Disk): Promise<boolean> {
+  const found = await readIdentity(disk);
+  return found === null || found.clusterId === null || found.restoring !== undefined;
+}
+
 /** Reads a file. An unreadable sector is treated as corruption. */
 async function readOrEmpty(disk: Disk, name: string): Promise<Uint8Array | null> {
   try {
@@ -149,7 +155,7 @@ async function readOrEmpty(disk: Disk, name: string): Promise<Uint8Array | null>
 }
 
 /** Replaces both files, each atomically and durably. */
-async function saveIdentity(disk: Disk, identity: Identity): Promise<void> {
+async function saveIdentity(disk: Pick<Disk, "writeSmall">, identity: Identity): Promise<void> {
   const text = JSON.stringify({ ...identity, crc: checksumOf(identity) });
   const bytes = new TextEncoder().encode(text + "\n");
   for (const name of IDENTITY_FILES) await disk.writeSmall(name, bytes);
@@ -163,10 +169,10 @@ function checksumOf(identity: Identity): number {
 /** Persists changes to the identity. Writes are serialized, and the last one wins. */
 export class IdentityFile {
   readonly identity: Identity;
-  readonly #disk: Disk;
+  readonly #disk: Pick<Disk, "writeSmall">;
   readonly #saving = new SerialTasks();
 
-  constructor(disk: Disk, identity: Identity) {
+  constructor(disk: Pick<Disk, "writeSmall">, identity: Identity) {
     this.#disk = disk;
     this.identity = identity;
   }

@@ -110,7 +110,7 @@ export interface JoinDeps {
 
 /**
  * Returns whether a node at one of these addresses belongs to a cluster. Resolves when one of them does, or when a
- * majority, including this node, has no cluster.
+ * majority, including this node, has no cluster. With `needsAll`, a majority is not enough.
  *
  * ⛔ There is no timeout. After a power failure, this node may be the first to restart and may have lost its disk. With
  * a timeout, it would bootstrap a second cluster and acknowledge messages there.
@@ -118,6 +118,7 @@ export interface JoinDeps {
 export async function isClusterAt(
   deps: JoinDeps,
   addresses: readonly Address[],
+  { needsAll = false } = {},
 ): Promise<boolean> {
   const { clock, logger, signal } = deps;
   for (let attempt = 0;; attempt++) {
@@ -126,9 +127,12 @@ export async function isClusterAt(
       result.status === "fulfilled" ? [result.value] : []
     );
     if (reported.includes(true)) return true;
-    if (2 * (reported.length + 1) > addresses.length + 1) return false;
+    if (reported.length === addresses.length) return false;
+    if (!needsAll && 2 * (reported.length + 1) > addresses.length + 1) return false;
     if (attempt % LOGGED_ATTEMPTS === 0) {
-      const text = "waiting for a majority of the nodes in --join; a cluster may already exist";
+      const text = needsAll
+        ? "waiting for all nodes in --join; a cluster may already exist"
+        : "waiting for a majority of the nodes in --join; a cluster may already exist";
       const reasons = results.flatMap((result) =>
         result.status === "rejected" ? [(result.reason as Error).message] : []
       );

@@ -230,6 +230,18 @@ export class Backup {
   }
 }
 
+/** Returns the prefix and the latest restore point's time of each backup in a bucket, newest first. */
+export async function listBackups(
+  store: ReadOnlyStore,
+): Promise<{ clusterId: string; timeMs: number }[]> {
+  const backups = [];
+  for (const clusterId of await store.prefixes("")) {
+    const latest = (await listRestorePoints(store, clusterId)).at(-1);
+    if (latest !== undefined) backups.push({ clusterId, timeMs: latest.timeMs });
+  }
+  return backups.sort((a, b) => b.timeMs - a.timeMs);
+}
+
 interface FoundCluster {
   readonly clusterId: string;
   readonly restorePoints: readonly ListedRestorePoint[];

@@ -10,7 +10,7 @@
  * - `committed_records.ts` reads only the committed messages, for `walrus dump` and `walrus restore --as`.
  * - `partition_consumers.ts` reads the shared cursor and the queues, for `walrus restore --as`.
  *
- * Uses `features/backup` and the storage formats of most other components. A running node never loads it.
+ * Uses `features/backup` and the storage formats of most other components. A node loads it only for `--bootstrap`.
  *
  * @module
  */

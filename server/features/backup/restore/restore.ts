@@ -24,6 +24,7 @@ import {
   bootstrapCluster,
   type Identity,
   IdentityFile,
+  needsCluster,
   newIdentity,
   readIdentity,
 } from "../../../cluster/membership/identity.ts";
@@ -58,6 +59,8 @@ export interface RestoreOptions {
   readonly limits?: Partial<StorageLimits> | undefined;
   /** Called with the number of `plan.bytes` written so far. */
   readonly onProgress?: (bytes: number) => void;
+  /** Called if the backup lacks data. If it throws, the restore stays unfinished, so no node can start from it. */
+  readonly onMissingData?: () => Promise<void>;
 }
 
 /** The result of a restore. */
@@ -107,6 +110,9 @@ async function writeDirectory(
     await save({ restoring });
     await download(plan, partitions, options);
     await logs.written();
+    if (plan.lostOffsetsSegments > 0 || partitions.some(({ hasHoles }) => hasHoles)) {
+      await options.onMissingData?.();
+    }
     for (const partition of partitions) if (partition.hasHoles) await partition.markHoles();
     await forEachConcurrently(partitions, (partition) => partition.close(), {
       concurrency: CLOSE_BATCH_SIZE,
@@ -149,7 +155,7 @@ function assignNewClusterId(
 /** Returns `restoring` of an interrupted restore, or `undefined` for a new directory. @throws {RestoreError} */
 export async function requireEmpty(disk: Disk): Promise<string | undefined> {
   const found = await readIdentity(disk);
-  if (found === null || found.restoring !== undefined) return found?.restoring;
+  if (found === null || await needsCluster(disk)) return found?.restoring;
   throw new RestoreError(
     `the data directory contains the data of node ${found.nodeId}, which a restore never overwrites. ` +
       "Move it, or choose an empty directory with --data-dir <path>",
