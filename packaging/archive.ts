@@ -43,7 +43,7 @@ export async function copyDocuments(folder: string): Promise<void> {
 }
 
 /**
- * Writes the entries `names` of the directory `from` to a tar file, which is compressed if its name ends with `.gz`. The
+ * Writes the entries `names` of the directory `from` to a tar file, which is compressed if its name ends with `gz`. The
  * same files always yield the same bytes.
  */
 export async function writeTar(
@@ -53,7 +53,7 @@ export async function writeTar(
   await mustRun("tar", {
     args: [
       ...["--sort=name", "--owner=0", "--group=0", "--numeric-owner", `--mtime=@${epochSeconds}`],
-      ...output.endsWith(".gz") ? ["--use-compress-program=gzip -n"] : [],
+      ...output.endsWith("gz") ? ["--use-compress-program=gzip -n"] : [],
       ...["-C", from, "-cf", output, ...names],
     ],
     timeoutMs: TAR_TIMEOUT_MS,

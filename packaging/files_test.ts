@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
-import { parseAllDocuments } from "yaml";
+import { parse } from "yaml";
 import {
   makeServeCommand,
   planServe,
   type ServeFlags,
   type ServePlan,
 } from "../cli/serve_options.ts";
-import { membersOf } from "../server/common/mod.ts";
+import { VERSION } from "../cli/version.ts";
 import { formatAddress } from "../world/mod.ts";
 import { manPage, programForDocuments } from "./man_page.ts";
 import { makeNotice } from "./notice.ts";
@@ -47,65 +47,9 @@ Deno.test("compose.yaml starts three nodes of one cluster", async () => {
   }
 });
 
-/** The fields of a StatefulSet that the test checks. */
-interface StatefulSet {
-  spec: {
-    replicas: number;
-    ordinals: { start: number };
-    serviceName: string;
-    template: { spec: { containers: [Container]; enableServiceLinks: boolean } };
-  };
-}
-
-interface Container {
-  args: string[];
-  env: { name: string; value?: string; valueFrom?: { fieldRef: { fieldPath: string } } }[];
-  ports: { name: string; containerPort: number }[];
-  volumeMounts: { mountPath: string }[];
-}
-
-/** Returns the environment that Kubernetes sets for a pod. */
-function environmentOf({ env }: Container, fields: Record<string, string>): Map<string, string> {
-  const all = new Map<string, string>();
-  for (const { name, value = "", valueFrom } of env) {
-    const text = valueFrom
-      ? fields[valueFrom.fieldRef.fieldPath]!
-      : value.replace(/\$\((\w+)\)/g, (_, other) => all.get(other)!);
-    all.set(name, text);
-  }
-  return all;
-}
-
-Deno.test("kubernetes.yaml starts three nodes of one cluster from one template", async () => {
-  const objects = parseAllDocuments(await textOf("kubernetes.yaml")).map((one) => one.toJS());
-  const { spec } = objects.find(({ kind }) => kind === "StatefulSet") as StatefulSet;
-  const { containers: [container], enableServiceLinks } = spec.template.spec;
-  assert.equal(enableServiceLinks, false, "WALRUS_PORT would be the address of a service");
-  const ports = Object.fromEntries(
-    container.ports.map(({ name, containerPort }) => [name, containerPort]),
-  );
-  const joins: (string | null)[] = [];
-  for (let id = spec.ordinals.start; id < spec.ordinals.start + spec.replicas; id++) {
-    const environment = environmentOf(container, {
-      "metadata.name": `walrus-${id}`,
-      "metadata.namespace": "logs",
-      "spec.nodeName": `worker-${id}.example`,
-      "metadata.labels['apps.kubernetes.io/pod-index']": `${id}`,
-    });
-    for (const [name, value] of environment) Deno.env.set(name, value);
-    const { config, dataDir } = plan(container.args);
-    for (const name of environment.keys()) Deno.env.delete(name);
-    const host = `walrus-${id}.${spec.serviceName}.logs.svc`;
-    assert.deepEqual([config.nodeId, config.raftAdvertiseHost], [id, host]);
-    assert.deepEqual(config.clients[0]!.advertised, { host, port: ports.clients });
-    assert.equal(config.raft.port, ports.raft);
-    assert.equal(config.machine, `worker-${id}.example`);
-    assert.equal(container.volumeMounts[0]!.mountPath, dataDir);
-    joins.push(config.join && formatAddress(config.join));
-    assert.equal(membersOf(config).length, 2, "each node knows the others");
-  }
-  const first = `walrus-1.${spec.serviceName}.logs.svc:${ports.raft}`;
-  assert.deepEqual(joins, [null, first, first]);
+Deno.test("Chart.yaml has the version of the release", async () => {
+  const { appVersion, version } = parse(await textOf("../chart/Chart.yaml"));
+  assert.deepEqual([appVersion, version], [VERSION, VERSION]);
 });
 
 Deno.test("Containerfile exposes the ports that its node uses", async () => {

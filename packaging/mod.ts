@@ -4,7 +4,8 @@
  *
  * The build prefers `deno compile`. The fallback is a small C launcher (`launcher/`) that embeds the runtime, the
  * bundled program and the io_uring shim, and extracts them on its first start. `files/` has deployment and monitoring
- * files for systemd, Docker, Kubernetes, Prometheus and Grafana. Only tasks and tests import this module.
+ * files for systemd, Docker, Prometheus and Grafana. `chart/` is the Helm chart.
+ * Only tasks and tests import this module.
  *
  * @module
  */

@@ -34,6 +34,7 @@ if [ -n "${NPM_TOKEN:-}" ]; then
   registry=$(npm config get registry)
   echo "${registry#https:}:_authToken=\${NPM_TOKEN}" >"$temporary/npmrc"
   for tarball in ./*.tgz; do
+    [ "$tarball" != "./walrus-chart-$version.tgz" ] || continue
     npm publish --userconfig "$temporary/npmrc" --access public --tag "$npm_tag" "$tarball"
   done
 else

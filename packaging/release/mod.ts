@@ -9,6 +9,7 @@ import { VERSION } from "../../cli/version.ts";
 import { print } from "../../world/real/mod.ts";
 import { stageArchive, writeTar } from "../archive.ts";
 import { billOfMaterials } from "./bill_of_materials.ts";
+import { packChart } from "./chart.ts";
 import { buildImage, mustHaveBuildah } from "./image.ts";
 import { buildNpmPackages } from "../npm/mod.ts";
 import { DEBIAN_ARCH, releaseTargets, type Target, TOOLS } from "../target.ts";
@@ -39,6 +40,7 @@ async function buildRelease(): Promise<void> {
   print("Building the npm packages.");
   const shims = Object.fromEntries(targets.map(({ arch, shim }) => [arch, shim]));
   await buildNpmPackages({ outputDir: OUTPUT, shims });
+  await packChart(OUTPUT, { staging: `${STAGING}/chart`, epochSeconds });
   print("Building the container image.");
   const output = `${OUTPUT}/walrus-${VERSION}-oci.tar`;
   await buildImage(targets, { output, staging: `${STAGING}/image`, epochSeconds });

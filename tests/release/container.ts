@@ -9,7 +9,7 @@ import { output, shell } from "./artifacts.ts";
 
 /** The fields of a bundle's `config.json` that tests change. */
 export interface RuntimeConfig {
-  root: { readonly?: boolean };
+  root: { path: string; readonly?: boolean };
   process: {
     terminal: boolean;
     args: string[];
@@ -19,7 +19,25 @@ export interface RuntimeConfig {
     rlimits: unknown[];
   };
   mounts: { destination: string; type: string; source: string; options?: string[] }[];
-  linux: { namespaces: { type: string }[]; resources?: unknown; seccomp?: unknown };
+  linux: { namespaces: { type: string; path?: string }[]; resources?: unknown; seccomp?: unknown };
+}
+
+/** Applies a read-only root, drops all capabilities, and forbids io_uring. Only `volumes` are mounted. */
+export function restrict(
+  config: RuntimeConfig,
+  ...volumes: { source: string; destination: string }[]
+): void {
+  config.root.readonly = true;
+  config.process.capabilities = {};
+  config.mounts = config.mounts.filter(({ destination }) => /^\/(proc|dev|sys)/.test(destination));
+  for (const volume of volumes) {
+    config.mounts.push({ ...volume, type: "bind", options: ["bind", "noexec"] });
+  }
+  const names = ["io_uring_setup", "io_uring_enter", "io_uring_register"];
+  config.linux.seccomp = {
+    defaultAction: "SCMP_ACT_ALLOW",
+    syscalls: [{ names, action: "SCMP_ACT_ERRNO" }],
+  };
 }
 
 /** crun rejects hosts that mount both cgroup versions, so it gets a mount namespace with only version 2. */
@@ -66,6 +84,12 @@ export class Container implements AsyncDisposable {
     this.#exited.then(({ stderr }) => log = new TextDecoder().decode(stderr));
     await until(script, () => log !== undefined || this.exec(script).then(() => true));
     if (log !== undefined) throw new Error(`The container exited: ${log}`);
+  }
+
+  /** Waits until the container exits, and returns its exit code and stderr. */
+  async result(): Promise<{ code: number; log: string }> {
+    const { code, stderr } = await this.#exited;
+    return { code, log: new TextDecoder().decode(stderr) };
   }
 
   /** Returns the id of the container's first process on this host. */

@@ -3,25 +3,12 @@ import { parse } from "yaml";
 import { ROOT } from "../../packaging/tools.ts";
 import { inFolder } from "../helpers/world/mod.ts";
 import { emulatingShell, shell, unpackImage } from "./artifacts.ts";
-import { Container, type RuntimeConfig } from "./container.ts";
+import { Container, restrict } from "./container.ts";
 
 const ADDRESS = "192.0.2.1";
 const ARBITRARY_USER = { uid: 1_000_670_000, gid: 0 };
 const COMPOSE = parse(await Deno.readTextFile(`${ROOT}packaging/files/compose.yaml`));
 const HEALTH_CHECK: string = COMPOSE.services["walrus-1"].healthcheck.test.slice(1).join(" ");
-
-/** Applies a read-only root, drops all capabilities, and forbids io_uring. The only volume is `source`. */
-function restrict(config: RuntimeConfig, volume: { source: string; destination: string }): void {
-  config.root.readonly = true;
-  config.process.capabilities = {};
-  config.mounts = config.mounts.filter(({ destination }) => /^\/(proc|dev|sys)/.test(destination));
-  config.mounts.push({ ...volume, type: "bind", options: ["bind", "noexec"] });
-  const names = ["io_uring_setup", "io_uring_enter", "io_uring_register"];
-  config.linux.seccomp = {
-    defaultAction: "SCMP_ACT_ALLOW",
-    syscalls: [{ names, action: "SCMP_ACT_ERRNO" }],
-  };
-}
 
 Deno.test("The image's serve --dev serves Kafka clients outside a restricted container", () =>
   inFolder(async (folder) => {

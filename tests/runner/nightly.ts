@@ -108,6 +108,13 @@ export const PARTS: Readonly<Record<string, Part>> = {
     phases:
       () => [oneByOne(taskStep("release", "exit code"), fileStep("tests/release/systemd_test.ts"))],
   },
+  helm: {
+    summary: "the Helm chart on a real API server, and its pods and restores in containers",
+    phases: () => [oneByOne(
+      taskStep("release", "exit code"),
+      ...["chart", "chart_pods"].map((name) => fileStep(`tests/release/${name}_test.ts`)),
+    )],
+  },
   soak: {
     summary: "the executable under load and kills, with flat memory, descriptors and disk",
     phases: () => [oneByOne(taskStep("compile", "exit code"), {

@@ -1,0 +1,23 @@
+{{- if .Values.tls.issuerRef }}
+{{- $name := include "walrus.fullname" . }}
+apiVersion: cert-manager.io/v1
+kind: Certificate
+metadata:
+  name: {{ $name }}
+  {{- include "walrus.metadata" . | nindent 2 }}
+spec:
+  secretName: {{ include "walrus.tlsSecret" . }}
+  issuerRef: {{ toJson .Values.tls.issuerRef }}
+  commonName: {{ $name }}
+  privateKey: { algorithm: ECDSA, encoding: PKCS8 }
+  usages: [digital signature, server auth]
+  dnsNames:
+    - {{ $name }}
+    - {{ $name }}.{{ .Release.Namespace }}.svc
+    - "*.{{ include "walrus.domain" . }}"
+    {{- if .Values.external.host }}
+    {{- range until (int .Values.replicas) }}
+    - {{ $.Values.external.host | replace "{id}" (add1 . | toString) }}
+    {{- end }}
+    {{- end }}
+{{- end }}

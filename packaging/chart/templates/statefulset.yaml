@@ -1,0 +1,148 @@
+{{- $name := include "walrus.fullname" . }}
+{{- $tls := include "walrus.tlsSecret" . }}
+{{- $scheme := empty $tls | ternary "HTTP" "HTTPS" }}
+{{- $isCluster := gt (int .Values.replicas) 1 }}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  {{- include "walrus.metadata" . | nindent 2 }}
+spec:
+  serviceName: {{ $name }}-nodes
+  replicas: {{ .Values.replicas }}
+  # Ordinals are node ids.
+  ordinals: { start: 1 }
+  # No node is ready until a majority is running.
+  podManagementPolicy: Parallel
+  {{- if $isCluster }}
+  # Time for a node to catch up before a rolling update stops the next one.
+  minReadySeconds: 30
+  {{- end }}
+  selector:
+    matchLabels:
+      {{- include "walrus.selectorLabels" . | nindent 6 }}
+  template:
+    metadata:
+      labels:
+        {{- include "walrus.selectorLabels" . | nindent 8 }}
+        {{- with .Values.podLabels }}{{ toYaml . | nindent 8 }}{{ end }}
+      annotations: {{ toJson .Values.podAnnotations }}
+    spec:
+      {{- include "walrus.pod" . | nindent 6 }}
+      serviceAccountName: {{ $name }}
+      # Time for a controlled shutdown.
+      terminationGracePeriodSeconds: 60
+      {{- if .Values.affinity }}
+      affinity: {{ toJson .Values.affinity }}
+      {{- else }}
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels:
+                  {{- include "walrus.selectorLabels" . | nindent 18 }}
+      {{- end }}
+      {{- if and $isCluster .Values.zones }}
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          minDomains: {{ .Values.zones }}
+          whenUnsatisfiable: DoNotSchedule
+          labelSelector:
+            matchLabels:
+              {{- include "walrus.selectorLabels" . | nindent 14 }}
+      {{- end }}
+      containers:
+        - name: walrus
+          {{- include "walrus.container" . | nindent 10 }}
+          args: [serve, --data-dir, /var/lib/walrus, --raft-host, 0.0.0.0]
+          terminationMessagePolicy: FallbackToLogsOnError
+          envFrom:
+            - configMapRef: { name: {{ $name }}-bootstrap }
+            {{- with .Values.bucket.existingSecret }}
+            - secretRef: { name: {{ quote . }} }
+            {{- end }}
+          env:
+            - name: WALRUS_NODE_ID
+              valueFrom: { fieldRef: { fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']" } }
+            - name: WALRUS_MACHINE
+              valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
+            # Pods have this label since Kubernetes 1.35. An empty variable counts as unset.
+            - name: WALRUS_ZONE
+              valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
+            - name: WALRUS_RAFT_ADVERTISE_HOST
+              value: {{ $name }}-$(WALRUS_NODE_ID).{{ include "walrus.domain" . }}
+            # WALRUS_ADDR and WALRUS_PASSWORD_FILE are for `walrus cli` in the pod.
+            - { name: WALRUS_ADDR, value: "$(WALRUS_RAFT_ADVERTISE_HOST):8080" }
+            {{- if .Values.auth.enabled }}
+            - { name: WALRUS_PASSWORD_FILE, value: /etc/walrus/auth/password }
+            - { name: WALRUS_CLUSTER_PASSWORD_FILE, value: /etc/walrus/auth/password }
+            {{- end }}
+            {{- if $tls }}
+            - { name: WALRUS_TLS_CERT, value: /etc/walrus/tls/tls.crt }
+            - { name: WALRUS_TLS_KEY, value: /etc/walrus/tls/tls.key }
+            - { name: WALRUS_TLS_CA, value: /etc/walrus/tls/ca.crt }
+            {{- end }}
+            {{- with .Values.bucket.url }}
+            - { name: WALRUS_BUCKET, value: {{ quote . }} }
+            {{- end }}
+            {{- with .Values.external.host }}
+            - name: WALRUS_CLIENT_LISTENER
+              value: 9094={{ replace "{id}" "$(WALRUS_NODE_ID)" . }}:{{ $.Values.external.port }}
+            {{- end }}
+            {{- with .Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
+          ports:
+            - { name: clients, containerPort: 8080 }
+            - { name: raft, containerPort: 6000 }
+            {{- if .Values.external.host }}
+            - { name: external, containerPort: 9094 }
+            {{- end }}
+          # Allows ten minutes for crash recovery. A restore has no limit, because the node is live meanwhile.
+          startupProbe:
+            httpGet: { path: /live, port: clients, scheme: {{ $scheme }} }
+            periodSeconds: 5
+            timeoutSeconds: 5
+            failureThreshold: 120
+          livenessProbe:
+            httpGet: { path: /live, port: clients, scheme: {{ $scheme }} }
+            periodSeconds: 10
+            timeoutSeconds: 10
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: { path: /ready, port: clients, scheme: {{ $scheme }} }
+            periodSeconds: 5
+            timeoutSeconds: 5
+          resources: {{ toJson .Values.resources }}
+          volumeMounts:
+            - { name: data, mountPath: /var/lib/walrus }
+            - { name: tmp, mountPath: /tmp }
+            {{- if .Values.auth.enabled }}
+            - { name: auth, mountPath: /etc/walrus/auth, readOnly: true }
+            {{- end }}
+            {{- if $tls }}
+            - { name: tls, mountPath: /etc/walrus/tls, readOnly: true }
+            {{- end }}
+            {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
+      volumes:
+        # For the output of commands such as `walrus cli bug-report`.
+        - { name: tmp, emptyDir: {} }
+        {{- if .Values.auth.enabled }}
+        - { name: auth, secret: { secretName: {{ quote .Values.auth.existingSecret }} } }
+        {{- end }}
+        {{- if $tls }}
+        - { name: tls, secret: { secretName: {{ quote $tls }} } }
+        {{- end }}
+        {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
+  volumeClaimTemplates:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.persistence.storageClass }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests: { storage: {{ .Values.persistence.size }} }

@@ -1,0 +1,108 @@
+# See docs/operating/kubernetes.md.
+
+# Default: <release>-walrus, or the release's name if it contains "walrus".
+fullnameOverride: ""
+
+image:
+  repository: localhost/walrus
+  # Default: the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# Remove a node from the cluster before you decrease this.
+replicas: 3
+# The minimum number of zones that the pods are spread over. 0 ignores zones, as does a single replica.
+zones: 3
+
+auth:
+  # If false, every client has full access.
+  enabled: true
+  # A Secret with the cluster password in the key `password`. The chart never generates one.
+  existingSecret: ""
+
+# Each Secret has the key `password`. ACLs have the syntax of `walrus cli grant`, without quotes.
+#   billing:
+#     existingSecret: billing
+#     acls: ["read,write topic orders*", "read group billing"]
+users: {}
+
+# Set one of the two to enable TLS.
+tls:
+  # A Secret with the keys tls.crt, tls.key and ca.crt.
+  existingSecret: ""
+  # A cert-manager issuer that provides ca.crt, such as { name: internal-ca, kind: ClusterIssuer }.
+  issuerRef: {}
+
+bucket:
+  # s3://bucket/prefix. Each installation needs its own prefix.
+  url: ""
+  # A Secret with variables such as AWS_ACCESS_KEY_ID. For workload identity, use serviceAccount.annotations.
+  existingSecret: ""
+
+# Applies only if all volumes are empty.
+restore:
+  # The id of the cluster to restore. The log of pod 1 lists the backups.
+  cluster: ""
+  # A time such as 2026-12-20T10:00Z. Default: the latest restore point.
+  at: ""
+  # To restore an older cluster, the id of the one with the newest backup.
+  ignoreNewer: ""
+  # Start even if objects of the backup are missing.
+  acceptLoss: false
+
+# A Service for each pod, for clients outside Kubernetes. {id} in the host and the annotations is the node id.
+external:
+  # The advertised host, such as "kafka-{id}.example.com".
+  host: ""
+  port: 9094
+  # Use ClusterIP behind your own TCP gateway.
+  type: LoadBalancer
+  annotations: {}
+  loadBalancerSourceRanges: []
+
+monitoring:
+  # A PodMonitor for the Prometheus Operator.
+  podMonitor: false
+  # A Secret with the key `password`. The chart creates the user `prometheus` with it.
+  existingSecret: ""
+  # A PrometheusRule, and a ConfigMap for Grafana's sidecar. Both cover all installations, so enable them once.
+  alerts: false
+  dashboard: false
+  # The labels by which Prometheus selects the PodMonitor and the rule.
+  labels: {}
+
+serviceAccount:
+  annotations: {}
+
+# Kubernetes doesn't allow changes to these after the installation.
+persistence:
+  size: 100Gi
+  storageClass: ""
+
+# A node derives its memory budget from the limit.
+resources:
+  requests: { cpu: 500m, memory: 1Gi }
+  limits: { memory: 1Gi }
+
+# If the platform chooses the user, as OpenShift does, set the three ids to null.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  # This profile blocks io_uring, so nodes use slower file I/O. Unconfined allows it.
+  seccompProfile: { type: RuntimeDefault }
+
+# Each setting has a variable, as in { name: WALRUS_NUM_PARTITIONS, value: "6" }.
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
+podAnnotations: {}
+podLabels: {}
+priorityClassName: ""
+nodeSelector: {}
+tolerations: []
+# Replaces the default, which is one pod per host.
+affinity: {}

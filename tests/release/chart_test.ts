@@ -1,0 +1,216 @@
+import assert from "node:assert/strict";
+import { ROOT } from "../../packaging/tools.ts";
+import { until } from "../cluster/load.ts";
+import { inFolder } from "../helpers/world/mod.ts";
+import { shell } from "./artifacts.ts";
+import {
+  CHART,
+  helm,
+  makeParentChart,
+  objectOf,
+  PARENT_VALUES,
+  PRODUCTION_VALUES,
+  render,
+  tool,
+} from "./helm.ts";
+
+const MINIMAL = { auth: { existingSecret: "walrus" } };
+/** The values that the page's example doesn't use. */
+const OTHER = {
+  ...MINIMAL,
+  replicas: 5,
+  zones: 0,
+  tls: { existingSecret: "tls" },
+  users: { "Carol@example.com": { existingSecret: "123" } },
+  bucket: { url: "s3://backups/prod", existingSecret: "aws" },
+  restore: { cluster: "12", at: "2026-12-20T10:00Z", ignoreNewer: "ab", acceptLoss: true },
+  external: { host: "{id}.example.com", port: 443, loadBalancerSourceRanges: ["192.0.2.0/24"] },
+  monitoring: { podMonitor: true, alerts: true, existingSecret: "metrics", labels: { team: "a" } },
+  persistence: { size: "1Ti", storageClass: "fast" },
+  podSecurityContext: { runAsUser: null, runAsGroup: null, fsGroup: null },
+  imagePullSecrets: [{ name: "registry" }],
+  extraEnv: [{ name: "AWS_CA_BUNDLE", value: "/ca/ca.crt" }],
+  extraVolumes: [{ name: "ca", configMap: { name: "ca" } }],
+  extraVolumeMounts: [{ name: "ca", mountPath: "/ca" }],
+  podLabels: { team: "a" },
+  podAnnotations: { team: "a" },
+  nodeSelector: { disk: "ssd" },
+  tolerations: [{ operator: "Exists" }],
+  affinity: { podAntiAffinity: {} },
+};
+const CUSTOM_KINDS = {
+  Certificate: "cert-manager.io",
+  PodMonitor: "monitoring.coreos.com",
+  PrometheusRule: "monitoring.coreos.com",
+};
+
+Deno.test("The chart rejects invalid values, and names them", () =>
+  inFolder(async (folder) => {
+    const cases: [object, RegExp][] = [
+      [{ auth: {} }, /auth.existingSecret is empty/],
+      [{ replica: 1 }, /'replica' not allowed/],
+      [{ bucket: { url: "backups" } }, /bucket\/url/],
+      [{ restore: { cluster: "ab" } }, /bucket.url is empty/],
+      [{ restore: { acceptLoss: true } }, /restore.cluster is empty/],
+      [{ users: { a: { existingSecret: "a", acls: ["read topic 'a*'"] } } }, /users\/a\/acls/],
+      [{ tls: { existingSecret: "a", issuerRef: { name: "b" } } }, /choose one/],
+      [{ external: { host: "example.com" } }, /include \{id\}/],
+      [
+        { auth: { enabled: false }, external: { host: "{id}.example.com" } },
+        /auth.enabled is false/,
+      ],
+      [{ monitoring: { podMonitor: true } }, /monitoring.existingSecret is empty/],
+    ];
+    for (const [values, error] of cases) {
+      await assert.rejects(render(folder, { values: { ...MINIMAL, ...values } }), error);
+    }
+  }));
+
+Deno.test("The chart renders the same objects each time, and a restore or scaling restarts no pod", () =>
+  inFolder(async (folder) => {
+    const values = PRODUCTION_VALUES, first = await render(folder, { values });
+    assert.deepEqual(await render(folder, { values }), first);
+    const changed = await render(folder, {
+      values: { ...values, replicas: 4, restore: OTHER.restore },
+    });
+    assert.deepEqual(
+      objectOf(changed, "StatefulSet").spec.template,
+      objectOf(first, "StatefulSet").spec.template,
+    );
+  }));
+
+Deno.test("The chart contains the alerts and the dashboard", () =>
+  inFolder(async (folder) => {
+    const objects = await render(folder, { values: PRODUCTION_VALUES });
+    const rules = JSON.stringify(objectOf(objects, "PrometheusRule").spec);
+    await Deno.writeTextFile(`${folder}/rules.yaml`, rules);
+    const count = await shell(ROOT, "grep -c -- '- alert:' packaging/files/alerts.yaml");
+    assert.match(
+      await shell(folder, "promtool check rules rules.yaml"),
+      new RegExp(` ${count} rules`),
+    );
+    const job =
+      objectOf(objects, "PodMonitor").spec.podMetricsEndpoints[0].relabelings[0].replacement;
+    assert.match(job, new RegExp(`^${/job=~?\\"(.*?)\\"/.exec(rules)![1]}$`));
+    assert.equal(
+      objects.find(({ metadata }) => metadata.labels.grafana_dashboard)!.data["walrus.json"],
+      await Deno.readTextFile(`${ROOT}packaging/files/grafana.json`),
+    );
+  }));
+
+Deno.test("An API server accepts the chart under the restricted pod security level", (t) =>
+  inFolder(async (folder) => {
+    await using processes = new AsyncDisposableStack();
+    const kubectl = await startApiServer(folder, processes);
+    const create = async (object: object, flags = "") => {
+      await Deno.writeTextFile(`${folder}/object.json`, JSON.stringify(object));
+      await kubectl(`create --filename=object.json ${flags}`);
+    };
+    for (const [kind, group] of Object.entries(CUSTOM_KINDS)) {
+      await create(definitionOf(kind, group));
+    }
+    await kubectl("wait --for=condition=Established crd --all");
+    await kubectl("label namespace default pod-security.kubernetes.io/enforce=restricted");
+    await kubectl("create serviceaccount default");
+
+    const install = async (
+      name: string,
+      { chart = CHART, values }: { chart?: string; values: object },
+    ) => {
+      await helm(folder, { args: ["lint", "--strict", chart], values });
+      for (const command of ["install", "upgrade"]) {
+        await helm(folder, { args: [command, name, chart, "--kubeconfig=config"], values });
+      }
+      // Pod security is enforced only on pods, and no controller runs here to create them.
+      const { items } = JSON.parse(
+        await kubectl(`get statefulsets,jobs -o json -l app.kubernetes.io/instance=${name}`),
+      );
+      assert.ok(items.length > 0);
+      for (const { spec: { template: { spec } } } of items) {
+        spec.volumes.push({ name: "data", persistentVolumeClaim: { claimName: "data" } });
+        await create(
+          { apiVersion: "v1", kind: "Pod", metadata: { name }, spec },
+          "--dry-run=server",
+        );
+      }
+    };
+    await t.step("minimal", () => install("minimal", { values: MINIMAL }));
+    await t.step("the page's example", () => install("walrus", { values: PRODUCTION_VALUES }));
+    await t.step(
+      "other values, and the longest name",
+      () => install("x".repeat(53), { values: OTHER }),
+    );
+    await t.step(
+      "subchart",
+      async () =>
+        await install("shop", { chart: await makeParentChart(folder), values: PARENT_VALUES }),
+    );
+    await t.step("but not without a seccomp profile", async () => {
+      const values = { ...MINIMAL, podSecurityContext: { seccompProfile: { type: "Unconfined" } } };
+      await assert.rejects(install("unconfined", { values }), /violates PodSecurity/);
+    });
+  }));
+
+/** Returns a CustomResourceDefinition that accepts any content. */
+function definitionOf(kind: string, group: string): object {
+  const plural = `${kind.toLowerCase()}s`;
+  const schema = {
+    openAPIV3Schema: { type: "object", "x-kubernetes-preserve-unknown-fields": true },
+  };
+  return {
+    apiVersion: "apiextensions.k8s.io/v1",
+    kind: "CustomResourceDefinition",
+    metadata: { name: `${plural}.${group}` },
+    spec: {
+      group,
+      scope: "Namespaced",
+      names: { kind, plural },
+      versions: [{ name: "v1", served: true, storage: true, schema }],
+    },
+  };
+}
+
+/** Starts etcd and kube-apiserver, writes the kubeconfig `config`, and returns a function that runs kubectl. */
+async function startApiServer(
+  folder: string,
+  processes: AsyncDisposableStack,
+): Promise<(args: string) => Promise<string>> {
+  const listeners = [0, 1, 2].map(() => Deno.listen({ hostname: "127.0.0.1", port: 0 }));
+  const [apiPort, etcdPort, peerPort] = listeners.map(({ addr }) => addr.port);
+  for (const listener of listeners) listener.close();
+  const spawn = async (name: "etcd" | "kube-apiserver", args: string[]) => {
+    processes.use(
+      new Deno.Command(await tool(name), { args, cwd: folder, stdout: "null", stderr: "null" })
+        .spawn(),
+    );
+  };
+  const token = crypto.randomUUID(), etcd = `http://127.0.0.1:${etcdPort}`;
+  await shell(folder, `openssl genrsa -out key; echo ${token},admin,1,system:masters >tokens`);
+  await spawn("etcd", [
+    `--listen-client-urls=${etcd}`,
+    `--advertise-client-urls=${etcd}`,
+    `--listen-peer-urls=http://127.0.0.1:${peerPort}`,
+  ]);
+  await spawn("kube-apiserver", [
+    `--etcd-servers=${etcd}`,
+    `--secure-port=${apiPort}`,
+    "--bind-address=127.0.0.1",
+    "--advertise-address=192.0.2.1",
+    "--cert-dir=.",
+    "--token-auth-file=tokens",
+    "--service-account-issuer=test",
+    "--service-account-key-file=key",
+    "--service-account-signing-key-file=key",
+  ]);
+  const path = await tool("kubectl");
+  const kubectl = (args: string) =>
+    shell(folder, `"${path}" --kubeconfig=config --cache-dir=cache ${args}`);
+  await kubectl(
+    `config set-cluster test --server=https://127.0.0.1:${apiPort} --insecure-skip-tls-verify`,
+  );
+  await kubectl(`config set-credentials admin --token=${token}`);
+  await kubectl("config set-context test --cluster=test --user=admin");
+  await kubectl("config use-context test");
+  await until("the API server is ready", async () => await kubectl("get --raw /readyz") === "ok");
+  return kubectl;
+}
