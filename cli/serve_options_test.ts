@@ -21,6 +21,7 @@ Deno.test("planServe() applies the documented defaults", () => {
     logFile: null,
     logFormat: "text",
     auditLog: null,
+    bootstrap: "empty",
     bucket: null,
     traceDirectory: null,
   });
@@ -86,6 +87,7 @@ Deno.test("planServe() reads every flag and environment variable", () => {
     logFile: "/l",
     logFormat: "json",
     auditLog: "/u",
+    bootstrap: "empty",
     bucket: null,
     traceDirectory: null,
   });

@@ -7,7 +7,7 @@ import {
   NODE_SETTINGS,
   type NodeConfig,
 } from "./common/mod.ts";
-import { startNode } from "./node.ts";
+import { startNode } from "./start_node.ts";
 
 function configOf(
   nodeId: number,

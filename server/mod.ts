@@ -6,7 +6,7 @@
  *
  * | layer | responsibility |
  * | ----- | -------------- |
- * | `node.ts`, `services.ts` | life cycle and wiring |
+ * | `start_node.ts`, `node.ts`, `services.ts` | life cycle and wiring |
  * | `protocols/` | Kafka, HTTP and text sessions: bytes to broker calls and back |
  * | `auth/` | authentication, ACLs and the audit log, as a wrapper around the broker |
  * | `broker/` | the typed, protocol-independent interface for clients |
@@ -25,7 +25,7 @@
 export * from "./common/config.ts";
 export * from "./common/errors.ts";
 export { IDENTITY_FILES } from "./cluster/membership/identity.ts";
-export { startNode } from "./node.ts";
+export { startNode } from "./start_node.ts";
 export { Passwords } from "./common/passwords.ts";
 export type { SegmentEvent, SegmentEvents } from "./replication/segment/segment_events.ts";
 export type { Node, NodeWorld } from "./types.ts";

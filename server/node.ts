@@ -10,7 +10,6 @@ import {
   type Address,
   formatAddress,
   isLoopback,
-  type Listener,
   type Logger,
   untilAborted,
 } from "../world/mod.ts";
@@ -21,7 +20,6 @@ import { openText } from "./protocols/text/mod.ts";
 import { type Broker, localReadsOnlyBroker, unavailableBroker } from "./broker/mod.ts";
 import {
   BackgroundJobs,
-  checkConfig,
   CLIENT_DRAIN_TIMEOUT_MS,
   DirectoryRejectedError,
   DRAIN_TIMEOUT_MS,
@@ -44,7 +42,6 @@ import { NodeEpochHistory } from "./cluster/membership/node_epoch_history.ts";
 import {
   type Identity,
   IdentityFile,
-  needsCluster,
   newIdentity,
   openIdentity,
 } from "./cluster/membership/identity.ts";
@@ -82,6 +79,7 @@ import {
   RpcDispatcher,
   RpcServer,
 } from "./rpc/mod.ts";
+import { bindClientPorts } from "./client_ports.ts";
 import { openNodeStore } from "./open_node_store.ts";
 import { startErasure } from "./cluster/repair/mod.ts";
 import { rolledBackText } from "./rpc/node_epochs.ts";
@@ -93,52 +91,8 @@ import type { Node, NodeInspection, NodeWorld } from "./types.ts";
 /** Time that a starting node waits for its registration in the cluster before it serves clients, in milliseconds. */
 const ANNOUNCE_TIMEOUT_MS = 10_000;
 
-/**
- * Starts a node on the world's disk. On an empty disk it creates a cluster of one, or joins the cluster at
- * `config.join`. Otherwise it recovers its previous state. Resolves when the node serves clients.
- *
- * @throws {NetworkError} when the node can't listen on an address.
- * @throws {ForeignDirectoryError | DiskError} when the data belongs to another node, or can't be read.
- * @throws {RejectedError} when the cluster rejects the node.
- * @throws {DirectoryRejectedError} when the cluster has removed this data directory's node, or the directory belongs to
- * another cluster.
- * @throws the reason of `signal`, if it aborts the start. The signal has no effect on a running node.
- */
-export async function startNode(
-  config: NodeConfig,
-  world: NodeWorld,
-  { signal }: { signal?: AbortSignal } = {},
-): Promise<Node> {
-  checkConfig(config);
-  if (world.beforeBootstrap && config.join === null && await needsCluster(world.disk)) {
-    config = await prepareBootstrap(config, world, signal);
-  }
-  const node = new RunningNode(config, world);
-  signal?.addEventListener("abort", () => node.abortStart(signal.reason), { once: true });
-  try {
-    signal?.throwIfAborted();
-    await node.start();
-  } catch (error) {
-    await node.abandon();
-    throw error;
-  }
-  return node;
-}
-
-/** Runs {@link NodeWorld.beforeBootstrap} unless a cluster exists. Returns the configuration to start with. */
-async function prepareBootstrap(
-  config: NodeConfig,
-  { ownerListener: _, ...world }: NodeWorld,
-  signal: AbortSignal = new AbortController().signal,
-): Promise<NodeConfig> {
-  const hasCluster = await new RunningNode(config, world).findClusterOrPrepare(signal);
-  if (!hasCluster) return { ...config, bootstrapWaitMs: 0 };
-  // ⛔ The node must join, even if the only member that responded stops now.
-  const [join, ...otherMembers] = membersOf(config);
-  return { ...config, join: join!, otherMembers };
-}
-
-class RunningNode implements Node {
+/** Owns all components of a node. Only `startNode` creates one. */
+export class RunningNode implements Node {
   readonly nodeId: number;
   readonly stopped: Promise<Error | null>;
   readonly jobs: BackgroundJobs;
@@ -504,18 +458,8 @@ class RunningNode implements Node {
 
   /** Binds the client ports. No connection is accepted before `start`. */
   async #listenForClients(): Promise<ClientListener> {
-    const listeners: Listener[] = [];
-    try {
-      for (const { listen, advertised = listen } of this.#config.clients) {
-        const listener = await this.#world.network.listen(listen);
-        listeners.push(listener);
-        const port = advertised.port || listener.address.port;
-        this.#clientAddresses.push({ host: advertised.host, port });
-      }
-    } catch (error) {
-      for (const listener of listeners) listener.close();
-      throw error;
-    }
+    const { addresses, listeners } = await bindClientPorts(this.#config, this.#world.network);
+    this.#clientAddresses.push(...addresses);
     const { loadConsole = null, maxFrameBytes } = this.#config;
     const crc32c = this.#world.crc32c ?? crc32cByTables;
     return new ClientListener(listeners, {

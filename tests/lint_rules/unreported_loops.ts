@@ -41,7 +41,7 @@ export const EXEMPT_LOOPS: Readonly<Record<string, string>> = {
   "server/features/groups/coordinator.ts #scheduleTick": CANNOT_FAIL,
   "server/cluster/membership/availability_announcer.ts #announceAvailable": CONNECTION,
   "server/cluster/membership/availability_announcer.ts announceStalledDisk": CONNECTION,
-  "server/cluster/membership/bootstrap_guard.ts makeCluster": AT_START,
+  "server/cluster/membership/bootstrap_guard.ts waitUntilUnclaimed": AT_START,
   "server/cluster/membership/join.ts requestJoin": AT_START,
   "server/cluster/membership/join.ts isClusterAt": AT_START,
   "server/metadata/metadata.ts #propose": CALLER_WAITS,

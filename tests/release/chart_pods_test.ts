@@ -228,7 +228,11 @@ Deno.test("The chart's pods survive the loss of their volumes", (t) =>
         ) {
           const earlier = site.identity()?.clusterId;
           let isHanging = false;
-          site.fault = () => (isHanging = site.identity()?.clusterId !== earlier) ? "hang" : null;
+          site.fault = () => {
+            // Each attempt saves a new cluster id before it downloads.
+            isHanging = site.identity()?.clusterId !== earlier;
+            return isHanging ? "hang" : null;
+          };
           await pods.start(1);
           await until("the download hangs", () => isHanging);
           assert.ok(await pods.probe(1, "liveness") && !await pods.probe(1, "readiness"));
