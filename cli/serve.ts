@@ -110,16 +110,16 @@ export async function serve(
   }
   const dataDir = await Deno.makeTempDir({ prefix: DEV_DATA_PREFIX });
   // This listener also runs when a second Ctrl-C forces an exit.
-  globalThis.addEventListener("unload", () => removeDevData(dataDir));
+  globalThis.addEventListener("unload", () => removeDevData(dataDir, logger));
   logger.log("info", "--dev: the data directory is temporary, and will be deleted at shutdown");
   return await serveFrom({ ...plan, dataDir, hintProgram: program }, deps);
 }
 
-function removeDevData(directory: string): void {
+function removeDevData(directory: string, logger: Logger): void {
   try {
     Deno.removeSync(directory, { recursive: true });
-  } catch {
-    // The operating system eventually cleans up its temporary directory.
+  } catch (error) {
+    logger.log("warn", "failed to delete the temporary data directory", { reason: `${error}` });
   }
 }
 

@@ -179,7 +179,7 @@ for (const command of [SERVE, NPX_SERVE, `npx --script-shell=bash --no ${SERVE}`
       if (command === SERVE) assert.equal(status, signal === "SIGKILL" ? signal : 0);
       assert.match(node.output, /Stopping \(SIG/);
       assert.doesNotMatch(node.output, /Forced exit/);
-      assert(!existsSync(await node.waitFor(/dataDir=(\S+)/)));
+      assert(!existsSync(await node.waitFor(/dataDir=(\S+)/)), `${status}\n${node.output}`);
     });
   }
 }
