@@ -53,6 +53,11 @@ Deno.test("The chart rejects invalid values, and names them", () =>
       [{ restore: { cluster: "ab" } }, /bucket.url is empty/],
       [{ restore: { acceptLoss: true } }, /restore.cluster is empty/],
       [{ users: { a: { existingSecret: "a", acls: ["read topic 'a*'"] } } }, /users\/a\/acls/],
+      // YAML has several line breaks. Each would end the Job's script.
+      ...["\n", "\u0085", "\u2028"].map((end): [object, RegExp] => [
+        { users: { a: { existingSecret: "a", acls: [`read topic a${end}b`] } } },
+        /users\/a\/acls/,
+      ]),
       [{ tls: { existingSecret: "a", issuerRef: { name: "b" } } }, /choose one/],
       [{ external: { host: "example.com" } }, /include \{id\}/],
       [
