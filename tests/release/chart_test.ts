@@ -8,6 +8,7 @@ import {
   helm,
   makeParentChart,
   objectOf,
+  PAGE,
   PARENT_VALUES,
   PRODUCTION_VALUES,
   render,
@@ -154,6 +155,42 @@ Deno.test("An API server accepts the chart under the restricted pod security lev
       const values = { ...MINIMAL, podSecurityContext: { seccompProfile: { type: "Unconfined" } } };
       await assert.rejects(install("unconfined", { values }), /violates PodSecurity/);
     });
+  }));
+
+Deno.test("The page's command applies a corrected value to pods that were never ready", () =>
+  inFolder(async (folder) => {
+    await using processes = new AsyncDisposableStack();
+    const kubectl = await startApiServer(folder, processes);
+    const args = [
+      "--kubeconfig=config",
+      "--controllers=statefulset",
+      "--leader-elect=false",
+      "--secure-port=0",
+    ];
+    processes.use(
+      new Deno.Command(await tool("kube-controller-manager"), { args, cwd: folder, stderr: "null" })
+        .spawn(),
+    );
+    const apply = (url: string) =>
+      helm(folder, {
+        args: ["upgrade", "--install", "walrus", CHART, "--kubeconfig=config"],
+        values: { ...MINIMAL, bucket: { url } },
+      });
+    const podsHave = (urls: string) =>
+      until(
+        `the pods have ${urls}`,
+        async () =>
+          await kubectl(`get pods -o jsonpath='{..env[?(@.name=="WALRUS_BUCKET")].value}'`) ===
+            urls,
+      );
+    await apply("s3://old");
+    await podsHave("s3://old s3://old s3://old");
+    await apply("s3://new");
+    // The rolling update waits for pod 3, which waits for pod 1.
+    await podsHave("s3://old s3://old s3://new");
+    const { text } = PAGE.find(({ detail }) => detail.includes("chart_test"))!;
+    await kubectl(text.trim().replace(/^kubectl /, ""));
+    await podsHave("s3://new s3://new s3://new");
   }));
 
 /** Returns a CustomResourceDefinition that accepts any content. */

@@ -33,7 +33,9 @@ export const [PRODUCTION_VALUES, PARENT_VALUES] = PAGE.filter(({ language }) => 
 export type Manifest = Record<string, any>;
 
 /** Returns the path of a program, and installs it if necessary. */
-export async function tool(name: "helm" | "kubectl" | "kube-apiserver" | "etcd"): Promise<string> {
+export async function tool(
+  name: "helm" | "kubectl" | "kube-apiserver" | "kube-controller-manager" | "etcd",
+): Promise<string> {
   const path = `${PREFIX}/bin/${name}`;
   if (!existsSync(path)) {
     await shell(
