@@ -33,6 +33,8 @@ const LISTED_BACKUPS_MAX = 10;
 
 interface BootstrapDeps {
   disk: RealDisk;
+  /** Asks the other nodes whether one of them has a cluster. */
+  hasCluster: () => Promise<boolean>;
   logger: Logger;
   objectStore: ReadOnlyStore;
   worker: WorkerSource;
@@ -41,7 +43,7 @@ interface BootstrapDeps {
 /** Restores the selected backup. If none is selected, the bucket must have none. @throws {FailureError | RestoreError} */
 export async function checkOrRestoreBackup(
   { bootstrap, bucket, config: { nodeId }, dataDir }: ServePlan & { dataDir: string },
-  { disk, logger, objectStore, worker }: BootstrapDeps,
+  { disk, hasCluster, logger, objectStore, worker }: BootstrapDeps,
 ): Promise<void> {
   const backups = await mustListBackups(objectStore), { url } = bucket!;
   if (typeof bootstrap === "string") {
@@ -63,6 +65,7 @@ export async function checkOrRestoreBackup(
     const world = { disk, clock: new RealClock(), random: new RealRandom(), crc32c: disk.crc32c };
     const options = {
       nodeId,
+      beforeFinish: () => requireNoCluster(hasCluster, dataDir),
       ...!bootstrap.acceptLoss && { onMissingData: () => rejectIncomplete(plan) },
     };
     const { clusterId, holes } = await withProgress(
@@ -74,6 +77,19 @@ export async function checkOrRestoreBackup(
     }
     logger.log("info", "restored the backup as a new cluster", { cluster: clusterId });
   });
+}
+
+/** ⛔ The old volumes may have returned during the download. Two clusters would then acknowledge the same offsets. */
+async function requireNoCluster(
+  hasCluster: () => Promise<boolean>,
+  dataDir: string,
+): Promise<void> {
+  if (!await hasCluster()) return;
+  throw new FailureError(
+    "The restore was cancelled, because another node in --join now has a cluster. " +
+      `To keep that cluster, empty ${dataDir} and replace this node. ` +
+      "To resume the restore, start the other nodes with empty data directories.",
+  );
 }
 
 /** ⛔ An unreadable bucket is not an empty one. */

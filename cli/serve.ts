@@ -171,10 +171,10 @@ async function serveFrom(
     ...(objectStore &&
       { objectStore, buildObject: objectStore.buildObject, sha256: sha256InBackground }),
     ...(plan.bootstrap !== "empty" && {
-      beforeBootstrap: async () => {
+      beforeBootstrap: async (hasCluster) => {
         if (objectStore === null) return;
         const { checkOrRestoreBackup } = await import("./bootstrap.ts");
-        await checkOrRestoreBackup(plan, { disk, logger, objectStore, worker });
+        await checkOrRestoreBackup(plan, { disk, hasCluster, logger, objectStore, worker });
       },
     }),
     volume: () => volumeOf(dataDir),

@@ -343,9 +343,13 @@ export class RunningNode implements Node {
     try {
       await this.#listen();
       const deps = { clock, logger, peers: this.#peers!, signal };
-      if (await isClusterAt(deps, membersOf(this.#config), { needsAll: true })) return true;
-      await this.#bootstrapGuard.waitUntilUnclaimed(this.#config, deps);
-      const preparing = this.#world.beforeBootstrap!();
+      const hasCluster = async () => {
+        if (await isClusterAt(deps, membersOf(this.#config), { needsAll: true })) return true;
+        await this.#bootstrapGuard.waitUntilUnclaimed(this.#config, deps);
+        return false;
+      };
+      if (await hasCluster()) return true;
+      const preparing = this.#world.beforeBootstrap!(hasCluster);
       await untilAborted([signal], preparing);
       signal.throwIfAborted();
       await preparing;

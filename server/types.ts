@@ -57,9 +57,9 @@ export interface NodeWorld extends World, BucketWorld {
   volume?: () => Promise<{ sizeBytes: number; freeBytes: number } | null>;
   /**
    * Called before the node bootstraps a cluster, once all other nodes in `--join` have reported that they have none. It
-   * may restore a backup to the disk, or throw to prevent the start.
+   * may restore a backup to the disk, or throw to prevent the start. `hasCluster` asks the nodes again.
    */
-  beforeBootstrap?: () => Promise<void>;
+  beforeBootstrap?: (hasCluster: () => Promise<boolean>) => Promise<void>;
   /** Describes the process for a bug report. */
   describeProcess?: () => ProcessReport;
 }

@@ -61,7 +61,13 @@ export const PARTS: Readonly<Record<string, Part>> = {
   features: filePart("transactions, queues, backups and tiered storage on real nodes", [
     ...clusterFiles("transaction_kills", "http_transactions", "hanging_transactions"),
     ...clusterFiles("queue_kills", "delays"),
-    ...clusterFiles("restore", "tiered_storage", "backup_misconfiguration", "check_bucket"),
+    ...clusterFiles(
+      "restore",
+      "tiered_storage",
+      "backup_misconfiguration",
+      "check_bucket",
+      "bootstrap_restore",
+    ),
   ]),
   upgrades: {
     ...filePart("upgrades to a newer format, on real nodes and in the simulation", [

@@ -223,8 +223,8 @@ function validateIdentity(identity: Identity, nodeId: number): void {
   // ⛔ After an unfinished restore, the node would serve incomplete data and reuse the offsets of the missing messages.
   if (identity.restoring !== undefined) {
     throw new ForeignDirectoryError(
-      "a restore into the data directory has not finished: run the same walrus restore command again. " +
-        "It reuses the data already downloaded",
+      "a restore into the data directory has not finished. If the cluster runs on other nodes, empty the directory " +
+        "and replace this node. Otherwise resume it with the same walrus restore command or --bootstrap value",
     );
   }
   if (identity.nodeId !== nodeId) {

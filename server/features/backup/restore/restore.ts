@@ -61,6 +61,8 @@ export interface RestoreOptions {
   readonly onProgress?: (bytes: number) => void;
   /** Called if the backup lacks data. If it throws, the restore stays unfinished, so no node can start from it. */
   readonly onMissingData?: () => Promise<void>;
+  /** Called when all data is written. If it throws, the restore also stays unfinished. */
+  readonly beforeFinish?: () => Promise<void>;
 }
 
 /** The result of a restore. */
@@ -130,6 +132,7 @@ async function writeDirectory(
     const snapshot = snapshotFor(plan.state, identity);
     await beginWithSnapshot(store, { id: nodeId, snapshot, clock, logger: silentLogger });
     await store.close();
+    await options.beforeFinish?.();
     await save({ hadUsers: plan.state.users.byName.size > 0, awaitsBucket: true });
     return { clusterId: identity.clusterId!, holes: partitions.flatMap(({ holes }) => holes) };
   } catch (error) {
