@@ -41,6 +41,8 @@ import type { Protocol } from "./protocol.ts";
 import { DisconnectError, IDLE_SESSION_BYTES_MAX, type SessionBudgets } from "./session.ts";
 import { StartGate } from "./start_gate.ts";
 
+/** Maximum fraction of the `connections` pool for fetch sessions. */
+const FETCH_SESSIONS_FRACTION = 1 / 4;
 /** Maximum number of connections, if the memory budget allows it. Further connections get an error and are closed. */
 export const CLIENT_CONNECTIONS_MAX = 20_000;
 /** Maximum fraction of the `connections` memory budget for idle sessions. The remainder is for retained buffers. */
@@ -140,6 +142,7 @@ export class ClientListener {
     this.#budgets = {
       memory,
       reads: new BufferBudget(bufferBytes - this.#connectionsMax * IDLE_SESSION_BYTES_MAX),
+      fetchSessions: new Shares(FETCH_SESSIONS_FRACTION * memory.bytesOf("connections")),
       responses: memory.pool("responses"),
       largeMessages: memory.pool("largeMessages"),
       largeRequests: memory.pool("largeRequests"),

@@ -5,6 +5,7 @@
  */
 
 import type { Clock, Scheduler } from "../../world/mod.ts";
+import type { Shares } from "../quotas/mod.ts";
 import type { SharedReports } from "../reports/mod.ts";
 import type { Access } from "../auth/mod.ts";
 import type { BufferBudget } from "./buffer_budget.ts";
@@ -63,6 +64,8 @@ export interface Session {
 export interface SessionBudgets {
   memory: MemoryBudget;
   reads: BufferBudget;
+  /** Bytes of Kafka fetch sessions, by user. They also count as the buffers of their connections. */
+  fetchSessions: Shares;
   responses: MemoryPool;
   largeMessages: MemoryPool;
   largeRequests: MemoryPool;

@@ -11,6 +11,7 @@
 import type { Edit } from "../helpers/source_copy.ts";
 import type { SituationName } from "./failovers.ts";
 import { PLANTED_DISK_BUGS } from "./planted_disk_bugs.ts";
+import { PLANTED_FETCH_SESSION_BUGS } from "./planted_fetch_session_bugs.ts";
 import { PLANTED_ZONE_READ_BUGS } from "./planted_zone_read_bugs.ts";
 import { PLANTED_FAILOVER_BUGS } from "./planted_failover_bugs.ts";
 import { PLANTED_APPEND_BUGS } from "./planted_append_bugs.ts";
@@ -93,6 +94,7 @@ const FORGETFUL_DISK: Edit = {
 export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   ...PLANTED_DISK_BUGS,
   ...PLANTED_FAILOVER_BUGS,
+  ...PLANTED_FETCH_SESSION_BUGS,
   ...PLANTED_ZONE_READ_BUGS,
   ...PLANTED_COMPACTION_BUGS,
   ...PLANTED_FORMAT_BUGS,
@@ -624,9 +626,9 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   gapReadAgain: {
     rule: "a fetch that finds only a gap continues after it",
     edits: [{
-      file: "server/protocols/kafka/apis/fetch.ts",
-      from: ": records.length === 0 && offset < next && next < visibleEnd;",
-      to: ": false;",
+      file: "server/partitions/read/visible_batches.ts",
+      from: "ABORTED_READS_MAX : isGap",
+      to: "ABORTED_READS_MAX : false",
     }],
     scenario: "gaps",
   },

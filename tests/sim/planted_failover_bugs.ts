@@ -77,7 +77,7 @@ export const PLANTED_FAILOVER_BUGS: Readonly<Record<string, PlantedBug>> = {
     "a Kafka fetch confirms the high watermarks that it reports",
     {
       file: "server/protocols/kafka/apis/fetch.ts",
-      from: "if (round.hasUnconfirmedWatermarks) await round.confirmHighWatermarks();",
+      from: "if (idle.needsConfirmation) await idle.confirm(round);",
       to: "",
     },
   ),

@@ -6,7 +6,7 @@
 
 import type { Edit, PlantedBug } from "./planted_bugs.ts";
 
-const FETCH = "server/protocols/kafka/apis/fetch.ts";
+const IDLE = "server/partitions/read/idle_partitions.ts";
 const FOLLOWED = "server/partitions/routing/followed_segments.ts";
 const ROUTER = "server/partitions/read/fetch.ts";
 const ZONE_FETCH = "server/partitions/read/zone_fetch.ts";
@@ -37,7 +37,7 @@ export const PLANTED_ZONE_READ_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "a follower reports a high watermark only after the leader confirms it",
     filter: "reports neither the end",
   }, {
-    file: FETCH,
+    file: IDLE,
     from: "if (isFollowed && !this.#zone!.isConfirmed(partition, empty.segment!)) return null;",
     to: "",
   }),

@@ -9,7 +9,8 @@
  * | `partitions/cache/mod.ts` | caches and prefetches ranges |
  *
  * `leader_reads.ts` reads the leader's log directly, and uses `segment_reads.ts` only if the disk fails or lags.
- * `aborted_records.ts` then filters aborted transactions from the result.
+ * `aborted_records.ts` then filters aborted transactions from the result. For Kafka consumers, `visible_batches.ts`
+ * repeats the fetch past gaps, and `idle_partitions.ts` avoids it if there is no new data.
  *
  * The other modules build on fetches: `GET` (`consume.ts`, `cursor_source.ts`), lookups by timestamp and by leader
  * epoch, and reads that skip data lost in a restore (`fetch_past_holes.ts`). Uses `routing/` and `cache/`.
@@ -23,8 +24,10 @@ export * from "./fetch.ts";
 export * from "./fetch_past_holes.ts";
 export * from "./fetch_spec.ts";
 export * from "./folded_segments.ts";
+export * from "./idle_partitions.ts";
 export * from "./leader_epoch.ts";
 export * from "./leader_reads.ts";
 export * from "./end_offsets.ts";
 export * from "./time_router.ts";
+export * from "./visible_batches.ts";
 export * from "./zone_fetch.ts";

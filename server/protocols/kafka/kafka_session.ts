@@ -35,6 +35,7 @@ import {
   recordOmitted,
 } from "./apis/produce.ts";
 import { SaslLogin } from "./apis/sasl_login.ts";
+import { FetchSessionSlot } from "./apis/fetch_session.ts";
 import { type NodeShareSessions, ShareSessions } from "./apis/share_sessions.ts";
 import { type ApiSchema, ERROR_CODES, lengthOf, runSync, type Steps } from "./codec/mod.ts";
 import {
@@ -124,6 +125,7 @@ export class KafkaSession implements Session {
   /** Whether the client has closed its sending side. It may still read responses. */
   #isInputClosed = false;
   #appends: { broker: Broker; ordered: OrderedAppends } | null = null;
+  #fetchSession: FetchSessionSlot | null = null;
   #shareSessions: ShareSessions | null = null;
 
   constructor(
@@ -158,6 +160,11 @@ export class KafkaSession implements Session {
       supportsVectoredWrites: () => client.connection.direct?.sendParts !== undefined,
       may: (...args) => this.#client.access.may(...args),
       appends: () => this.#orderedAppends(),
+      fetchSession: () =>
+        this.#fetchSession ??= new FetchSessionSlot(
+          budgets,
+          client.connection.user ?? "",
+        ),
       shareSessions: () => this.#shareSessions ??= new ShareSessions(allSessions),
       blockNextRequest: (until) => this.#appendsStarted = until,
       isFinishing: () => this.#isFinishing || this.#isInputClosed,
@@ -176,7 +183,7 @@ export class KafkaSession implements Session {
 
   get bufferedBytes(): number {
     return this.#reader.bytes.length + this.#inFlightBytes + this.#responses.bufferedBytes +
-      (this.#shareSessions?.sizeBytes ?? 0);
+      (this.#fetchSession?.sizeBytes ?? 0) + (this.#shareSessions?.sizeBytes ?? 0);
   }
 
   get progress(): number {
@@ -197,6 +204,7 @@ export class KafkaSession implements Session {
       this.#recordFailure(error);
     } finally {
       this.#wait?.cancel();
+      this.#fetchSession?.close();
       this.#shareSessions?.close({ isGraceful: this.#isFinishing });
       connection.close();
       this.#responses.discard();

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { Shares } from "../../../server/quotas/mod.ts";
 import type { Clock } from "../../../world/mod.ts";
 import type { Broker } from "../../../server/broker/mod.ts";
 import { MemoryBudget, MemoryPool } from "../../../server/common/mod.ts";
@@ -22,6 +23,7 @@ import { connectedEnds } from "../world/mod.ts";
 export function testBudgets(clock: Clock, budgets: Partial<SessionBudgets> = {}): SessionBudgets {
   return {
     memory: new MemoryBudget(clock),
+    fetchSessions: new Shares(1e8),
     reads: new BufferBudget(0),
     responses: new MemoryPool(0, clock),
     largeMessages: new MemoryPool(1e8, clock),

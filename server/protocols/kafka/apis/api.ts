@@ -14,6 +14,7 @@ import type { DataWait } from "../../../partitions/mod.ts";
 import type { Access } from "../../../auth/mod.ts";
 import type { Admission, SessionBudgets } from "../../mod.ts";
 import { type ApiSchema, type Decoded, ELEMENTS_PER_STEP, type Encodable } from "../codec/mod.ts";
+import type { FetchSessionSlot } from "./fetch_session.ts";
 import type { SaslLogin } from "./sasl_login.ts";
 import type { ShareSessions } from "./share_sessions.ts";
 
@@ -58,6 +59,7 @@ export interface Call {
   readonly may: Access["may"];
   /** Returns the connection's append path, which keeps its batches in order. */
   appends(): OrderedAppends;
+  fetchSession(): FetchSessionSlot;
   shareSessions(): ShareSessions;
   readonly version: number;
   /** The listener that accepted the connection. It selects the advertised addresses. */

@@ -403,7 +403,7 @@ Deno.test("Fetch returns a leader epoch's records only to clients with that epoc
   assert.deepEqual(await fetch(leaderEpoch - 1), ["FENCED_LEADER_EPOCH", false]);
 });
 
-Deno.test("Fetch rejects incremental fetch sessions, and otherwise ignores the session id", async () => {
+Deno.test("Fetch rejects an unknown session, and ignores the session id of a full fetch", async () => {
   const broker = new MemoryBroker();
   const client = new TestClient(broker);
   await broker.createTopic("t", { partitions: 1, settings: {} });

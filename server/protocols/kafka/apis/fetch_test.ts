@@ -44,6 +44,7 @@ async function response(
     deps: { crc32c: crc32cByTables },
     broker: Object.assign(new MemoryBroker(), { fetch, emptyFetchFrom: () => null }),
     delayMs: () => 0,
+    fetchSession: () => ({ resolve: () => null }),
     isFinishing: () => false,
     supportsVectoredWrites: () => supportsVectoredWrites,
     memory: new Admission({ budgets, clock, connection: idleConnection() }, {
@@ -109,6 +110,7 @@ Deno.test("Fetch yields between many partitions that it redirects to another rep
     memory: { responses: { settle: () => {} } },
     clock,
     delayMs: () => 0,
+    fetchSession: () => ({ resolve: () => null }),
     onSent: () => {},
     budgets: { scheduler: { isTimeUp: true, nextAfter } },
     broker: Object.assign(new MemoryBroker(), {

@@ -5,7 +5,7 @@
  */
 
 import { api, type Call, checkEpoch, KafkaError, mapPartitions, outcomeOf } from "./api.ts";
-import { READ_COMMITTED } from "./fetch.ts";
+import { READ_COMMITTED } from "./fetch_schema.ts";
 import { readablePartitionOf } from "./names.ts";
 
 /** Sentinel timestamps. */

@@ -1,0 +1,128 @@
+/**
+ * Decides which batches and watermarks a Kafka consumer gets from one partition. The consumer advances only by the
+ * batches that it receives, so gaps and aborted batches are skipped here.
+ *
+ * @module
+ */
+
+import type { KafkaRecords } from "../../records/mod.ts";
+import type { FetchedMessages } from "./fetch_spec.ts";
+import { requireLeaderEpoch } from "./leader_epoch.ts";
+
+/**
+ * Maximum number of consecutive reads that return only aborted batches. After that, one is sent to the client, which
+ * would time out if gigabytes were skipped.
+ */
+const ABORTED_READS_MAX = 64;
+/**
+ * After a fetch has skipped this many offsets without a record, it reads at least {@link GAP_READ_BYTES} at a time,
+ * which covers a segment of gaps. Otherwise a client limit of one byte would cost one read per 2^19 offsets.
+ */
+const LONG_GAP_OFFSETS = 2 ** 24;
+const GAP_READ_BYTES = 64 * 1024;
+
+/** Where and how a consumer reads. */
+export interface ConsumerPosition {
+  readonly partition: string;
+  readonly offset: number;
+  /** The consumer's leader epoch, or -1 if it has none. */
+  readonly leaderEpoch: number;
+  readonly isUncommitted: boolean;
+}
+
+/** The offsets that a fetch reports for a partition. */
+export interface ReportedOffsets {
+  highWatermark: number;
+  lastStableOffset: number;
+  logStartOffset: number;
+}
+
+/** One read of {@link readVisibleBatches}. */
+export interface ReadAttempt {
+  readonly offset: number;
+  readonly bytesMin: number;
+  readonly isNonBlocking: boolean;
+}
+
+/** The result of a read. */
+export interface BatchRead<Found> {
+  readonly found: Found;
+  readonly batches: KafkaRecords;
+  /** Why only the watermarks were read: the response has no room, or the data is still on its way to this node. */
+  readonly deferral: "full" | "inFlight" | null;
+}
+
+/** The read that goes to the consumer. The caller must release `found`. */
+export interface VisibleBatches<Found> extends BatchRead<Found> {
+  readonly offsets: ReportedOffsets;
+  /** The offset after the read. */
+  readonly nextOffset: number;
+  /** Whether the consumer's next request gets more data. */
+  readonly hasMore: boolean;
+}
+
+/** Reads until there are batches that the consumer can use, or none are left. Throws if the leader epoch has ended. */
+export async function readVisibleBatches<Found extends FetchedMessages>(
+  position: ConsumerPosition,
+  read: (attempt: ReadAttempt) => Promise<BatchRead<Found>>,
+): Promise<VisibleBatches<Found>> {
+  const { isUncommitted } = position;
+  for (let { offset } = position, skippedReads = 0;; skippedReads++) {
+    const bytesMin = offset - position.offset >= LONG_GAP_OFFSETS ? GAP_READ_BYTES : 1;
+    // ⛔ After skipping aborted batches, wait for bucket reads here. The next round would restart at the fetch offset
+    // and skip the same batches, which could livelock.
+    const { batches, deferral, found } = await read({
+      offset,
+      bytesMin,
+      isNonBlocking: skippedReads === 0,
+    });
+    requireSameEpoch(position, found);
+    const offsets = offsetsOf(found, { offset, isUncommitted, isDeferred: deferral !== null });
+    const visibleEnd = isUncommitted ? offsets.highWatermark : offsets.lastStableOffset;
+    const nextOffset = Math.max(offset, (found.firstOffset ?? offset) + found.count);
+    const isEmpty = batches.records.length === 0;
+    // ⛔ Skip a gap, or the client would fetch the same offset forever. Skip aborted batches even if they end at the
+    // local LSO, because the leader's LSO may already be past the abort marker.
+    const isGap = isEmpty && offset < nextOffset && nextOffset < visibleEnd;
+    if (batches.isHidden ? skippedReads < ABORTED_READS_MAX : isGap) {
+      found.release?.();
+      offset = nextOffset;
+      continue;
+    }
+    // The marker becomes visible when the LSO advances. Until then, report the fetch offset as the LSO.
+    const isHeldBack = !isUncommitted && skippedReads > 0 && isEmpty && deferral === null;
+    if (isHeldBack) offsets.lastStableOffset = position.offset;
+    const hasMore = deferral === "full" || (found.count > 0 && nextOffset < visibleEnd);
+    return { batches, deferral, found, offsets, nextOffset, hasMore };
+  }
+}
+
+/** ⛔ The epoch may have ended since the caller checked it. */
+function requireSameEpoch(
+  { leaderEpoch, partition }: ConsumerPosition,
+  found: FetchedMessages,
+): void {
+  const current = found.leaderEpoch ?? 0;
+  if (leaderEpoch < 0 || leaderEpoch === current) return;
+  found.release?.();
+  requireLeaderEpoch(partition, { leaderEpoch, current });
+}
+
+/** A deferred partition may have records, so its end is reported beyond the fetch offset. */
+function offsetsOf(
+  found: FetchedMessages,
+  { isDeferred, isUncommitted, offset }: {
+    offset: number;
+    isUncommitted: boolean;
+    isDeferred: boolean;
+  },
+): ReportedOffsets {
+  const logStartOffset = found.startOffset ?? -1;
+  const highWatermark = Math.max(found.highWatermark ?? 0, isDeferred ? offset + 1 : offset);
+  const lastStableOffset = Math.max(
+    found.lastStableOffset ?? highWatermark,
+    logStartOffset,
+    isDeferred && !isUncommitted ? offset + 1 : 0,
+  );
+  return { highWatermark, lastStableOffset, logStartOffset };
+}

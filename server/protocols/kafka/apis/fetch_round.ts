@@ -1,0 +1,304 @@
+/**
+ * One round of a Fetch: fills a response within its limits on size and memory. `partitions/read/` decides what each
+ * partition returns.
+ *
+ * @module
+ */
+
+import { OffsetOutOfRangeError, READ_BYTES_MAX } from "../../../common/mod.ts";
+import { INTERNAL_OFFSETS_TOPIC } from "../../../features/groups/offsets/mod.ts";
+import { partitionName } from "../../../metadata/mod.ts";
+import {
+  type BatchRead,
+  type ConsumerPosition,
+  type DataWaitTarget,
+  type FetchedMessages,
+  type IdlePartitions,
+  type PollResult,
+  type ReadAttempt,
+  readVisibleBatches,
+  type ZoneFetch,
+} from "../../../partitions/mod.ts";
+import { kafkaRecordsOf } from "../../../records/mod.ts";
+import { WouldBlockError } from "../../../replication/mod.ts";
+import { type Admitted, UNRESERVED_READ_BYTES } from "../../mod.ts";
+import { lengthOf } from "../codec/mod.ts";
+import { type Call, checkEpoch, codeOf, ERROR_CODES } from "./api.ts";
+import { OFFSETS_READ_MAX, offsetsRecordsOf } from "./consumer_offsets.ts";
+import {
+  type FetchRequest,
+  type PartitionRequest,
+  type PartitionResult,
+  positionOf,
+  type TopicRequest,
+  type TopicResult,
+} from "./fetch_schema.ts";
+import { isKafkaTopicName, nameOfId, readablePartitionOf } from "./names.ts";
+
+/** Maximum response size across all partitions, in bytes. A single large batch may exceed it. */
+const RESPONSE_BYTES_MAX = 4 * READ_BYTES_MAX;
+/**
+ * Maximum throttle time that one response may cause, in milliseconds. The response is shrunk to fit. ⛔ Some clients,
+ * such as KafkaJS and Sarama, send group heartbeats on the same connection.
+ */
+const DELAY_MS_MAX = 5000;
+/** Minimum size of a batch that is copied or sent as a separate slice, in bytes. A smaller one is faster to move. */
+const SLICE_BYTES_MIN = { copied: 4 * 1024, sent: 32 * 1024 } as const;
+
+/** Number of idle partitions that are checked between two opportunities to yield. */
+const PARTITIONS_PER_YIELD_CHECK = 16;
+const NO_LIMITS = { bytes: Infinity, count: Number.MAX_SAFE_INTEGER } as const;
+
+/** Matches a topic id, which is also a valid topic name. */
+const UUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/;
+
+/** A result without records or offsets. librdkafka treats null records as malformed and retries immediately. */
+function emptyResult(partitionIndex: number, errorCode: number): PartitionResult {
+  return {
+    partitionIndex,
+    errorCode,
+    highWatermark: -1,
+    lastStableOffset: -1,
+    logStartOffset: -1,
+    records: [],
+  };
+}
+
+function fillsBuffer(lengthBytes: number, buffer: ArrayBufferLike): boolean {
+  return 2 * lengthBytes >= buffer.byteLength;
+}
+
+/** State that all rounds of a request share. */
+export interface FetchState {
+  readonly request: FetchRequest;
+  readonly call: Call;
+  readonly idle: IdlePartitions;
+  /** `null` if the client specified no rack. */
+  readonly zone: ZoneFetch | null;
+}
+
+/** One pass over the partitions of a request. It owns the read buffers until `release`. */
+export class FetchRound implements PollResult {
+  readonly responses: TopicResult[] = [];
+  /** Total size of the batches read. */
+  bytes = 0;
+  hasError = false;
+  /** Whether a partition has more data, which the client gets with its next request. */
+  hasMore = false;
+  /** The offsets at which to wait for new data. */
+  readonly targets: DataWaitTarget[] = [];
+  /** In-flight reads from the bucket or the leader. They run concurrently. */
+  readonly arrivals: Set<Promise<void>> = new Set();
+  /** The read buffers and large message reservations that the records need. */
+  readonly borrowed: { release: () => void; buffer: ArrayBufferLike | undefined }[] = [];
+  readonly #request: FetchRequest;
+  readonly #call: Call;
+  /** The size limit of the response if memory is plentiful. */
+  readonly #wantedBytes: number;
+  /** Total size of the buffers that the records refer to, excluding large messages. */
+  #retainedBytes = 0;
+  readonly #zone: ZoneFetch | null;
+  readonly #idle: IdlePartitions;
+
+  private constructor({ call, idle, request, zone }: FetchState) {
+    this.#zone = zone;
+    this.#idle = idle;
+    this.#request = request;
+    this.#call = call;
+    this.#wantedBytes = this.#bytesWithinQuota();
+  }
+
+  static async read(topics: readonly TopicRequest[], state: FetchState): Promise<FetchRound> {
+    const round = new FetchRound(state);
+    try {
+      await round.#read(topics);
+      state.call.memory.responses.settle(round.#retainedBytes);
+    } catch (error) {
+      round.release();
+      throw error;
+    }
+    return round;
+  }
+
+  get isSatisfied(): boolean {
+    return this.bytes >= this.#request.minBytes || this.hasError || this.hasMore ||
+      this.targets.length + this.arrivals.size === 0;
+  }
+
+  get hasData(): boolean {
+    return this.bytes > 0;
+  }
+
+  #bytesWithinQuota(): number {
+    let bytes = Math.min(this.#request.maxBytes, RESPONSE_BYTES_MAX);
+    while (bytes > UNRESERVED_READ_BYTES && this.#call.delayMs(bytes) > DELAY_MS_MAX) {
+      bytes = Math.floor(bytes / 2);
+    }
+    return bytes;
+  }
+
+  /** Drops the results. Only the targets and arrivals remain, for the wait that follows. */
+  release(): void {
+    for (const { release } of this.borrowed.splice(0)) release();
+    this.responses.length = 0;
+    this.#idle.clear();
+  }
+
+  /** Reads the partitions in request order, so that the first ones can use the entire limit, as clients expect. */
+  async #read(topics: readonly TopicRequest[]): Promise<void> {
+    const { scheduler } = this.#call.budgets;
+    let steps = 0;
+    for (const { partitions, topic } of topics) {
+      const results: PartitionResult[] = [];
+      // @platformatic/kafka sends the topic id as the name if the server supports no version with topic ids.
+      const name = (UUID.test(topic) ? await nameOfId(this.#call.broker, topic) : null) ?? topic;
+      for (const partition of partitions) {
+        const empty = this.#emptyResultOf(name, partition);
+        results.push(empty ?? await this.#readPartition(name, partition));
+        // Yield regularly, because a request can list 100,000 partitions or topics.
+        const isLarge = ++steps % PARTITIONS_PER_YIELD_CHECK === 0 || empty === null;
+        if (isLarge && scheduler.isTimeUp) await scheduler.nextAfter(steps);
+      }
+      this.responses.push({ topic, partitions: results });
+    }
+    this.#zone?.queryLeaders();
+  }
+
+  /** Fast path for a partition without new data. Returns `null` if a read is needed. */
+  #emptyResultOf(topic: string, partition: PartitionRequest): PartitionResult | null {
+    const { partition: index } = partition;
+    if (!isKafkaTopicName(topic) || index < 0) return null;
+    const position = positionOf(partitionName(topic, index), partition, this.#request);
+    const result = emptyResult(index, ERROR_CODES.NONE);
+    switch (this.#idle.probe(position, result)) {
+      case "needsRead":
+        return null;
+      case "idle":
+        this.targets.push(position);
+        return result;
+      case "cutOff":
+        // ⛔ Only an error makes a client switch away from its preferred read replica.
+        this.hasError = true;
+        return emptyResult(index, ERROR_CODES.NOT_LEADER_OR_FOLLOWER);
+    }
+  }
+
+  async #readPartition(topic: string, partition: PartitionRequest): Promise<PartitionResult> {
+    const { partition: partitionIndex } = partition;
+    try {
+      const name = readablePartitionOf(topic, partitionIndex);
+      const check = checkEpoch(this.#call, name, partition.currentLeaderEpoch);
+      if (check !== undefined) await check;
+      const preferredReadReplica = this.#zone?.preferredReplica(name) ?? null;
+      if (preferredReadReplica === null) return await this.#readRecords(name, partition);
+      await this.#requireInRange(name, partition.fetchOffset);
+      this.hasMore = true;
+      return { ...emptyResult(partitionIndex, ERROR_CODES.NONE), preferredReadReplica };
+    } catch (error) {
+      this.hasError = true;
+      return emptyResult(partitionIndex, codeOf(error, "read"));
+    }
+  }
+
+  /**
+   * ⛔ Call this before a redirect. Clients accept OFFSET_OUT_OF_RANGE only from the leader. They would return from the
+   * follower, and be redirected again forever.
+   */
+  async #requireInRange(partition: string, offset: number): Promise<void> {
+    const { broker } = this.#call;
+    // This rejects an offset below the log start offset. Only the leader knows whether one is beyond the end.
+    const { highWatermark = 0 } = await broker.fetch(partition, { offset, count: 0, maxBytes: 0 });
+    if (offset <= highWatermark || offset <= (await broker.offsets(partition)).next) return;
+    throw new OffsetOutOfRangeError(`offset ${offset} is beyond the end of ${partition}`);
+  }
+
+  /** Returns "full" if there is no memory for a large batch, or "inFlight" if the data is still in flight. */
+  async #admit(
+    read: () => Promise<FetchedMessages>,
+    leftBytes: number,
+  ): Promise<Admitted<FetchedMessages> | "full" | "inFlight"> {
+    const { large } = this.#call.memory;
+    try {
+      // ⛔ Don't wait for memory while holding batches, because two clients could deadlock.
+      return this.bytes === 0
+        ? await large.read(read, leftBytes)
+        : large.tryAdmit(await read(), leftBytes) ?? "full";
+    } catch (error) {
+      if (!(error instanceof WouldBlockError)) throw error;
+      this.arrivals.add(error.arrival);
+      return "inFlight";
+    }
+  }
+
+  /**
+   * Returns a read's records in memory that the response owns. ⛔ Records that fill little of their read buffer are
+   * copied. Otherwise thousands of stalled clients could each pin a large buffer.
+   */
+  #keep({ bytes, held, release }: Admitted<FetchedMessages>, records: Uint8Array[]): Uint8Array[] {
+    let releaseBuffer = held === undefined ? release : held.releaseBuffer;
+    if (records[0]?.buffer !== bytes.buffer || !fillsBuffer(lengthOf(records), bytes.buffer)) {
+      const copy = records.length === 0 ? null : this.#call.budgets.memory.buffers.concat(records);
+      releaseBuffer?.();
+      releaseBuffer = copy?.release;
+      if (copy !== null) records = [copy.bytes];
+    }
+    const buffer = records[0]?.buffer;
+    if (releaseBuffer !== undefined) this.borrowed.push({ release: releaseBuffer, buffer });
+    if (held === undefined) this.#retainedBytes += buffer?.byteLength ?? 0;
+    else this.borrowed.push({ release: held.reservation.release, buffer });
+    return records;
+  }
+
+  #sliceBytesMin({ buffer, length }: Uint8Array): number {
+    if (!fillsBuffer(length, buffer)) return SLICE_BYTES_MIN.copied;
+    return this.#call.supportsVectoredWrites() ? SLICE_BYTES_MIN.sent : Infinity;
+  }
+
+  async #readRecords(partition: string, request: PartitionRequest): Promise<PartitionResult> {
+    const position = positionOf(partition, request, this.#request), { isUncommitted } = position;
+    const { batches, deferral, found, hasMore, nextOffset, offsets } = await readVisibleBatches(
+      position,
+      (attempt) => this.#readOnce(position, attempt, request.partitionMaxBytes),
+    );
+    this.bytes += lengthOf(batches.records);
+    this.hasMore ||= hasMore;
+    if (deferral !== "inFlight") {
+      this.targets.push({ partition, offset: nextOffset, isUncommitted });
+    }
+    return {
+      partitionIndex: request.partition,
+      errorCode: ERROR_CODES.NONE,
+      ...offsets,
+      records: this.#keep(found, batches.records),
+      abortedTransactions: isUncommitted ? [] : batches.aborted,
+    };
+  }
+
+  /** Reads as much as the response has room for. */
+  async #readOnce(
+    { isUncommitted, partition }: ConsumerPosition,
+    { bytesMin, isNonBlocking, offset }: ReadAttempt,
+    partitionMaxBytes: number,
+  ): Promise<BatchRead<Admitted<FetchedMessages>>> {
+    const { broker, memory: { responses } } = this.#call;
+    const leftBytes = responses.reserve(this.#wantedBytes) - this.bytes;
+    const isOffsets = partition === INTERNAL_OFFSETS_TOPIC;
+    const { bytes, count } = isOffsets ? OFFSETS_READ_MAX : NO_LIMITS;
+    const maxBytes = Math.max(bytesMin, Math.min(partitionMaxBytes, leftBytes, bytes));
+    const isZoneLocal = this.#zone?.isLocal ?? false;
+    const spec = { offset, count, maxBytes, isNonBlocking, isZoneLocal, isUncommitted };
+    // The first batch of the response may exceed the limit, but later partitions get no such exception.
+    const isFull = leftBytes <= 0 && this.bytes > 0;
+    const read = isFull
+      ? "full"
+      : await this.#admit(() => broker.fetch(partition, spec), leftBytes);
+    const isDeferred = typeof read === "string";
+    const found = isDeferred ? await broker.fetch(partition, { ...spec, count: 0 }) : read;
+    const { firstOffset = offset, leaderEpoch = 0 } = found;
+    const stored = { bytes: found.bytes, firstOffset };
+    const batches = isOffsets
+      ? offsetsRecordsOf(stored, { call: this.#call, leaderEpoch, offset })
+      : kafkaRecordsOf(stored, leaderEpoch, { sliceBytesMin: this.#sliceBytesMin(found.bytes) });
+    return { found, batches, deferral: isDeferred ? read : null };
+  }
+}

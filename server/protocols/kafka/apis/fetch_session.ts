@@ -1,0 +1,248 @@
+/**
+ * Fetch sessions (KIP-227). An incremental request lists only the partitions whose position has changed, and its
+ * response only those with records, an error or new offsets. See docs/internals/protocols.md for rules FS1 to FS4.
+ *
+ * @module
+ */
+
+import type { Clock } from "../../../../world/mod.ts";
+import type { Access } from "../../../auth/mod.ts";
+import type { Broker } from "../../../broker/mod.ts";
+import { partitionName } from "../../../metadata/mod.ts";
+import { type DataWait, idleAtLeader } from "../../../partitions/mod.ts";
+import type { SessionBudgets } from "../../mod.ts";
+import { ERROR_CODES, lengthOf } from "../codec/mod.ts";
+import {
+  type FetchRequest,
+  type PartitionRequest,
+  type PartitionResult,
+  positionOf,
+  type TopicRequest,
+  type TopicResult,
+  WAIT_MS_MAX,
+} from "./fetch_schema.ts";
+import { isKafkaTopicName } from "./names.ts";
+
+/** Estimated memory of a partition or topic in a session, including its wait and its result, in bytes. */
+const SESSION_ENTRY_BYTES = 1024;
+/** Maximum number of partitions and topics in a session or a request. They are handled without yielding. */
+const ENTRIES_MAX = 20_000;
+/** Maximum number of partitions that one response parks. It also spreads their rechecks over time. */
+const PARKS_PER_RESPONSE_MAX = 256;
+/** Interval at which a parked partition is read anyway, in milliseconds. A new log start offset wakes no wait. */
+export const RECHECK_MS = 5000;
+/** Usage of the `connections` pool above which sessions are evicted, to leave room for buffers and long polls. */
+const POOL_USAGE_MAX = 2 / 3;
+const EPOCH_MAX = 0x7fff_ffff;
+
+/** The part of a request's context that a session uses. */
+export interface SessionCall extends Pick<Access, "may"> {
+  readonly broker: Pick<Broker, "emptyFetchFrom" | "growth">;
+  readonly clock: Pick<Clock, "nowMs">;
+}
+
+/** A partition in a session. */
+interface Entry {
+  readonly topic: string;
+  request: PartitionRequest;
+  /** The offsets that the client last received. Empty if the next result must be sent. */
+  reported: string;
+}
+
+/** The partitions of one consumer. Each is either active, so that every round reads it, or parked until it changes. */
+export class FetchSession {
+  /** The epoch that the next request must carry. */
+  epoch = 1;
+  /** Resolves when a partition is unparked after the last call of {@link activeTopics}. */
+  changed: Promise<void> = Promise.resolve();
+  #onChanged = () => {};
+  readonly #byTopic: Map<string, Map<number, Entry>> = new Map();
+  /** In the order in which they are read. */
+  readonly #active: Set<Entry> = new Set();
+  /** Oldest first. */
+  readonly #parked: Map<Entry, { wait: DataWait; sinceMs: number }> = new Map();
+  #isolationLevel = 0;
+
+  constructor(readonly id: number) {}
+
+  /** Number of partitions and topics. */
+  get size(): number {
+    return this.#active.size + this.#parked.size + this.#byTopic.size;
+  }
+
+  /** Applies the changes of a request, and unparks the partitions that it must check. */
+  update(request: FetchRequest, { clock, may }: SessionCall): void {
+    for (const { partitions, topic } of request.topics) {
+      for (const partition of partitions) this.#put(topic, partition);
+    }
+    for (const { partitions, topic } of request.forgottenTopicsData) {
+      for (const index of partitions) this.#forget(topic, index);
+    }
+    // ⛔ FS3.
+    const isAuthorized = this.#byTopic.keys().every((topic) => may("read", "topic", topic));
+    if (!isAuthorized || request.isolationLevel !== this.#isolationLevel) this.unparkAll();
+    this.#isolationLevel = request.isolationLevel;
+    // ⛔ FS4. At least one partition is checked.
+    for (const [entry, { sinceMs }] of this.#parked) {
+      this.#unpark(entry);
+      if (clock.nowMs() - sinceMs < RECHECK_MS) break;
+    }
+  }
+
+  /** Returns the partitions that a round must read. */
+  activeTopics(): TopicRequest[] {
+    this.changed = new Promise((resolve) => this.#onChanged = resolve);
+    const topics: { topic: string; partitions: PartitionRequest[] }[] = [];
+    for (const { request, topic } of this.#active) {
+      if (topics.at(-1)?.topic !== topic) topics.push({ topic, partitions: [] });
+      topics.at(-1)!.partitions.push(request);
+    }
+    return topics;
+  }
+
+  /** Returns the results that the client doesn't have yet, and parks the idle partitions. */
+  respond(
+    results: readonly TopicResult[],
+    request: FetchRequest,
+    call: SessionCall,
+  ): TopicResult[] {
+    // Some clients open a session with each request, and never use it.
+    const parkedMax = request.sessionEpoch > 0 ? this.#parked.size + PARKS_PER_RESPONSE_MAX : 0;
+    let hasError = false;
+    const isNews = (topic: string, result: PartitionResult) => {
+      const entry = this.#byTopic.get(topic)!.get(result.partitionIndex)!, { reported } = entry;
+      hasError ||= result.errorCode !== ERROR_CODES.NONE;
+      entry.reported = isEmpty(result) ? offsetsTextOf(result) : "";
+      if (entry.reported === "") {
+        // Read it last next time, so that a full response starves no partition.
+        this.#active.delete(entry);
+        this.#active.add(entry);
+        return true;
+      }
+      if (this.#parked.size < parkedMax) this.#maybePark(entry, { call, request, result });
+      return entry.reported !== reported;
+    };
+    const changed = results.map(({ partitions, topic }) => (
+      { topic, partitions: partitions.filter((result) => isNews(topic, result)) }
+    ));
+    // ⛔ FS4. The cause, such as a lost lease, may affect the parked partitions too.
+    if (hasError) this.unparkAll();
+    return changed.filter(({ partitions }) => partitions.length > 0);
+  }
+
+  unparkAll(): void {
+    for (const entry of this.#parked.keys()) this.#unpark(entry);
+  }
+
+  #put(topic: string, request: PartitionRequest): void {
+    this.#forget(topic, request.partition);
+    const entry = { topic, request, reported: "" };
+    this.#byTopic.getOrInsertComputed(topic, () => new Map()).set(request.partition, entry);
+    this.#active.add(entry);
+  }
+
+  #forget(topic: string, index: number): void {
+    const entries = this.#byTopic.get(topic), entry = entries?.get(index);
+    if (entries === undefined || entry === undefined) return;
+    this.#unpark(entry);
+    this.#active.delete(entry);
+    entries.delete(index);
+    if (entries.size === 0) this.#byTopic.delete(topic);
+  }
+
+  /** ⛔ FS1. No `await` may separate the check from the start of the wait. */
+  #maybePark(
+    entry: Entry,
+    { call: { broker, clock }, request, result }: {
+      call: SessionCall;
+      request: FetchRequest;
+      result: PartitionResult;
+    },
+  ): void {
+    const partition = partitionName(entry.topic, result.partitionIndex);
+    const position = positionOf(partition, entry.request, request);
+    if (idleAtLeader(broker, position)?.highWatermark !== result.highWatermark) return;
+    const wait = broker.growth([position], RECHECK_MS + WAIT_MS_MAX);
+    this.#active.delete(entry);
+    this.#parked.set(entry, { wait, sinceMs: clock.nowMs() });
+    wait.done.then(() => this.#parked.get(entry)?.wait === wait && this.#unpark(entry));
+  }
+
+  #unpark(entry: Entry): void {
+    this.#parked.get(entry)?.wait.cancel();
+    this.#parked.delete(entry);
+    this.#active.add(entry);
+    this.#onChanged();
+  }
+}
+
+function isEmpty({ errorCode, preferredReadReplica, records }: PartitionResult): boolean {
+  return errorCode === ERROR_CODES.NONE && preferredReadReplica === undefined &&
+    lengthOf(records) === 0;
+}
+
+function offsetsTextOf(result: PartitionResult): string {
+  return `${result.highWatermark} ${result.lastStableOffset} ${result.logStartOffset}`;
+}
+
+/** Owns the fetch session of one connection. No other connection can use or close it. */
+export class FetchSessionSlot {
+  /** The memory that is charged to the user, in bytes. */
+  sizeBytes = 0;
+  readonly #budgets: SessionBudgets;
+  readonly #user: string;
+  #session: FetchSession | null = null;
+  #lastId = 0;
+
+  constructor(budgets: SessionBudgets, user: string) {
+    this.#budgets = budgets;
+    this.#user = user;
+  }
+
+  /**
+   * Returns the request's updated session, `null` for a fetch without one, or an error code. A session that doesn't fit
+   * is closed, and its client continues with full fetches. Only the epoch marks a full fetch: kafka-go sends the id -1.
+   */
+  resolve(request: FetchRequest, call: SessionCall): FetchSession | number | null {
+    const { sessionEpoch: epoch, sessionId: id } = request;
+    if (epoch <= 0) {
+      if (epoch === 0 || id === this.#session?.id) this.close();
+      if (epoch < 0) return null;
+      this.#session = new FetchSession(this.#lastId = this.#lastId % EPOCH_MAX + 1);
+      return this.#update(this.#session, request, call);
+    }
+    if (id !== this.#session?.id) return ERROR_CODES.FETCH_SESSION_ID_NOT_FOUND;
+    // ⛔ FS2.
+    if (epoch !== this.#session.epoch) return ERROR_CODES.INVALID_FETCH_SESSION_EPOCH;
+    this.#session.epoch = epoch % EPOCH_MAX + 1;
+    return this.#update(this.#session, request, call) ?? ERROR_CODES.FETCH_SESSION_ID_NOT_FOUND;
+  }
+
+  close(): void {
+    this.#session?.unparkAll();
+    this.#session = null;
+    this.#charge(0);
+  }
+
+  #update(session: FetchSession, request: FetchRequest, call: SessionCall): FetchSession | null {
+    const sizeMax = Math.min(ENTRIES_MAX, this.#bytesMax() / SESSION_ENTRY_BYTES);
+    const listed = request.topics.reduce((sum, { partitions }) => sum + partitions.length, 0);
+    // A valid name is short, and names no internal topic.
+    const fits = listed <= sizeMax && request.topics.every(({ topic }) => isKafkaTopicName(topic));
+    if (fits) session.update(request, call);
+    if (fits && session.size <= sizeMax) this.#charge(session.size * SESSION_ENTRY_BYTES);
+    else this.close();
+    return this.#session;
+  }
+
+  #bytesMax(): number {
+    const { fetchSessions, memory } = this.#budgets, pool = memory.pool("connections");
+    if (pool.usedBytes > POOL_USAGE_MAX * pool.capacityBytes) return 0;
+    return this.sizeBytes + Math.max(0, fetchSessions.capacityFor(this.#user));
+  }
+
+  #charge(bytes: number): void {
+    this.#budgets.fetchSessions.add(this.#user, bytes - this.sizeBytes);
+    this.sizeBytes = bytes;
+  }
+}
