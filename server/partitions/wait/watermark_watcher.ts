@@ -95,7 +95,9 @@ export class WatermarkWait {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
     this.#timer?.cancel();
-    for (const { waits } of this.#watched) waits.delete(this);
+    // Not a `for` loop. After one wait with thousands of partitions, V8 would enter the loop's optimized code and
+    // deoptimize behind it on every call.
+    this.#watched.forEach(({ waits }) => waits.delete(this));
     this.#resolve();
   }
 }
@@ -201,9 +203,10 @@ export class WatermarkWatcher {
       wait.isLast = true;
       timeoutMs = Math.min(timeoutMs, POST_FAILOVER_WAIT_MS);
     }
-    for (const { isUncommitted = false, partition, offset } of targets) {
+    // Not a `for` loop: see `WatermarkWait.cancel()`.
+    targets.forEach(({ isUncommitted = false, partition, offset }) => {
       if (!wait.hasEnded) wait.add(this.#watch(partition, isUncommitted), offset);
-    }
+    });
     if (this.#isClosed) wait.cancel();
     if (!wait.hasEnded) wait.arm(this.#timers, timeoutMs);
     return wait;
