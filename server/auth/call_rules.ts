@@ -129,6 +129,10 @@ export const BROKER_RULES: Rules<Broker> = {
         ? check.broker.emptyFetchFrom(partition, ...target)
         : null,
   },
+  isLedByPeer: {
+    by: (check) => (partition) =>
+      check.canDescribeTopic(partition) && check.broker.isLedByPeer(partition),
+  },
   zoneFetch: {
     by: (check) => (rack) =>
       check.broker.zoneFetch(rack, (name) => check.may("read", "topic", name)),

@@ -36,6 +36,7 @@ import {
 } from "./apis/produce.ts";
 import { SaslLogin } from "./apis/sasl_login.ts";
 import { FetchSessionSlot } from "./apis/fetch_session.ts";
+import { LeaderRedirects } from "./apis/leader_redirects.ts";
 import { type NodeShareSessions, ShareSessions } from "./apis/share_sessions.ts";
 import { type ApiSchema, ERROR_CODES, lengthOf, runSync, type Steps } from "./codec/mod.ts";
 import {
@@ -160,6 +161,7 @@ export class KafkaSession implements Session {
       supportsVectoredWrites: () => client.connection.direct?.sendParts !== undefined,
       may: (...args) => this.#client.access.may(...args),
       appends: () => this.#orderedAppends(),
+      redirects: new LeaderRedirects(clock),
       fetchSession: () =>
         this.#fetchSession ??= new FetchSessionSlot(
           budgets,

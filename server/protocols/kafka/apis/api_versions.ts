@@ -38,7 +38,8 @@ export const ApiVersions = api({
       minVersionLevel: "int16",
     }], { since: 3, tag: 2 }),
   },
-}, (_request, { supportedApis }) => {
+}, ({ clientSoftwareName }, { redirects, supportedApis }) => {
+  redirects.onClientSoftware(clientSoftwareName);
   return {
     errorCode: ERROR_CODES.NONE,
     apiKeys: supportedApis,

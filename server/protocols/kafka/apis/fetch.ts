@@ -36,6 +36,8 @@ export const Fetch = api(FETCH, async (request, call) => {
   for (const { buffer, release } of round.borrowed) call.onSent(release, buffer);
   if (idle.needsConfirmation) await idle.confirm(round);
   zone?.countSent(round.bytes);
+  // A consumer with a rack reads from followers on purpose.
+  if (zone === null) call.redirects.maybeRedirect(round.responses, broker);
   const responses = session?.respond(round.responses, request, call) ?? round.responses;
   return { errorCode: ERROR_CODES.NONE, sessionId: session?.id ?? 0, responses };
 });

@@ -26,6 +26,7 @@ import { lengthOf } from "../codec/mod.ts";
 import { type Call, checkEpoch, codeOf, ERROR_CODES } from "./api.ts";
 import { OFFSETS_READ_MAX, offsetsRecordsOf } from "./consumer_offsets.ts";
 import {
+  emptyResult,
   type FetchRequest,
   type PartitionRequest,
   type PartitionResult,
@@ -51,18 +52,6 @@ const NO_LIMITS = { bytes: Infinity, count: Number.MAX_SAFE_INTEGER } as const;
 
 /** Matches a topic id, which is also a valid topic name. */
 const UUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/;
-
-/** A result without records or offsets. librdkafka treats null records as malformed and retries immediately. */
-function emptyResult(partitionIndex: number, errorCode: number): PartitionResult {
-  return {
-    partitionIndex,
-    errorCode,
-    highWatermark: -1,
-    lastStableOffset: -1,
-    logStartOffset: -1,
-    records: [],
-  };
-}
 
 function fillsBuffer(lengthBytes: number, buffer: ArrayBufferLike): boolean {
   return 2 * lengthBytes >= buffer.byteLength;

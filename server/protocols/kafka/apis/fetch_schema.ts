@@ -93,3 +93,15 @@ export function positionOf(
 ): ConsumerPosition {
   return { partition, offset, leaderEpoch, isUncommitted: isolationLevel !== READ_COMMITTED };
 }
+
+/** A result without records or offsets. librdkafka treats null records as malformed and retries immediately. */
+export function emptyResult(partitionIndex: number, errorCode: number): PartitionResult {
+  return {
+    partitionIndex,
+    errorCode,
+    highWatermark: -1,
+    lastStableOffset: -1,
+    logStartOffset: -1,
+    records: [],
+  };
+}
