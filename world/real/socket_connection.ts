@@ -88,25 +88,38 @@ export class SocketConnection implements Connection {
   /** The underlying TCP socket of a TLS connection. */
   readonly #tcp: Socket | null;
   readonly #unreadBytesMax: number;
+  readonly #freeChunk: ((chunk: Uint8Array) => void) | undefined;
   #chunks: Uint8Array[] = [];
+  /** Index of the first unread byte in the first chunk. */
+  #chunkAt = 0;
+  /** The buffer of the pending read. Chunks are copied to it as they arrive, so they don't count as unread. */
+  #into: Uint8Array | null = null;
+  #filledBytes = 0;
   #unreadBytes = 0;
   #failure: Error | null = null;
   #isEnded = false;
   #wakeReader: (() => void) | null = null;
 
-  /** @param options `tcp` is the underlying TCP socket of a TLS socket. */
+  /** @param options `tcp` is the underlying TCP socket of a TLS socket. `freeChunk` gets each chunk once it is read. */
   constructor(
     socket: Socket,
-    options: { remote: string; unreadBytesMax: number; tcp?: Socket },
+    options: {
+      remote: string;
+      unreadBytesMax: number;
+      tcp?: Socket;
+      freeChunk?: (chunk: Uint8Array) => void;
+    },
   ) {
     const { remote, tcp = null } = options;
     this.remote = remote;
     this.#socket = socket;
     this.#tcp = tcp === socket ? null : tcp;
     this.#unreadBytesMax = options.unreadBytesMax;
+    this.#freeChunk = options.freeChunk;
     socket.on("data", (chunk: Uint8Array) => {
       this.#chunks.push(chunk);
       this.#unreadBytes += chunk.length;
+      this.#fill();
       if (this.#unreadBytes > this.#unreadBytesMax) this.#pause();
       this.#wake();
     });
@@ -122,20 +135,43 @@ export class SocketConnection implements Connection {
     }
   }
 
+  /** Free space in the buffer of the pending read, in bytes. 0 if no read is pending. */
+  get wantedBytes(): number {
+    return this.#into === null ? 0 : this.#into.length - this.#filledBytes;
+  }
+
   async read(into: Uint8Array): Promise<number | null> {
-    while (this.#chunks.length === 0) {
-      if (this.#failure !== null) throw this.#failure;
-      if (this.#isEnded) return null;
-      await new Promise<void>((resolve) => this.#wakeReader = resolve);
+    this.#into = into;
+    this.#filledBytes = 0;
+    try {
+      this.#fill();
+      while (this.#filledBytes === 0 && this.#unreadBytes === 0) {
+        if (this.#failure !== null) throw this.#failure;
+        if (this.#isEnded) return null;
+        await new Promise<void>((resolve) => this.#wakeReader = resolve);
+      }
+    } finally {
+      this.#into = null;
     }
-    const chunk = this.#chunks[0]!;
-    const count = Math.min(chunk.length, into.length);
-    into.set(count === chunk.length ? chunk : chunk.subarray(0, count));
-    if (count === chunk.length) this.#chunks.shift();
-    else this.#chunks[0] = chunk.subarray(count);
-    this.#unreadBytes -= count;
     if (this.#unreadBytes === 0 && this.#socket.isPaused()) this.#resume();
-    return count;
+    return this.#filledBytes;
+  }
+
+  /** Moves unread bytes to the buffer of the pending read. */
+  #fill(): void {
+    while (this.#chunks.length > 0 && this.wantedBytes > 0) {
+      const chunk = this.#chunks[0]!, at = this.#chunkAt;
+      const count = Math.min(chunk.length - at, this.wantedBytes);
+      const part = count === chunk.length ? chunk : chunk.subarray(at, at + count);
+      this.#into!.set(part, this.#filledBytes);
+      this.#filledBytes += count;
+      this.#unreadBytes -= count;
+      this.#chunkAt += count;
+      if (this.#chunkAt < chunk.length) return;
+      this.#chunkAt = 0;
+      this.#chunks.shift();
+      this.#freeChunk?.(chunk);
+    }
   }
 
   write(bytes: Uint8Array): Promise<void> {
