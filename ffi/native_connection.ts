@@ -55,6 +55,8 @@ export class NativeConnection implements Connection, DirectConnection {
   /** Whether the socket may have unread data. */
   #isReadable = false;
   #hasEnded = false;
+  /** The negative errno of a failed receive, or 0. The kernel reports it only once, possibly to `receiveNow`. */
+  #receiveError = 0;
   #read: PendingRead | null = null;
   #write: PendingWrite | null = null;
   /** The event loop turn of the last write. */
@@ -79,6 +81,13 @@ export class NativeConnection implements Connection, DirectConnection {
   receive(into: Uint8Array, onReceived: (count: number | null) => void): void {
     if (this.#fd < 0) return this.#reactor.nextTurn(() => onReceived(null));
     this.#startRead(into, onReceived, null);
+  }
+
+  receiveNow(into: Uint8Array): number {
+    if (this.#fd < 0 || this.#read !== null || !this.#isReadable) return 0;
+    const count = this.#receiveInto(into as Uint8Array<ArrayBuffer>) ?? 0;
+    if (count < 0) this.#receiveError = count;
+    return Math.max(0, count);
   }
 
   #startRead(
@@ -168,22 +177,26 @@ export class NativeConnection implements Connection, DirectConnection {
   readonly #receive = (): void => {
     const read = this.#read;
     if (read === null || !this.#isReadable) return; // closed, or already received
-    const count = this.#reactor.sockets.walrus_receive(
-      this.#fd,
-      read.into,
-      asInt32(read.into.length),
-    );
-    if (count < 0 && errnoName(-count) === "EAGAIN") {
-      this.#isReadable = false;
-      return;
-    }
+    const count = this.#receiveInto(read.into);
+    if (count === null) return;
     this.#read = null;
-    // More data can remain only if the buffer was filled. epoll reports end of stream only once, hence `#hasEnded`.
-    this.#isReadable = this.#hasEnded || count === read.into.length;
     if (count > 0) read.resolve(count);
     else if (count < 0 && read.reject !== null) read.reject(this.#errorFrom(count));
     else read.resolve(count === 0 && read.into.length === 0 ? 0 : null);
   };
+
+  /** Returns the number of bytes received, 0 at the end of the stream, a negative errno, or `null` if it would block. */
+  #receiveInto(into: Uint8Array<ArrayBuffer>): number | null {
+    if (this.#receiveError < 0) return this.#receiveError;
+    const count = this.#reactor.sockets.walrus_receive(this.#fd, into, asInt32(into.length));
+    if (count < 0 && errnoName(-count) === "EAGAIN") {
+      this.#isReadable = false;
+      return null;
+    }
+    // More data can remain only if the buffer was filled. epoll reports end of stream only once, hence `#hasEnded`.
+    this.#isReadable = this.#hasEnded || count === into.length;
+    return count;
+  }
 
   readonly #resumeWrite = (): void => {
     const write = this.#write;

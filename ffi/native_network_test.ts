@@ -1,4 +1,6 @@
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import { connect } from "node:net";
 import { type Clock, type Connection, sleep } from "../world/mod.ts";
 import { skippable } from "../tests/helpers/world/mod.ts";
 import { testNetwork } from "../tests/helpers/world/network_cases.ts";
@@ -174,4 +176,28 @@ Deno.test({
       for (let left = sent[0]!; left > 0;) left -= (await clients[0]!.read(into))!;
       assert(send(LARGE_SENDS_MAX) > 3 * UNSENT_BYTES_MAX, "the first one has made room");
     }),
+});
+
+Deno.test({
+  ...skippable("NativeConnection.receiveNow() leaves a reset for the next read to report", whyNot),
+  fn: async () => {
+    assert(built.ok);
+    const reactor = Reactor.open(built.path, clock);
+    const network = new NativeNetwork(reactor, { clock, keepAliveMs: KEEP_ALIVE_MS });
+    const listener = await network.listen({ host: "127.0.0.1", port: 0 });
+    const client = connect(listener.address);
+    const server = (await listener.accept())!, into = new Uint8Array(2);
+    assert.equal(server.direct!.receiveNow!(into), 0);
+    client.write(Uint8Array.of(1, 2, 3, 4, 5, 6));
+    assert.equal(await server.read(into), 2);
+    const reading = server.read(into);
+    assert.equal(server.direct!.receiveNow!(into), 0, "a pending read comes first");
+    await reading;
+    assert.deepEqual([server.direct!.receiveNow!(into), ...into], [2, 5, 6]);
+    await once(client.resetAndDestroy(), "close");
+    await sleep(clock, 10);
+    assert.equal(server.direct!.receiveNow!(into), 0);
+    await assert.rejects(server.read(into), /reset/i);
+    for (const one of [server, listener, reactor]) one.close();
+  },
 });

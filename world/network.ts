@@ -37,6 +37,11 @@ export interface DirectConnection {
    */
   receive(into: Uint8Array, onReceived: (count: number | null) => void): void;
   /**
+   * Fills a prefix of `into` with bytes that have already arrived, and returns its length, or 0 while a read is pending.
+   * The next `Connection.read` reports the end of the stream or any error.
+   */
+  receiveNow?(into: Uint8Array): number;
+  /**
    * Sends as much as the kernel accepts without blocking, and returns the number of bytes, or 0 while a write is
    * pending. Use `Connection.write` to send the remainder and to get any error.
    */
