@@ -16,6 +16,7 @@ import {
   type Network,
   type PacketMac,
 } from "../network.ts";
+import { READ_BYTES_MAX } from "./ciphertext_stream.ts";
 import { HandshakeQueue } from "./handshake_queue.ts";
 import { ProxiedListener, type TrustedProxies } from "./proxies.ts";
 import { secureContextOf, SecuredConnection, type TlsIdentity } from "./secured_connection.ts";
@@ -105,6 +106,7 @@ class SecuredListener implements Listener {
   readonly #tcp: Listener;
   readonly #queue: HandshakeQueue;
   readonly #handshaking = new PendingConnections(UNFINISHED_HANDSHAKES_MAX);
+  readonly #sharedBuffer = new Uint8Array(READ_BYTES_MAX);
   readonly #context: () => SecureContext;
 
   /** @param options `context` returns the current TLS context. */
@@ -128,6 +130,7 @@ class SecuredListener implements Listener {
     const connection = new SecuredConnection(transport, {
       secureContext: this.#context(),
       queue: this.#queue,
+      sharedBuffer: this.#sharedBuffer,
       onSettled,
     });
     this.#handshaking.add(connection);

@@ -10,20 +10,15 @@
 
 import { Buffer } from "node:buffer";
 import type { Socket } from "node:net";
-import { Duplex } from "node:stream";
+import type { Duplex } from "node:stream";
 import { createSecureContext, type SecureContext, TLSSocket } from "node:tls";
 import { type Connection, isHttpRequest, isTlsHello, NetworkError } from "../network.ts";
+import { CiphertextStream, freeChunk, READ_BYTES_MIN } from "./ciphertext_stream.ts";
 import type { HandshakeQueue } from "./handshake_queue.ts";
 import { SocketConnection } from "./socket_connection.ts";
 
 /** Timeout for the TLS handshake, in milliseconds. */
 const HANDSHAKE_TIMEOUT_MS = 10_000;
-/**
- * Sizes of a read from the TCP connection. A read that fills the small buffer is followed by one with the large buffer,
- * so an idle connection holds only a small one.
- */
-const READ_BYTES_MIN = 2 * 1024;
-const READ_BYTES_MAX = 64 * 1024;
 /** Maximum unread bytes on a connection before it applies backpressure. */
 const UNREAD_BYTES_MAX = 16 * 1024;
 /** Number of bytes that `isTlsHello` needs to distinguish a ClientHello from a client frame. */
@@ -62,6 +57,8 @@ export function secureContextOf({ certificate: cert, key }: TlsIdentity): Secure
 export interface SecuredOptions {
   secureContext: SecureContext;
   queue: HandshakeQueue;
+  /** The buffer for large reads, which all connections of a listener share. */
+  sharedBuffer: Uint8Array;
   /** Called when the handshake has succeeded or failed, and again when the connection is closed. */
   onSettled?: () => void;
   handshakeTimeoutMs?: number;
@@ -115,7 +112,7 @@ export class SecuredConnection implements Connection {
       // Start TLS only after the ClientHello has arrived, so that an idle client is cheap.
       const hello = await readHello(this.#transport);
       const isDone = hello !== null && await this.#queue.run(this, async () => {
-        const responded = this.#begin(hello, options.secureContext);
+        const responded = this.#begin(hello, options);
         this.#tls!.once("secure", () => {
           this.#isSecure = true;
           settle();
@@ -133,17 +130,21 @@ export class SecuredConnection implements Connection {
   }
 
   /** Resolves after the expensive part of the handshake: when the server's response is written, or on failure. */
-  #begin(hello: Uint8Array, secureContext: SecureContext): Promise<void> {
+  #begin(hello: Uint8Array, { secureContext, sharedBuffer }: SecuredOptions): Promise<void> {
     return new Promise((resolve) => {
-      const stream = streamOf(this.#transport, {
+      const stream: Duplex = new CiphertextStream(this.#transport, {
         hello,
-        awaitDemand: () => untilResumed(tls),
-        onWrite: resolve,
-        onFailed: (error) => tls.destroy(error),
+        sharedBuffer,
+        tls: {
+          awaitDemand: () => awaitDemand(tls),
+          wantedBytes: () => this.#socket!.wantedBytes,
+          onWrite: resolve,
+          onFailed: (error) => tls.destroy(error),
+        },
       });
       const tls = new TLSSocket(stream as Socket, { isServer: true, secureContext });
       this.#tls = tls;
-      const options = { remote: this.remote, unreadBytesMax: UNREAD_BYTES_MAX };
+      const options = { remote: this.remote, unreadBytesMax: UNREAD_BYTES_MAX, freeChunk };
       this.#socket = new SocketConnection(tls, options);
       tls.once("close", () => resolve());
     });
@@ -151,54 +152,12 @@ export class SecuredConnection implements Connection {
 }
 
 /**
- * Resolves when the socket is not paused. Without this wait, TLS would buffer without limit during a pause.
+ * Waits while the socket is paused, and returns whether it still reads. ⛔ TLS buffers its input without limit during a
+ * pause, and after the peer's `close_notify`.
  */
-async function untilResumed(socket: Socket): Promise<void> {
+async function awaitDemand(socket: Socket): Promise<boolean> {
   if (socket.isPaused()) await new Promise((resolve) => socket.once("resume", resolve));
-}
-
-/**
- * Wraps the connection in a Node.js stream.
- *
- * @param tlsLayer `hello` holds the bytes that were already read. `awaitDemand` resolves when more may be read.
- */
-function streamOf(
-  connection: Connection,
-  tlsLayer: {
-    hello: Uint8Array;
-    awaitDemand: () => Promise<void>;
-    onWrite: () => void;
-    onFailed: (error: Error) => void;
-  },
-): Duplex {
-  let bufferBytes = READ_BYTES_MIN;
-  let hello: Uint8Array | null = tlsLayer.hello;
-  const read = async () => {
-    await tlsLayer.awaitDemand();
-    if (hello !== null) {
-      const first = hello;
-      hello = null;
-      return first;
-    }
-    const buffer = Buffer.allocUnsafeSlow(bufferBytes);
-    const count = await connection.read(buffer);
-    if (count === null) return null;
-    bufferBytes = count === bufferBytes ? READ_BYTES_MAX : READ_BYTES_MIN;
-    return buffer.subarray(0, count);
-  };
-  return new Duplex({
-    read() {
-      read().then((bytes) => this.push(bytes), tlsLayer.onFailed);
-    },
-    write(bytes: Uint8Array, _encoding, done) {
-      tlsLayer.onWrite();
-      connection.write(bytes).then(() => done(), done);
-    },
-    destroy(error, done) {
-      connection.close();
-      done(error);
-    },
-  });
+  return !socket.readableEnded;
 }
 
 /**

@@ -158,6 +158,7 @@ test("SecuredConnection closes the connection after the handshake timeout", asyn
     const server = new SecuredConnection((await listener.accept())!, {
       secureContext: secureContextOf(identity),
       queue: new HandshakeQueue(),
+      sharedBuffer: new Uint8Array(1024),
       handshakeTimeoutMs: 50,
     });
     assert.equal(await stranger.read(new Uint8Array(1)), null);
