@@ -5,6 +5,7 @@
  */
 
 import { Duplex } from "node:stream";
+import type { TLSSocket } from "node:tls";
 import type { Connection } from "../network.ts";
 
 /** Size of the buffer in which a connection waits for data. It is small because most connections are idle. */
@@ -17,6 +18,8 @@ const BURST_READ_BYTES_MAX = 1024 * 1024;
 const BURST_WRITES_MAX = 32;
 /** Minimum size of a chunk that is part of a bulk transfer, in bytes. It is the size of a full TLS record. */
 const LARGE_CHUNK_BYTES_MIN = 16 * 1024;
+/** The version of Deno whose internals {@link avoidOutputCopy} was checked against. */
+const DENO_CHECKED = "2.9.6";
 
 /** The TLS socket above a {@link CiphertextStream}. */
 export interface TlsLayer {
@@ -127,4 +130,16 @@ export class CiphertextStream extends Duplex {
 export function freeChunk(chunk: Uint8Array): void {
   if (chunk.length < LARGE_CHUNK_BYTES_MIN || chunk.length !== chunk.buffer.byteLength) return;
   (chunk.buffer as ArrayBuffer).transfer(0);
+}
+
+/**
+ * Makes TLS write its own output buffers, so that {@link freeChunk} can free them. Deno writes
+ * `new Uint8Array(handle.drainEncOut())`, which copies an array but only wraps an `ArrayBuffer`. This is not a public
+ * API, so other versions of Deno keep the copy.
+ */
+export function avoidOutputCopy(socket: TLSSocket): void {
+  if (Deno.version.deno !== DENO_CHECKED) return;
+  const handle = (socket as TLSSocket & { _handle: { drainEncOut(): unknown } })._handle;
+  const drain = handle.drainEncOut.bind(handle);
+  handle.drainEncOut = () => (drain() as Uint8Array).buffer;
 }

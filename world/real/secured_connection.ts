@@ -13,7 +13,12 @@ import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { createSecureContext, type SecureContext, TLSSocket } from "node:tls";
 import { type Connection, isHttpRequest, isTlsHello, NetworkError } from "../network.ts";
-import { CiphertextStream, freeChunk, READ_BYTES_MIN } from "./ciphertext_stream.ts";
+import {
+  avoidOutputCopy,
+  CiphertextStream,
+  freeChunk,
+  READ_BYTES_MIN,
+} from "./ciphertext_stream.ts";
 import type { HandshakeQueue } from "./handshake_queue.ts";
 import { SocketConnection } from "./socket_connection.ts";
 
@@ -143,6 +148,7 @@ export class SecuredConnection implements Connection {
         },
       });
       const tls = new TLSSocket(stream as Socket, { isServer: true, secureContext });
+      avoidOutputCopy(tls);
       this.#tls = tls;
       const options = { remote: this.remote, unreadBytesMax: UNREAD_BYTES_MAX, freeChunk };
       this.#socket = new SocketConnection(tls, options);
