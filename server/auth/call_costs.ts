@@ -82,7 +82,7 @@ function costOfPartitions(count: number): CallCost {
 export const BROKER_COSTS: Costs<Broker> = {
   // Message bytes are charged by the connection.
   ...free("put", "maybePut", "openAppends", "newProducerId"),
-  ...free("fetch", "zoneFetch", "confirmLeadership", "emptyFetchFrom", "growth"),
+  ...free("fetch", "isLedByPeer", "zoneFetch", "confirmLeadership", "emptyFetchFrom", "growth"),
   ...free("offsets", "firstOffset", "tierOffsets"),
   ...free("offsetAt", "checkLeaderEpoch", "epochEnd", "awaitLeaders", "openTransactions"),
   ...free("state", "topics", "selectTopics", "topicName", "describeTopics", "describeOffsetsTopic"),
