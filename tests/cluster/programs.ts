@@ -16,7 +16,7 @@ export const KAFKA_JARS = `${INSTALLED}/kafka/libs/*`;
 /** A client in a child process. */
 export interface Program {
   /** Resolves when the process has exited and all its output is read. */
-  readonly ended: Promise<unknown>;
+  readonly ended: Promise<Deno.CommandStatus>;
   /** Sends a signal, and resolves when the process has exited. */
   kill(signal: Deno.Signal): Promise<void>;
 }
@@ -42,7 +42,7 @@ export function startProgram(
     const decoder = new TextDecoder();
     for await (const line of readLines(child.stdout)) onLine(decoder.decode(line).split(" "));
   })();
-  const ended = Promise.all([reading, child.status]);
+  const ended = reading.then(() => child.status);
   return {
     pid: child.pid,
     ended,

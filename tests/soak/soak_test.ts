@@ -56,7 +56,8 @@ function kafkaWorkload(addresses: string, authority: string): Workload {
       (words) => result += words.join(" "),
     );
     signal.addEventListener("abort", () => program.kill("SIGTERM"));
-    await program.ended;
+    const status = await program.ended;
+    assert.ok(status.success, `the Kafka clients exited with ${status.signal ?? status.code}`);
     assert.match(result, /^passed [1-9]\d* events, [1-9]/);
     return result.slice("passed ".length);
   };
