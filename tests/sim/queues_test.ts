@@ -364,6 +364,10 @@ Deno.test("An operator can list, release and dead-letter the oldest pending mess
   assert.deepEqual([await decide(3, "release"), await decide(5, "reject")], [false, false]);
   leader().kill();
   await wait(3000);
+  // The new leader opens a queue on its first use, and only then resumes the dead letters.
+  const opened = await report();
+  assert.equal(opened.deadLetters + opened.deadLettersPending, 1);
+  await wait(3000);
   const { deadLetters, workers } = await report();
   assert.deepEqual([deadLetters, workers], [1, [{ worker: "Ada", acquired: 1 }]]);
   assert.deepEqual(await take("b"), [0, 2, 4]);
