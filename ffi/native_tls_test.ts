@@ -3,12 +3,13 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { randomBytes } from "node:crypto";
+import { once } from "node:events";
 import { connect } from "node:net";
 import { Duplex } from "node:stream";
 import { connect as connectTls } from "node:tls";
 import { makeCertificates } from "../tests/cluster/certificates.ts";
 import { inFolder, skippable, testThatNeeds, whyNotInstalled } from "../tests/helpers/world/mod.ts";
-import { type Connection, type Listener, sleep } from "../world/mod.ts";
+import { type Connection, type Listener, NetworkError, sleep } from "../world/mod.ts";
 import { KEEP_ALIVE_MS, RealClock, RealNetwork } from "../world/real/mod.ts";
 import { buildShim, NativeNetwork, Reactor } from "./mod.ts";
 
@@ -92,13 +93,32 @@ test("bounds the unread bytes after large reads", async (server) => {
   await writing;
 });
 
-test("stops reading after close_notify", async ({ listener }) => {
+/** Connects a client that can also write to the TCP connection below TLS. */
+async function connectLayers(listener: Listener) {
   const tcp = connect(listener.address).on("error", () => {});
   // This stream keeps the TCP connection open when TLS ends.
   const socket = new Duplex({ read() {}, write: (bytes, _, done) => tcp.write(bytes, done) });
   tcp.on("data", (bytes) => socket.push(bytes));
-  const tls = connectTls({ socket, rejectUnauthorized: false }, () => tls.end());
-  const accepted = (await listener.accept())!;
+  const tls = connectTls({ socket, rejectUnauthorized: false });
+  tls.on("error", () => {});
+  const [accepted] = await Promise.all([listener.accept(), once(tls, "secureConnect")]);
+  return { accepted: accepted!, tcp, tls };
+}
+
+test("closes the connection after an invalid record", async ({ listener }) => {
+  const { accepted, tcp, tls } = await connectLayers(listener);
+  tls.write("a");
+  assert.equal(await accepted.read(new Uint8Array(1)), 1);
+  const error = await new Promise((resolve) => tcp.write(new Uint8Array(FLOOD_BYTES), resolve));
+  assert.ok(error instanceof Error, "it is not read into memory");
+  await assert.rejects(accepted.read(new Uint8Array(1)), NetworkError);
+  for (const one of [tls, tcp]) one.destroy();
+  await closeAll([accepted]);
+});
+
+test("stops reading after close_notify", async ({ listener }) => {
+  const { accepted, tcp, tls } = await connectLayers(listener);
+  tls.end();
   assert.equal(await accepted.read(new Uint8Array(1)), null);
   let isWritten = false;
   tcp.write(new Uint8Array(FLOOD_BYTES), () => isWritten = true);

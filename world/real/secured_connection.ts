@@ -148,6 +148,8 @@ export class SecuredConnection implements Connection {
         },
       });
       const tls = new TLSSocket(stream as Socket, { isServer: true, secureContext });
+      // ⛔ Without a `tls.Server`, only this event reports an invalid record. TLS would buffer all later input.
+      tls.once("_tlsError", (error: Error) => tls.destroy(error));
       avoidOutputCopy(tls);
       this.#tls = tls;
       const options = { remote: this.remote, unreadBytesMax: UNREAD_BYTES_MAX, freeChunk };
