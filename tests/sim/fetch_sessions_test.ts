@@ -5,6 +5,7 @@ import { REDIRECT_INTERVAL_MS } from "../../server/protocols/kafka/apis/leader_r
 import { testSeeds } from "../helpers/world/mod.ts";
 import { startedCluster } from "./directed_cluster.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
+import { limitedUser } from "./limited_user.ts";
 import { SessionConsumer } from "./session_consumer.ts";
 import { SeededRandom } from "./world/mod.ts";
 
@@ -109,6 +110,30 @@ Deno.test("A fetch session reports a revoked ACL for all parked partitions", asy
     PARTITIONS,
   );
   finish();
+});
+
+Deno.test("An unauthenticated client gets no fetch session", async () => {
+  const { administer, connect, consumer, describe, finish } = await setUp("stranger");
+  await administer(({ users }) => users.put("admin", { credentials: [] }));
+  consumer.client = await connect();
+  assert.equal((await describe()).length, PARTITIONS);
+  assert.equal(consumer.sessionId, 0);
+  finish();
+});
+
+Deno.test("A fetch session ends when its connection authenticates as another user", async () => {
+  const cluster = await limitedUser("login", {}), { clock } = cluster;
+  await clock.settle(cluster.createTopic("t", 1));
+  const acl = { operation: "read", resource: "topic", name: "t", isPrefix: false } as const;
+  await cluster.administer(({ users }) => users.alterAcls("anonymous", { add: [acl] }));
+  const client = await clock.settle(SimKafkaClient.connect(cluster, "consumer", "n1"));
+  const consumer = new SessionConsumer(client, 1);
+  await clock.settle(consumer.poll());
+  await clock.settle(cluster.logIn(client));
+  assert.equal(await clock.settle(consumer.poll()), "FETCH_SESSION_ID_NOT_FOUND");
+  for (let i = 0; i < 2; i++) await clock.settle(consumer.poll());
+  assert.equal(consumer.sessionEpoch, 2);
+  cluster.finish();
 });
 
 Deno.test("An evicted fetch session is replaced by full fetches", async () => {

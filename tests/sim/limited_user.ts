@@ -62,19 +62,21 @@ export async function limitedUser(seed: string, quota: Partial<Quota>) {
   }
   await change(quota);
   const coordinator = await administer(({ groups }) => groups.coordinator());
-  const kafka = async (client: number) => {
-    const connection = await SimKafkaClient.connect(cluster, "client", hostOf(client));
+  const logIn = async (connection: SimKafkaClient) => {
     await connection.ask("SaslHandshake", 1, { mechanism: "PLAIN" });
     const authBytes = ENCODER.encode(`\0${USER}\0${PASSWORD}`);
     assert.equal((await connection.ask("SaslAuthenticate", 1, { authBytes })).errorCode, 0);
     return connection;
   };
+  const kafka = async (client: number) =>
+    await logIn(await SimKafkaClient.connect(cluster, "client", hostOf(client)));
   const broker = (): Broker => machines[0]!.node!.broker;
   return {
     ...cluster,
     headers,
     http,
     kafka,
+    logIn,
     /** Unrestricted access, without a quota. */
     broker,
     /** Connects to the coordinator of groups and transactions. */

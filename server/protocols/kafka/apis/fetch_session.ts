@@ -36,7 +36,7 @@ const POOL_USAGE_MAX = 2 / 3;
 const EPOCH_MAX = 0x7fff_ffff;
 
 /** The part of a request's context that a session uses. */
-export interface SessionCall extends Pick<Access, "may"> {
+export interface SessionCall extends Pick<Access, "may" | "mustLogIn"> {
   readonly broker: Pick<Broker, "emptyFetchFrom" | "growth">;
   readonly clock: Pick<Clock, "nowMs">;
 }
@@ -190,13 +190,15 @@ export class FetchSessionSlot {
   /** The memory that is charged to the user, in bytes. */
   sizeBytes = 0;
   readonly #budgets: SessionBudgets;
-  readonly #user: string;
+  readonly #connection: Pick<Access, "user">;
+  /** The user who opened the session. */
+  #user = "";
   #session: FetchSession | null = null;
   #lastId = 0;
 
-  constructor(budgets: SessionBudgets, user: string) {
+  constructor(budgets: SessionBudgets, connection: Pick<Access, "user">) {
     this.#budgets = budgets;
-    this.#user = user;
+    this.#connection = connection;
   }
 
   /**
@@ -205,9 +207,13 @@ export class FetchSessionSlot {
    */
   resolve(request: FetchRequest, call: SessionCall): FetchSession | number | null {
     const { sessionEpoch: epoch, sessionId: id } = request;
+    const user = this.#connection.user ?? "";
+    if (user !== this.#user) this.close();
+    this.#user = user;
     if (epoch <= 0) {
       if (epoch === 0 || id === this.#session?.id) this.close();
-      if (epoch < 0) return null;
+      // ⛔ Only the small frame limit bounds the cost of an unauthenticated client. A session would bypass it.
+      if (epoch < 0 || call.mustLogIn) return null;
       this.#session = new FetchSession(this.#lastId = this.#lastId % EPOCH_MAX + 1);
       return this.#update(this.#session, request, call);
     }
