@@ -169,16 +169,22 @@ Deno.test("Fetch sessions are declined at the memory limit, until a connection c
 });
 
 Deno.test("Only Java's consumer is sent to the leader, and it is served if it stays", async () => {
-  const { clock, consumer, describe, finish } = await setUp("redirects", 3);
+  const { clock, consumer, describe, finish, machines } = await setUp("redirects", 3);
   const redirects = async () => {
     await clock.runFor(REDIRECT_INTERVAL_MS);
     return (await describe()).filter((text) => text.includes("NOT_LEADER")).length;
   };
+  const local = [...consumer.positions.keys()].filter((index) =>
+    !machines[0]!.node!.broker.isLedByPeer(partitionName("t", index))
+  );
+  for (const index of local) consumer.positions.delete(index);
   assert.equal(await redirects(), 0);
   await clock.settle(
     consumer.client.ask("ApiVersions", 3, { clientSoftwareName: "apache-kafka-java" }),
   );
   assert.deepEqual([await redirects(), await redirects()], [1, 0]);
+  consumer.positions.set(local[0]!, 0);
+  for (let i = 0; i < 20; i++) assert.equal(await redirects(), 0, "it also reads from this leader");
   finish();
 });
 

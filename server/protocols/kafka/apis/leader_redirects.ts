@@ -37,15 +37,24 @@ export class LeaderRedirects {
     if (name === JAVA_CLIENT) this.#dueMs = this.#clock.nowMs() + REDIRECT_INTERVAL_MS;
   }
 
-  /** Replaces the result of at most one partition that another node leads. One refresh moves all of them. */
+  /**
+   * Replaces the result of one partition if other nodes lead all of them. One refresh moves them all.
+   *
+   * ⛔ A consumer that also reads from this leader probably has a long poll on every node. Its metadata request would
+   * wait behind one, and its fetch from the new leader behind another. Meanwhile, the partition would stall.
+   */
   maybeRedirect(results: readonly TopicResult[], broker: Pick<Broker, "isLedByPeer">): void {
     const nowMs = this.#clock.nowMs();
     if (this.#sparedResponses-- > 0 || nowMs < this.#dueMs) return;
     this.#dueMs = nowMs + REDIRECT_INTERVAL_MS;
-    for (const { partitions, topic } of results) {
-      const at = partitions.findIndex(({ errorCode, partitionIndex }) =>
-        errorCode === ERROR_CODES.NONE && broker.isLedByPeer(partitionName(topic, partitionIndex))
-      );
+    const isAllForwarded = results.every(({ partitions, topic }) =>
+      partitions.every(({ errorCode, partitionIndex }) =>
+        errorCode !== ERROR_CODES.NONE || broker.isLedByPeer(partitionName(topic, partitionIndex))
+      )
+    );
+    if (!isAllForwarded) return;
+    for (const { partitions } of results) {
+      const at = partitions.findIndex(({ errorCode }) => errorCode === ERROR_CODES.NONE);
       if (at < 0) continue;
       partitions[at] = emptyResult(
         partitions[at]!.partitionIndex,
