@@ -162,7 +162,7 @@ export class KafkaSession implements Session {
       may: (...args) => this.#client.access.may(...args),
       appends: () => this.#orderedAppends(),
       redirects: new LeaderRedirects(clock),
-      fetchSession: () => this.#fetchSession ??= new FetchSessionSlot(budgets, client.connection),
+      fetchSession: () => this.#fetchSession ??= new FetchSessionSlot(client),
       shareSessions: () => this.#shareSessions ??= new ShareSessions(allSessions),
       blockNextRequest: (until) => this.#appendsStarted = until,
       isFinishing: () => this.#isFinishing || this.#isInputClosed,

@@ -10,7 +10,7 @@ import type { Access } from "../../../auth/mod.ts";
 import type { Broker } from "../../../broker/mod.ts";
 import { partitionName } from "../../../metadata/mod.ts";
 import { type DataWait, idleAtLeader } from "../../../partitions/mod.ts";
-import type { SessionBudgets } from "../../mod.ts";
+import type { AcceptedClient } from "../../mod.ts";
 import { ERROR_CODES, lengthOf } from "../codec/mod.ts";
 import {
   type FetchRequest,
@@ -62,8 +62,11 @@ export class FetchSession {
   /** Oldest first. */
   readonly #parked: Map<Entry, { wait: DataWait; sinceMs: number }> = new Map();
   #isolationLevel = 0;
+  readonly #guard: AcceptedClient["guard"];
 
-  constructor(readonly id: number) {}
+  constructor(readonly id: number, guard: AcceptedClient["guard"]) {
+    this.#guard = guard;
+  }
 
   /** Number of partitions and topics. */
   get size(): number {
@@ -165,7 +168,9 @@ export class FetchSession {
     const wait = broker.growth([position], RECHECK_MS + WAIT_MS_MAX);
     this.#active.delete(entry);
     this.#parked.set(entry, { wait, sinceMs: clock.nowMs() });
-    wait.done.then(() => this.#parked.get(entry)?.wait === wait && this.#unpark(entry));
+    this.#guard.detach(
+      wait.done.then(() => this.#parked.get(entry)?.wait === wait && this.#unpark(entry)),
+    );
   }
 
   #unpark(entry: Entry): void {
@@ -189,16 +194,14 @@ function offsetsTextOf(result: PartitionResult): string {
 export class FetchSessionSlot {
   /** The memory that is charged to the user, in bytes. */
   sizeBytes = 0;
-  readonly #budgets: SessionBudgets;
-  readonly #connection: Pick<Access, "user">;
+  readonly #client: AcceptedClient;
   /** The user who opened the session. */
   #user = "";
   #session: FetchSession | null = null;
   #lastId = 0;
 
-  constructor(budgets: SessionBudgets, connection: Pick<Access, "user">) {
-    this.#budgets = budgets;
-    this.#connection = connection;
+  constructor(client: AcceptedClient) {
+    this.#client = client;
   }
 
   /**
@@ -207,14 +210,15 @@ export class FetchSessionSlot {
    */
   resolve(request: FetchRequest, call: SessionCall): FetchSession | number | null {
     const { sessionEpoch: epoch, sessionId: id } = request;
-    const user = this.#connection.user ?? "";
+    const user = this.#client.connection.user ?? "";
     if (user !== this.#user) this.close();
     this.#user = user;
     if (epoch <= 0) {
       if (epoch === 0 || id === this.#session?.id) this.close();
       // ⛔ Only the small frame limit bounds the cost of an unauthenticated client. A session would bypass it.
       if (epoch < 0 || call.mustLogIn) return null;
-      this.#session = new FetchSession(this.#lastId = this.#lastId % EPOCH_MAX + 1);
+      this.#lastId = this.#lastId % EPOCH_MAX + 1;
+      this.#session = new FetchSession(this.#lastId, this.#client.guard);
       return this.#update(this.#session, request, call);
     }
     if (id !== this.#session?.id) return ERROR_CODES.FETCH_SESSION_ID_NOT_FOUND;
@@ -242,13 +246,13 @@ export class FetchSessionSlot {
   }
 
   #bytesMax(): number {
-    const { fetchSessions, memory } = this.#budgets, pool = memory.pool("connections");
+    const { fetchSessions, memory } = this.#client.budgets, pool = memory.pool("connections");
     if (pool.usedBytes > POOL_USAGE_MAX * pool.capacityBytes) return 0;
     return this.sizeBytes + Math.max(0, fetchSessions.capacityFor(this.#user));
   }
 
   #charge(bytes: number): void {
-    this.#budgets.fetchSessions.add(this.#user, bytes - this.sizeBytes);
+    this.#client.budgets.fetchSessions.add(this.#user, bytes - this.sizeBytes);
     this.sizeBytes = bytes;
   }
 }
