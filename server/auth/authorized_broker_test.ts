@@ -238,6 +238,7 @@ Deno.test("authorizedBroker() denies all protected calls to a client without ACL
             "describeOffsetsTopic",
             "growth",
             "emptyFetchFrom",
+            "isLedByPeer",
             "queues.rejectionOf",
             "isOffsetVisible",
           ].includes(
