@@ -41,6 +41,7 @@ function node(id: number, more: Partial<Node> = {}): Node {
 
 function topic(name: string, more: Partial<Topic> = {}): Topic {
   return {
+    offloadedBytes: 0,
     name,
     id: "",
     partitionCount: 1,

@@ -29,6 +29,7 @@ import {
   type SettingChanges,
   type SettingValues,
   TopicExistsError,
+  TopicRecreatedError,
   UnknownTopicError,
 } from "../common/mod.ts";
 import {
@@ -237,12 +238,19 @@ export class TopicAdmin {
     await metadata.propose({ kind: "deleteTopic", topic, topicEpoch: existing.topicEpoch });
   }
 
-  /** Advances the log start offset to exactly `offset`, and returns the resulting log start offset. */
-  async deleteRecords(name: string, offset: number): Promise<number> {
-    const { endOf, metadata } = this.#deps;
+  /**
+   * Advances the log start offset to exactly `offset`, and returns the resulting log start offset.
+   *
+   * @throws {TopicRecreatedError} if `topicId` is given, and the topic has another id.
+   */
+  async deleteRecords(name: string, offset: number, topicId?: string): Promise<number> {
+    const { endOf, metadata, topicIds } = this.#deps;
     await metadata.refresh();
     const partition = metadata.state.partitions.get(name);
     if (partition === undefined || isInternal(name)) throw new UnknownTopicError(name);
+    if (topicId !== undefined && topicIds.of(partition.topic) !== topicId) {
+      throw new TopicRecreatedError(name);
+    }
     if (offset > logStartOffsetOf(partition)) {
       // ⛔ Never trim beyond the high watermark, or future messages would be deleted too. Offsets in sealed segments
       // are committed, so the leader need not be queried for them. A user can thus free space even when all disks are
@@ -261,7 +269,7 @@ export class TopicAdmin {
       // split, its segment number now covers fewer offsets, and the trim must be retried.
       const info = metadata.state.partitions.get(name);
       const isShort = info?.topicEpoch === partition.topicEpoch && logStartOffsetOf(info) < offset;
-      if (isFolded(entry) && isShort) return await this.deleteRecords(name, offset);
+      if (isFolded(entry) && isShort) return await this.deleteRecords(name, offset, topicId);
     }
     return logStartOffsetOf(metadata.state.partitions.get(name) ?? partition);
   }

@@ -14,6 +14,10 @@ export interface PartitionRow extends TopicPartition {
   segments: number;
   /** Payload size of the retained sealed segments, in bytes. */
   sealed_bytes: number;
+  /** The part of `sealed_bytes` that is only in the bucket. */
+  offloaded_bytes: number;
+  /** Payload size of the open segment, in bytes; 0 if it is unknown. */
+  open_bytes: number;
   /** The log start offset. */
   first_offset: number;
   /** The high watermark, or `null` if the responding node does not have it. */

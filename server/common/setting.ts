@@ -30,6 +30,8 @@ export interface SettingType<Value> {
   readonly unit?: "bytes" | "bytes per second" | "milliseconds";
   /** Description of the valid values, for errors and the reference documentation. */
   readonly validValues: string;
+  /** All valid values in canonical form, if there are few. */
+  readonly choices?: readonly string[] | undefined;
   isValid(text: string): boolean;
   /** Converts a valid string. */
   decode(text: string): Value;
@@ -200,13 +202,18 @@ export function stringType(
 /** The type of an enumeration. */
 export function choice<const Value extends string>(...values: Value[]): SettingType<Value> {
   const isValid = (text: string) => values.includes(text as Value);
-  return { ...stringType(`one of ${values.join(", ")}`, isValid), decode: (text) => text as Value };
+  return {
+    ...stringType(`one of ${values.join(", ")}`, isValid),
+    choices: values,
+    decode: (text) => text as Value,
+  };
 }
 
 /** The type of `true` and `false`. */
 export const BOOLEAN: SettingType<boolean> = {
   name: "boolean",
   validValues: "true or false",
+  choices: ["true", "false"],
   isValid: (text) => text === "true" || text === "false",
   decode: (text) => text === "true",
   encode: String,

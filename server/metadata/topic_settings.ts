@@ -59,6 +59,7 @@ const CLEANUP_POLICY: SettingType<string> = {
     (text) => /^(|compact|delete|compact,delete)$/.test(sortedList(text)),
   ),
   name: "list",
+  choices: ["delete", "compact", "compact,delete", ""],
   normalize: sortedList,
 };
 

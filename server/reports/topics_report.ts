@@ -8,6 +8,7 @@ import type { PartitionRow } from "../common/mod.ts";
 import {
   isInternal,
   isLossy,
+  isOffloaded,
   logStartOffsetOf,
   openSegmentOf,
   type PartitionInfo,
@@ -25,7 +26,9 @@ export interface TopicsView {
    * Returns the high watermark and the shared cursor, or `null` if they are unknown. Only the local leader has the
    * cursor: a remote leader reports just the high watermark.
    */
-  led: (partition: PartitionInfo) => { next: number; cursor: number | null } | null;
+  led: (
+    partition: PartitionInfo,
+  ) => { next: number; cursor: number | null; openBytes?: number } | null;
 }
 
 /** Reports the partitions of these topics. */
@@ -41,7 +44,9 @@ export function partitionRows(topics: Iterable<TopicInfo>, view: TopicsView): Pa
         segments: totalSegmentsOf(partition),
         leader_node: open.leader,
         first_offset: logStartOffsetOf(partition),
-        sealed_bytes: partition.segments.reduce((sum, segment) => sum + (segment.bytes ?? 0), 0),
+        sealed_bytes: bytesOf(partition.segments),
+        offloaded_bytes: bytesOf(partition.segments.filter(isOffloaded)),
+        open_bytes: led?.openBytes ?? 0,
         next_offset: led?.next ?? null,
         cursor_offset: led?.cursor ?? null,
         under_replicated_segments: partition.segments.filter(isUnderReplicated).length,
@@ -50,6 +55,10 @@ export function partitionRows(topics: Iterable<TopicInfo>, view: TopicsView): Pa
       };
     })
   );
+}
+
+function bytesOf(segments: readonly SegmentInfo[]): number {
+  return segments.reduce((sum, { bytes }) => sum + (bytes ?? 0), 0);
 }
 
 /**

@@ -26,6 +26,8 @@ Deno.test("partitionRows() has a row for each partition", () => {
     leader_node: 1,
     first_offset: 0,
     sealed_bytes: 50,
+    offloaded_bytes: 0,
+    open_bytes: 0,
     next_offset: 10,
     cursor_offset: 0,
     under_replicated_segments: 0,

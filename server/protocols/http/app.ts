@@ -32,6 +32,7 @@ import { SESSION_ROUTES, sessionBodyLimit } from "./session_routes.ts";
 import { REPLICATION_ROUTES } from "./replication.ts";
 import { TOPIC_ROUTES } from "./topics.ts";
 import { TRANSACTION_ROUTES } from "./transactions.ts";
+import { TRIM_ROUTE } from "./trim.ts";
 import { USER_ROUTES } from "./users.ts";
 
 const DESCRIPTION = "The HTTP API for producing, consuming and administering a Walrus cluster. " +
@@ -40,7 +41,13 @@ const DESCRIPTION = "The HTTP API for producing, consuming and administering a W
 
 /** The routes of the API, by their section in the OpenAPI document. */
 const ROUTES: Readonly<Record<string, readonly Route[]>> = {
-  Topics: [...TOPIC_ROUTES, ...REPLICATION_ROUTES, ...IMPORT_ROUTES, LIST_OFFSETS_ROUTE],
+  Topics: [
+    ...TOPIC_ROUTES,
+    TRIM_ROUTE,
+    ...REPLICATION_ROUTES,
+    ...IMPORT_ROUTES,
+    LIST_OFFSETS_ROUTE,
+  ],
   Messages: [...MESSAGE_ROUTES, ...BATCH_ROUTES, POLL_ROUTE, ...KEY_ROUTES],
   Groups: [COMMIT_OFFSETS_ROUTE, ...GROUP_ROUTES],
   Session: SESSION_ROUTES,

@@ -8,6 +8,7 @@ import { z } from "@hono/zod-openapi";
 import type { GroupReport, ResetTarget } from "../../common/mod.ts";
 import type { Broker } from "../../broker/mod.ts";
 import { GroupError } from "../../features/groups/mod.ts";
+import { totalLagOf } from "../../reports/mod.ts";
 import { timeText } from "./message_json.ts";
 import { jsonOf, noContent, type Route, route } from "./routes.ts";
 import { count, only, page, pageOf, PageQuery, PARTITION_MAX, time, TopicName } from "./schemas.ts";
@@ -95,10 +96,14 @@ export const GroupPath = z.object({ group: GroupName });
 export const GROUP_ROUTES: readonly Route[] = [
   route("GET /v1/groups", {
     summary: "List groups by name",
-    query: PageQuery,
+    query: PageQuery.extend({
+      topic: TopicName.optional().describe("Only the groups of this topic, with their lag in it"),
+    }),
     response: jsonOf(GroupPage, "A page"),
   }, async ({ broker, query }) => {
-    const { items, paging } = pageOf(await broker.groupReports(), ({ group }) => group, query);
+    const all = await broker.groupReports();
+    const reports = query.topic === undefined ? all : restrictedTo(query.topic, all);
+    const { items, paging } = pageOf(reports, ({ group }) => group, query);
     return { ...paging, groups: items.map(groupOf) };
   }),
 
@@ -133,6 +138,13 @@ async function mustFind(broker: Broker, group: string): Promise<GroupReport> {
   const [report] = await broker.groupReports(group);
   if (report === undefined) throw new GroupError("unknownGroup", `group ${group} not found`);
   return report;
+}
+
+function restrictedTo(topic: string, reports: readonly GroupReport[]): GroupReport[] {
+  return reports.flatMap((report) => {
+    const positions = report.positions.filter((position) => position.topic === topic);
+    return positions.length === 0 ? [] : [{ ...report, positions, lag: totalLagOf(positions) }];
+  });
 }
 
 function targetOf(reset: GroupReset): ResetTarget["to"] {

@@ -27,7 +27,8 @@ import { requireTopic } from "./topics.ts";
 /** Maximum number of partition lookups that one request starts per event loop turn. */
 const LOOKUPS_PER_TURN = 500;
 
-const TopicOffsets = z.object({
+/** The offsets of a topic's partitions. */
+export const TopicOffsets = z.object({
   topicId: z.string(),
   partitions: z.array(z.object({
     partition: count,
@@ -35,9 +36,11 @@ const TopicOffsets = z.object({
     lastStableOffset: count.nullable().describe(
       "Last stable offset; null if the leader is unavailable",
     ),
+    endOffset: count.nullable().describe("High watermark; null if the leader is unavailable"),
     committedOffset: count.nullable().describe("Committed offset of `group`; null if it has none"),
   })),
 }).openapi("TopicOffsets");
+export type TopicOffsets = z.infer<typeof TopicOffsets>;
 
 const OffsetCommit = only({
   topic: TopicName,
@@ -66,7 +69,7 @@ export const LIST_OFFSETS_ROUTE: Route = route("GET /v1/topics/{topic}/offsets",
   const topicId = ranges[0]!.topicId ?? (await requireTopic(broker, topic)).topicId;
   const commits = group === undefined ? null : await broker.groups.fetchOffsets(group, names);
   const partitions = names.map((name, i) => {
-    const { first: logStartOffset, stable: lastStableOffset } = ranges[i]!,
+    const { first: logStartOffset, next: endOffset, stable: lastStableOffset } = ranges[i]!,
       commit = commits?.get(name);
     if (commit instanceof Error) throw commit;
     const committedOffset = commit?.offset ?? null;
@@ -74,6 +77,7 @@ export const LIST_OFFSETS_ROUTE: Route = route("GET /v1/topics/{topic}/offsets",
       partition: parsePartitionName(name).index,
       logStartOffset,
       lastStableOffset,
+      endOffset,
       committedOffset,
     };
   });
@@ -116,7 +120,7 @@ async function findRanges(broker: Broker, names: readonly string[], scheduler: S
   const findRange = (name: string) =>
     broker.offsets(name).catch(async (error) => {
       if (errorCodeOf(error) !== "unavailable") throw error;
-      return { first: await broker.firstOffset(name), stable: null, topicId: null };
+      return { first: await broker.firstOffset(name), next: null, stable: null, topicId: null };
     });
   const groups = [];
   for (let start = 0; start < names.length; start += LOOKUPS_PER_TURN) {

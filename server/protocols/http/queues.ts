@@ -172,10 +172,14 @@ const JOB_RESULTS = jsonOf(JobResults, "The durable result for each receipt");
 export const QUEUE_ROUTES: readonly Route[] = [
   route("GET /v1/queues", {
     summary: "List queues by topic and name",
-    query: PageQuery,
+    query: PageQuery.extend({
+      topic: TopicName.optional().describe("Only the queues of this topic"),
+    }),
     response: jsonOf(QueuePage, "A page"),
   }, async ({ broker: { queues }, query }) => {
-    const all = (await queues.list()).map(({ name: queue, topic }) => ({ queue, topic }));
+    const all = (await queues.list()).filter(({ topic }) => topic === (query.topic ?? topic)).map((
+      { name: queue, topic },
+    ) => ({ queue, topic }));
     // A space sorts before every character of a topic name, so the key preserves the order.
     const { items, paging } = pageOf(all, ({ queue, topic }) => `${topic} ${queue}`, query);
     return { ...paging, queues: (await queues.reports(items)).map(queueOf) };

@@ -13,6 +13,8 @@ export const Setting = z.object({
   value: z.string(),
   default: z.string(),
   unit: z.string().nullable(),
+  choices: z.array(z.string()).nullable().describe("The valid values, if they can be listed"),
+  isOverridden: z.boolean().describe("Whether the value was set, and doesn't follow the default"),
   description: z.string(),
   isReadOnly: z.boolean().describe("Whether it can be set only at creation"),
 }).openapi("Setting");
@@ -31,6 +33,8 @@ export function settingsJson(settings: readonly DescribedSetting[]): Setting[] {
     value: synonyms[0]!.value,
     default: synonyms.find(({ source }) => source !== setting.scope)!.value,
     unit: setting.type.unit ?? null,
+    choices: setting.type.choices?.slice() ?? null,
+    isOverridden: synonyms[0]!.source === setting.scope,
     description: setting.description,
     isReadOnly: setting.isReadOnly === true,
   }));

@@ -14,7 +14,7 @@ import {
   REPLICATION_FACTOR_MAX,
   UnknownTopicError,
 } from "../../common/mod.ts";
-import { isCompacted, partitionName, retentionIn, TOPIC_SETTINGS } from "../../metadata/mod.ts";
+import { isCompacted, retentionIn, TOPIC_SETTINGS } from "../../metadata/mod.ts";
 import { invalidRequest } from "./problems.ts";
 import { jsonOf, noContent, type Route, route } from "./routes.ts";
 import {
@@ -58,9 +58,9 @@ export const Topic = z.object({
   ),
   segmentCount: count,
   bytes: count.describe(
-    "Size of the messages, excluding replication. Open segments count only if this node " +
-      "has a replica",
+    "Size of the messages, excluding replication. An open segment counts only if its leader responds",
   ),
+  offloadedBytes: count.describe("The part of `bytes` that is only in the bucket"),
   retention: Retention,
   isCompacted: z.boolean().describe(
     "Whether the topic is compacted. Offset gaps count as messages",
@@ -179,9 +179,8 @@ export const TOPIC_ROUTES: readonly Route[] = [
     response: jsonOf(TopicPage, "A page"),
   }, async ({ broker, query: { after = "", limit, search = "" } }) => {
     const { hasMore, topics, total } = await broker.selectTopics({ after, limit, search });
-    const stored = broker.storedBytes();
     const next = hasMore ? topics.at(-1)!.description.name : null;
-    return { topics: topics.map((topic) => topicOf(topic, stored)), total, next };
+    return { topics: topics.map(topicOf), total, next };
   }),
 
   route("GET /v1/topics/{topic}", {
@@ -281,16 +280,13 @@ async function detailsOf(broker: Broker, name: string): Promise<TopicDetails> {
   await requireTopic(broker, name);
   const [found] = (await broker.selectTopics(exactMatch)).topics;
   if (found === undefined) throw new UnknownTopicError(name);
-  const stored = broker.storedBytes();
   const settings = settingsJson(broker.settingValues(found.description));
-  return { ...topicOf(found, stored), partitions: partitionsOf(found, stored), settings };
+  return { ...topicOf(found), partitions: partitionsOf(found), settings };
 }
 
 type SelectedTopic = SelectedTopics["topics"][number];
-/** Size of each partition on this node, in bytes. */
-type StoredBytes = ReturnType<Broker["storedBytes"]>;
 
-function topicOf(selected: SelectedTopic, stored: StoredBytes): Topic {
+function topicOf(selected: SelectedTopic): Topic {
   const { description: { name, partitions, replicationFactor, settings, topicId }, rows } =
     selected;
   const { bytes, entries: messages, ms } = retentionIn(settings);
@@ -310,7 +306,8 @@ function topicOf(selected: SelectedTopic, stored: StoredBytes): Topic {
       next === null || cursor === null ? null : next - Math.max(cursor, first)
     ),
     segmentCount: sum((row) => row.segments)!,
-    bytes: partitionsOf(selected, stored).reduce((sum, { bytes }) => sum + bytes, 0),
+    bytes: sum((row) => row.sealed_bytes + row.open_bytes)!,
+    offloadedBytes: sum((row) => row.offloaded_bytes)!,
     retention: { ms, bytes, messages },
     isCompacted: isCompacted({ settings }),
     underReplicatedSegments: sum((row) => row.under_replicated_segments)!,
@@ -319,7 +316,7 @@ function topicOf(selected: SelectedTopic, stored: StoredBytes): Topic {
   };
 }
 
-function partitionsOf({ description, rows }: SelectedTopic, stored: StoredBytes): Partition[] {
+function partitionsOf({ description, rows }: SelectedTopic): Partition[] {
   return rows.map((row) => {
     const { leader = null, liveReplicas = [], replicas = [] } =
       description.partitions[row.partition] ?? {};
@@ -332,11 +329,7 @@ function partitionsOf({ description, rows }: SelectedTopic, stored: StoredBytes)
       endOffset: row.next_offset,
       sharedCursor: row.cursor_offset,
       segmentCount: row.segments,
-      // The open segment's size is known only on its replicas.
-      bytes: Math.max(
-        row.sealed_bytes,
-        stored.get(partitionName(row.topic, row.partition)) ?? 0,
-      ),
+      bytes: row.sealed_bytes + row.open_bytes,
       underReplicatedSegments: row.under_replicated_segments,
       isRecovering: row.recovering,
     };
