@@ -81,8 +81,13 @@ function Page(
   switch (section) {
     case "topics":
       return name === undefined
-        ? <TopicsPage canDescribeAll={canDescribeAll} />
-        : <TopicPage key={name} name={name} tab={subpath} />;
+        ? (
+          <TopicsPage
+            nodeCount={cluster.value?.nodes.length ?? null}
+            canDescribeAll={canDescribeAll}
+          />
+        )
+        : <TopicPage key={name} cluster={cluster.value} name={name} tab={subpath} />;
     case "groups":
       return name === undefined
         ? <GroupsPage canDescribeAll={canDescribeAll} />

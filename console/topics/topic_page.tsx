@@ -5,28 +5,68 @@
  */
 
 import type { JSX } from "preact";
-import { apiPath, type Partition, type TopicDetails, usePolled } from "../api/mod.ts";
+import { useContext, useEffect, useMemo, useState } from "preact/hooks";
+import {
+  apiPath,
+  type Cluster,
+  HistoryContext,
+  type Partition,
+  type TopicDetails,
+  usePolled,
+} from "../api/mod.ts";
 import { MessagesPage } from "../messages/mod.ts";
-import { bytesText, type Column, count, counted, ItemPage, linkTo, Table } from "../ui/mod.ts";
+import { bytesText, type Column, count, ItemPage, linkTo, Table } from "../ui/mod.ts";
+import { Consumers } from "./consumers.tsx";
+import { DeleteTopicDialog, TrimDialog } from "./deletion.tsx";
 import { Keys } from "./keys.tsx";
 import { Settings } from "./settings.tsx";
+import { Summary } from "./summary.tsx";
 
 const REFRESH_MS = 5000;
+/** Delay of the second sample, which gives the first rate. */
+const FIRST_RATE_MS = 1000;
 
 const TABS = {
   "": "Messages",
   keys: "Keys",
+  consumers: "Consumers",
   partitions: "Partitions",
   settings: "Settings",
 } as const;
 
 /** Shows a topic's tabs. @param tab The route segment after the topic name. */
-export function TopicPage({ name, tab }: { name: string; tab: string }): JSX.Element {
+export function TopicPage(
+  { cluster, name, tab }: { cluster: Cluster | null; name: string; tab: string },
+): JSX.Element {
   const polled = usePolled<TopicDetails>(apiPath(["topics", name]), REFRESH_MS);
+  const history = useContext(HistoryContext);
+  const perSecond = useMemo(() => {
+    history.add(`topic ${name}`, polled.value?.appended ?? null);
+    return history.rateOf(`topic ${name}`);
+  }, [polled.value]);
+  useEffect(() => {
+    const timer = globalThis.setTimeout(polled.refresh, FIRST_RATE_MS);
+    return () => globalThis.clearTimeout(timer);
+  }, []);
+  const [dialog, setDialog] = useState<"trim" | "delete" | null>(null);
+  /** Reloads the messages after each trim. */
+  const [trims, setTrims] = useState(0);
+  const onTrimmed = () => {
+    setTrims(trims + 1);
+    polled.refresh();
+  };
+  const deletion = { hasBackup: Boolean(cluster?.backup), onClose: () => setDialog(null) };
+  const actions = (
+    <>
+      <button type="button" onClick={() => setDialog("trim")}>Trim or empty…</button>
+      <button type="button" onClick={() => setDialog("delete")}>Delete…</button>
+    </>
+  );
   return (
-    <ItemPage name={name} polled={polled} list="topics" summary={summaryOf}>
+    <ItemPage name={name} polled={polled} list="topics" actions={actions}>
       {(topic) => (
         <>
+          <Summary topic={topic} perSecond={perSecond} />
           <nav class="tabs" aria-label="Topic tabs">
             {Object.entries(TABS).filter(([segment]) => segment !== "keys" || topic.isCompacted)
               .map((
@@ -45,23 +85,23 @@ export function TopicPage({ name, tab }: { name: string; tab: string }): JSX.Ele
             ? <Partitions topic={topic} />
             : tab === "keys"
             ? <Keys topic={topic} />
+            : tab === "consumers"
+            ? <Consumers topic={topic} />
             : tab === "settings"
-            ? <Settings topic={topic} onChanged={polled.refresh} />
-            : <MessagesPage topic={topic} />}
+            ? (
+              <Settings
+                topic={topic}
+                nodeCount={cluster?.nodes.length ?? null}
+                onChanged={polled.refresh}
+              />
+            )
+            : <MessagesPage key={trims} topic={topic} />}
+          {dialog === "trim" && <TrimDialog {...deletion} topic={topic} onTrimmed={onTrimmed} />}
+          {dialog === "delete" && <DeleteTopicDialog {...deletion} topic={topic} />}
         </>
       )}
     </ItemPage>
   );
-}
-
-function summaryOf(
-  { bytes: size, isCompacted, messageCount, partitionCount }: TopicDetails,
-): string {
-  return [
-    messageCount === null ? "" : counted(messageCount, isCompacted ? "offset" : "message"),
-    size === 0 ? "" : bytesText(size),
-    partitionCount === 1 ? "" : counted(partitionCount, "partition"),
-  ].filter((text) => text !== "").join(" · ");
 }
 
 /** Lists a topic's partitions with their offsets, leaders and replicas. */

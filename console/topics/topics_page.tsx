@@ -11,7 +11,6 @@ import { HistoryContext, type Topic, type TopicPage } from "../api/mod.ts";
 import {
   bytesText,
   count,
-  durationText,
   Empty,
   Field,
   Icon,
@@ -22,9 +21,13 @@ import {
   RequestDialog,
   Select,
 } from "../ui/mod.ts";
+import { replicaCounts } from "./settings.tsx";
+import { retentionText } from "./summary.tsx";
 
 /** Lists the topics with their size, message rate and retention. */
-export function TopicsPage({ canDescribeAll }: { canDescribeAll: boolean }): JSX.Element {
+export function TopicsPage(
+  { canDescribeAll, nodeCount }: { canDescribeAll: boolean; nodeCount: number | null },
+): JSX.Element {
   const [isCreating, setCreating] = useState(false);
   const history = useContext(HistoryContext);
   const source = useMemo(() => ({
@@ -47,7 +50,7 @@ export function TopicsPage({ canDescribeAll }: { canDescribeAll: boolean }): JSX
         ["Size", ({ bytes }) => bytesText(bytes), "number"],
         ["Partitions", ({ partitionCount }) => partitionCount, "number"],
         ["Replicas", ({ replicationFactor }) => replicationFactor, "number"],
-        ["Retention", ({ retention }) => retentionText(retention)],
+        ["Retention", retentionText],
       ]}
       badges={({ isRecovering, underReplicatedSegments }) => (
         <>
@@ -72,14 +75,14 @@ export function TopicsPage({ canDescribeAll }: { canDescribeAll: boolean }): JSX
         )
         : <NoAccess what="topics" />}
     >
-      {isCreating && <CreateTopicDialog onClose={() => setCreating(false)} />}
+      {isCreating && <CreateTopicDialog nodeCount={nodeCount} onClose={() => setCreating(false)} />}
     </ListView>
   );
 }
 
 /** Compaction leaves gaps, so only the range of offsets is known for a compacted topic. */
 function messagesText({ isCompacted, messageCount }: Topic): string {
-  return count(messageCount) + (isCompacted && messageCount ? " offsets" : "");
+  return (isCompacted && messageCount ? "≤ " : "") + count(messageCount);
 }
 
 function Rate({ perSecond }: { perSecond: number | null }): JSX.Element | null {
@@ -88,15 +91,13 @@ function Rate({ perSecond }: { perSecond: number | null }): JSX.Element | null {
     : <span class={perSecond === 0 ? "quiet" : ""}>{rate(perSecond)}</span>;
 }
 
-/** Formats a topic's retention limits: `7 days, 1 GB`. */
-function retentionText({ bytes: size, messages, ms }: Topic["retention"]): string {
-  const limits = [
-    ...(ms === null ? [] : [durationText(ms)]),
-    ...(size === null ? [] : [bytesText(size)]),
-    ...(messages === null ? [] : [`${count(messages)} messages`]),
-  ];
-  return limits.length === 0 ? "unlimited" : limits.join(", ");
-}
+/** Values of `cleanup.policy` that the form offers. */
+const POLICIES = [
+  ["", "Cluster default"],
+  ["delete", "Delete: remove old messages"],
+  ["compact", "Compact: keep the latest value of each key"],
+  ["compact,delete", "Compact and delete"],
+] as const;
 
 /** Retention times that the form offers. */
 const RETENTION_DAYS = [
@@ -107,17 +108,25 @@ const RETENTION_DAYS = [
 ] as const;
 
 /** The dialog that creates a topic. */
-function CreateTopicDialog({ onClose }: { onClose: () => void }): JSX.Element {
+function CreateTopicDialog(
+  { nodeCount, onClose }: { nodeCount: number | null; onClose: () => void },
+): JSX.Element {
   const [name, setName] = useState("");
   const [partitions, setPartitions] = useState(1);
   const [days, setDays] = useState("");
-  const settings = days === "" ? {} : { "retention.ms": days === "-1" ? days : `${days}d` };
+  const [policy, setPolicy] = useState("");
+  const [replicas, setReplicas] = useState("");
+  const hasRetention = policy !== "compact";
+  const settings = {
+    ...policy !== "" && { "cleanup.policy": policy },
+    ...hasRetention && days !== "" && { "retention.ms": days === "-1" ? days : `${days}d` },
+  };
   return (
     <RequestDialog
       title="New topic"
       action="Create"
       path={["topics"]}
-      body={{ name, partitions, settings }}
+      body={{ name, partitions, replicationFactor: Number(replicas) || undefined, settings }}
       next={["topics", name]}
       onClose={onClose}
     >
@@ -144,9 +153,21 @@ function CreateTopicDialog({ onClose }: { onClose: () => void }): JSX.Element {
           onText={(text) => setPartitions(Number(text))}
         />
       </Field>
-      <Field label="Retention" hint="Time after which a message is deleted.">
-        <Select options={RETENTION_DAYS} value={days} onChange={setDays} />
+      <Field label="Replicas" hint="Three replicas tolerate the failure of one node.">
+        <Select
+          options={[["", "Cluster default"], ...replicaCounts(nodeCount)]}
+          value={replicas}
+          onChange={setReplicas}
+        />
       </Field>
+      <Field label="Cleanup policy">
+        <Select options={POLICIES} value={policy} onChange={setPolicy} />
+      </Field>
+      {hasRetention && (
+        <Field label="Retention" hint="Time after which a message is deleted.">
+          <Select options={RETENTION_DAYS} value={days} onChange={setDays} />
+        </Field>
+      )}
     </RequestDialog>
   );
 }

@@ -15,5 +15,6 @@ export * from "./list_view.tsx";
 export * from "./notices.tsx";
 export * from "./route.ts";
 export * from "./position.tsx";
+export * from "./setting_rows.tsx";
 export * from "./table.tsx";
 export * from "./virtual_table.tsx";

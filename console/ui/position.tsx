@@ -1,5 +1,5 @@
 /**
- * The form that the group reset and queue seek dialogs share: the partition, the target position and the dry run.
+ * The form that the reset, seek and trim dialogs share: the partition, the target position and the dry run.
  *
  * @module
  */
@@ -10,12 +10,15 @@ import { apiPath, asRequestError, request } from "../api/mod.ts";
 import { Choice, Input, Select } from "./controls.tsx";
 import { Field } from "./dialog.tsx";
 
-const TARGETS = ["Earliest", "Latest", "Timestamp", "Offset"] as const;
+const TARGETS = { earliest: "Earliest", latest: "Latest", time: "Timestamp", offset: "Offset" };
+type Target = keyof typeof TARGETS;
 
 /** Options of {@link useOffsetReset}. */
 export interface OffsetResetOptions {
   /** Label of the target position. */
   label: string;
+  /** The positions to offer, with their labels. The first one is selected. Default: all. */
+  targets?: Partial<typeof TARGETS>;
   path: readonly string[];
   /** The topic, if the path doesn't specify it. */
   topic?: string;
@@ -24,10 +27,12 @@ export interface OffsetResetOptions {
 
 /** Returns the form fields, the request body (`null` while a value is missing), and the result of its dry run. */
 export function useOffsetReset<Changes>(
-  { label, partitions, path, topic }: OffsetResetOptions,
+  { label, partitions, path, targets = TARGETS, topic }: OffsetResetOptions,
 ): { fields: JSX.Element; body: object | null; preview: DryRun<Changes> } {
   const [partition, setPartition] = useState("");
-  const [target, setTarget] = useState<typeof TARGETS[number]>("Earliest");
+  const labels = Object.values(targets);
+  const [chosen, setChosen] = useState(labels[0]!);
+  const target = Object.keys(targets)[labels.indexOf(chosen)] as Target;
   const [time, setTime] = useState("");
   const [offset, setOffset] = useState("");
   const fields = (
@@ -43,10 +48,13 @@ export function useOffsetReset<Changes>(
       )}
       <div class="field">
         <span>{label}</span>
-        <Choice label={label} options={TARGETS} value={target} onChange={setTarget} />
+        <Choice label={label} options={labels} value={chosen} onChange={setChosen} />
       </div>
-      {target === "Timestamp" && (
-        <Field label="Time" hint="Selects the first message with this timestamp or a later one.">
+      {target === "time" && (
+        <Field
+          label="Time"
+          hint="Stands for the offset of the first message at or after this local time."
+        >
           <Input
             type="datetime-local"
             step={1}
@@ -56,7 +64,7 @@ export function useOffsetReset<Changes>(
           />
         </Field>
       )}
-      {target === "Offset" && (
+      {target === "offset" && (
         <Field label="Offset">
           <Input type="number" min={0} value={offset} onText={setOffset} />
         </Field>
@@ -64,10 +72,10 @@ export function useOffsetReset<Changes>(
     </>
   );
   const positions = {
-    "Earliest": { to: "earliest" },
-    "Latest": { to: "latest" },
-    "Timestamp": time === "" ? null : { time: new Date(time).toISOString() },
-    "Offset": /^\d+$/.test(offset) ? { offset: Number(offset) } : null,
+    earliest: { to: "earliest" },
+    latest: { to: "latest" },
+    time: time === "" ? null : { time: new Date(time).toISOString() },
+    offset: /^\d+$/.test(offset) ? { offset: Number(offset) } : null,
   };
   const scope = { topic, partition: partition === "" ? undefined : Number(partition) };
   const body = positions[target] && { ...scope, ...positions[target] };

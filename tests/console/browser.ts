@@ -4,6 +4,10 @@
  * @module
  */
 
+/// <reference lib="dom" />
+
+import assert from "node:assert/strict";
+import axe from "axe-core";
 import { type Browser, chromium, type Page } from "playwright-core";
 
 /** Executable names of Chromium on different systems. */
@@ -71,5 +75,28 @@ export async function withBrowser(test: (browser: TestBrowser) => Promise<void>)
     });
   } finally {
     await browser.close();
+  }
+}
+
+/** Returns the page's accessibility violations. */
+export async function faultsOf(page: Page): Promise<string[]> {
+  await page.evaluate(axe.source);
+  return await page.evaluate(async () => {
+    const { violations } = await (globalThis as typeof globalThis & { axe: typeof axe }).axe.run();
+    return violations.map(({ id, nodes }) => `${id} in ${nodes.map(({ html }) => html).join()}`);
+  });
+}
+
+/**
+ * Asserts that the view is accessible and fits the window, on a dark phone and on a light desktop. With a directory as
+ * the test's argument, it saves both screenshots there: `deno test -A FILE -- DIRECTORY`.
+ */
+export async function assertUsable(page: Page, name: string): Promise<void> {
+  for (const [width, colorScheme] of [[390, "dark"], [1280, "light"]] as const) {
+    await page.setViewportSize({ width, height: 800 });
+    await page.emulateMedia({ colorScheme, reducedMotion: "reduce" });
+    assert.deepEqual(await faultsOf(page), [], `${name} at ${width} px`);
+    if (Deno.args[0]) await page.screenshot({ path: `${Deno.args[0]}/${name}-${width}.png` });
+    assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), width, name);
   }
 }

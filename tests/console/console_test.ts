@@ -5,14 +5,12 @@
  */
 
 import assert from "node:assert/strict";
-import axe from "axe-core";
-import type { Page } from "playwright-core";
 import { readOwnerToken } from "../../cli/common/mod.ts";
 import { WalrusClient } from "../../client/mod.ts";
 import type { Topic } from "../../server/protocols/http/api.ts";
 import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { openTransaction, type RunningCluster, stepsOf, withCluster } from "../cluster/mod.ts";
-import { BROWSER_PATH, type TestBrowser, WHY_SKIPPED, withBrowser } from "./browser.ts";
+import { BROWSER_PATH, faultsOf, type TestBrowser, WHY_SKIPPED, withBrowser } from "./browser.ts";
 import { inFolder } from "../helpers/world/mod.ts";
 import { usersBy } from "../helpers/users.ts";
 
@@ -452,12 +450,4 @@ async function append(address: string, messages: readonly object[]): Promise<voi
     body: JSON.stringify(messages),
   });
   assert.equal(response.status, 200, await response.text());
-}
-
-async function faultsOf(page: Page): Promise<string[]> {
-  await page.evaluate(axe.source);
-  return await page.evaluate(async () => {
-    const { violations } = await (globalThis as typeof globalThis & { axe: typeof axe }).axe.run();
-    return violations.map(({ id, nodes }) => `${id} in ${nodes.map(({ html }) => html).join()}`);
-  });
 }

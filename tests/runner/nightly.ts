@@ -76,10 +76,13 @@ export const PARTS: Readonly<Record<string, Part>> = {
     ]),
     effort: 20,
   },
-  protocols: filePart("ports, logins, proxies, bad clients, Prometheus and the web console", [
+  protocols: filePart("ports, logins, proxies, bad clients and Prometheus", [
     ...clusterFiles("one_port", "mixed_protocols", "batch", "partitions", "listeners", "serve"),
     ...clusterFiles("access", "users", "secret_rotation", "inter_node_port", "proxy"),
     ...clusterFiles("bad_clients", "http_fuzz", "bug_report", "prometheus"),
+  ]),
+  console: filePart("tasks in the web console, with a real browser", [
+    "tests/console/topics_test.ts",
     "tests/console/proxy_test.ts",
     "tests/console/worker_test.ts",
   ]),

@@ -1,0 +1,116 @@
+/**
+ * The facts at the top of a topic's page, and the reasons why a consumer reads less than the topic holds.
+ *
+ * @module
+ */
+
+import type { JSX } from "preact";
+import { useMemo, useRef } from "preact/hooks";
+import {
+  apiPath,
+  type Topic,
+  type TopicDetails,
+  type TopicOffsets,
+  usePolled,
+} from "../api/mod.ts";
+import { bytesText, count, counted, durationText, linkTo, Notice, rate } from "../ui/mod.ts";
+
+/** Interval of the check for open transactions. It grows with the partitions, because each needs a lookup. */
+const CHECK_MS = 2000, CHECK_MS_PER_PARTITION = 5;
+
+/** Formats what removes a topic's messages: `compacted, 7 days, 1 GB`. */
+export function retentionText({ isCompacted, retention: { bytes, messages, ms } }: Topic): string {
+  return [
+    ...(isCompacted ? ["compacted"] : []),
+    ...(ms === null ? [] : [durationText(ms)]),
+    ...(bytes === null ? [] : [bytesText(bytes)]),
+    ...(messages === null ? [] : [`${count(messages)} messages`]),
+  ].join(", ") || "unlimited";
+}
+
+/** Shows a topic's size, rate and retention. @param perSecond Appended messages; `null` until it is known. */
+export function Summary(
+  { perSecond, topic }: { topic: TopicDetails; perSecond: number | null },
+): JSX.Element {
+  const { bytes, isCompacted, messageCount, offloadedBytes } = topic;
+  const facts = {
+    "Messages": (
+      <button type="button" popovertarget="count-help" title="What does this count?">
+        {isCompacted && messageCount ? "at most " : ""}
+        {count(messageCount)}
+      </button>
+    ),
+    "Rate": perSecond === null ? "–" : rate(perSecond),
+    "Retention": retentionText(topic),
+    "On disk": bytesText(bytes - offloadedBytes),
+    ...offloadedBytes > 0 && { "Only in the bucket": bytesText(offloadedBytes) },
+    "Partitions": count(topic.partitionCount),
+    "Replicas": topic.replicationFactor,
+  };
+  return (
+    <div class="topic-summary">
+      <dl>
+        {Object.entries(facts).map(([name, value]) => (
+          <div key={name}>
+            <dt>{name}</dt>
+            <dd>{value}</dd>
+          </div>
+        ))}
+      </dl>
+      <CountHelp topic={topic} />
+      {topic.isRecovering && (
+        <Notice isWarning>
+          A partition has no leader, so its newest messages are unavailable.{" "}
+          <a href={linkTo(["cluster"])}>Show the cluster's problems</a>
+        </Notice>
+      )}
+      <OpenTransactions topic={topic} />
+    </div>
+  );
+}
+
+function CountHelp({ topic }: { topic: TopicDetails }): JSX.Element {
+  const deleted = topic.partitions.reduce((sum, { logStartOffset }) => sum + logStartOffset, 0);
+  return (
+    <div id="count-help" popover>
+      <h2>Why a consumer may read fewer messages</h2>
+      <p>The count is the range of retained offsets.</p>
+      <ul>
+        {topic.isCompacted && <li>Compaction removes a key's older values, and leaves gaps.</li>}
+        <li>
+          Each transaction ends with a marker, which uses one offset in each of its partitions.
+        </li>
+        <li>With read_committed, aborted messages are skipped, and an open transaction blocks.</li>
+      </ul>
+      {deleted > 0 && <p>Retention or a trim has deleted {counted(deleted, "earlier offset")}.</p>}
+    </div>
+  );
+}
+
+/** Warns if a last stable offset is behind and hasn't moved between two checks. Short transactions are normal. */
+function OpenTransactions({ topic }: { topic: TopicDetails }): JSX.Element | null {
+  const { value } = usePolled<TopicOffsets>(
+    apiPath(["topics", topic.name, "offsets"]),
+    CHECK_MS + CHECK_MS_PER_PARTITION * topic.partitionCount,
+  );
+  const behind = useRef(new Map<number, number>());
+  const hidden = useMemo(() => {
+    const before = behind.current;
+    behind.current = new Map();
+    let sum = 0;
+    for (const { endOffset: end, lastStableOffset: stable, partition } of value?.partitions ?? []) {
+      if (end === null || stable === null || stable === end) continue;
+      behind.current.set(partition, stable);
+      if (before.get(partition) === stable) sum += end - stable;
+    }
+    return sum;
+  }, [value]);
+  return hidden === 0 ? null : (
+    <Notice isWarning>
+      {`An open transaction hides ${
+        counted(hidden, "message")
+      } from this page and from read_committed consumers. `}
+      <a href={linkTo(["transactions"])}>Show open transactions</a>
+    </Notice>
+  );
+}
