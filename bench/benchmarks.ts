@@ -48,6 +48,10 @@ export const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
     summary: "many consumer groups on one node",
     program: new URL("scaling/groups.ts", import.meta.url),
   },
+  search: {
+    summary: "a search of ten million messages, and its effect on another client",
+    program: new URL("scaling/search.ts", import.meta.url),
+  },
   terabytes: {
     summary: "a node with 20 TB: start, memory, a full disk",
     program: new URL("scaling/terabytes.ts", import.meta.url),

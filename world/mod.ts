@@ -18,6 +18,7 @@ export * from "./clock.ts";
 export * from "./event_loop.ts";
 export * from "./disk.ts";
 export * from "./exact_json.ts";
+export * from "./json_path.ts";
 export * from "./lines.ts";
 export * from "./log_limiter.ts";
 export * from "./logger.ts";

@@ -7,7 +7,7 @@
  * @module
  */
 
-import type { Scheduler } from "../../../world/mod.ts";
+import { type Clock, type Scheduler, TURN_MS } from "../../../world/mod.ts";
 import {
   type DecompressionBudget,
   type MessageReader,
@@ -17,12 +17,31 @@ import type { MessageFilter } from "./message_filter.ts";
 
 /** Cost of searching a message, relative to decompressing it. */
 const FILTER_COST = 4;
-/** Maximum filtering time per read, in milliseconds. Each new read decompresses its first batch again. */
+/** Maximum filtering time per read, in milliseconds. */
 const SCAN_MS_MAX = 8;
+/** Each read decompresses its first batch again. It may filter for this multiple of that time, or for one turn. */
+const SCAN_TO_OPEN_RATIO = 4;
+/** Length of a search's pause, in milliseconds. */
+const PAUSE_MS = 1;
 /** Number of bytes filtered between two clock checks. */
 const BYTES_PER_CHECK = 16 * 1024;
 /** Minimum time charged for one filter step, in milliseconds. */
 const STEP_MS_MIN = 0.25;
+
+/**
+ * Returns a function that pauses a search after each turn's worth of work. Yielding is not enough: an append needs
+ * several turns, and would wait for the search in each.
+ */
+export function searchPacer(clock: Clock): () => Promise<void> | undefined {
+  let resumedMs = clock.nowMs();
+  const pause = async () => {
+    await clock.sleep(PAUSE_MS);
+    // ⛔ Many timers can expire in one turn.
+    await clock.scheduler.next("request");
+    resumedMs = clock.nowMs();
+  };
+  return () => clock.nowMs() - resumedMs >= TURN_MS ? pause() : undefined;
+}
 
 /** Applies a filter to the messages of one read, within a time limit. Call `close` after the read. */
 export class FilterScan {
@@ -31,6 +50,7 @@ export class FilterScan {
   readonly #filter: MessageFilter;
   readonly #scheduler: Scheduler;
   readonly #decompression: DecompressionBudget;
+  readonly #createdMs: number;
   #startMs: number | null = null;
   #uncheckedBytes = 0;
   #holdsLock = false;
@@ -42,6 +62,7 @@ export class FilterScan {
     this.#filter = filter;
     this.#scheduler = scheduler;
     this.#decompression = decompression;
+    this.#createdMs = decompression.nowMs();
   }
 
   /** Call before `matches`. If it returns a promise, drop the batch, await the promise, and reopen the batch. */
@@ -61,7 +82,8 @@ export class FilterScan {
     this.#decompression.spend(FILTER_COST * sizeBytes, 0);
     if ((this.#uncheckedBytes += sizeBytes) >= BYTES_PER_CHECK) {
       this.#uncheckedBytes = 0;
-      this.isOver = this.#decompression.nowMs() - this.#startMs >= SCAN_MS_MAX;
+      const scanMs = Math.max(TURN_MS, SCAN_TO_OPEN_RATIO * (this.#startMs - this.#createdMs));
+      this.isOver = this.#decompression.nowMs() - this.#startMs >= Math.min(scanMs, SCAN_MS_MAX);
       if (this.isOver) this.#decompression.spendSince(this.#startMs);
     }
     return step.value;

@@ -30,14 +30,24 @@ const AWAITED_PARTITIONS_MAX = 32;
 /** Read offsets by partition. A forward read starts at the offset, and a backward read starts just below it. */
 export type ReadOffsets = Map<number, number>;
 
+/** The offsets of a partition that a read may return. `end` is exclusive. */
+export interface OffsetBounds {
+  readonly start: number;
+  readonly end: number;
+}
+
 /** Options of a {@link MergedReader}. */
 export interface ReaderOptions {
   readonly broker: Pick<Broker, "fetch" | "offsets">;
   readonly topic: { readonly name: string; readonly topicId: string };
   readonly places: ReadonlyMap<number, number>;
+  /** By partition. Default: all offsets. */
+  readonly bounds?: ReadonlyMap<number, OffsetBounds>;
   readonly isBackward: boolean;
   /** `null` matches all messages. */
   readonly filter: MessageFilter | null;
+  /** Awaited before each read. See `searchPacer()`. */
+  readonly maybePause?: () => Promise<void> | undefined;
   readonly scheduler: Scheduler;
   readonly decompression: DecompressionBudget;
   /** Returns the current read-ahead limit, in bytes. Called only while reading. Default: {@link READ_BYTES_MAX}. */
@@ -137,6 +147,7 @@ class PartitionSource {
   #chunkMessages = CHUNK_MESSAGES_MIN;
   /** Buffered messages in reverse order: the last element is returned next. */
   #ready: ReadyMessage[] = [];
+  readonly #bounds: OffsetBounds;
   readonly #name: string;
   readonly #options: ReaderOptions;
   /** Number of times that the request has yielded, shared by all sources. */
@@ -153,7 +164,9 @@ class PartitionSource {
     this.#steps = steps;
     this.#options = options;
     this.partition = partition;
-    this.position = position;
+    const { end, start } = this.#bounds = options.bounds?.get(partition) ??
+      { start: 0, end: Infinity };
+    this.position = options.isBackward ? Math.min(position, end) : Math.max(position, start);
     this.#name = partitionName(options.topic.name, partition);
   }
 
@@ -207,7 +220,9 @@ class PartitionSource {
     }
   }
 
-  async #readAfter(count: number): Promise<void> {
+  async #readAfter(countMax: number): Promise<void> {
+    const count = Math.min(countMax, this.#bounds.end - this.position);
+    if (count <= 0) return;
     const { bytes, end, messages } = await this.#read(this.position, { count });
     this.#adaptChunk(bytes);
     this.#ready = messages.reverse();
@@ -217,7 +232,7 @@ class PartitionSource {
   /** Reads the messages before the current offset. The oldest are dropped if they exceed the byte limit. */
   async #readBefore(count: number): Promise<void> {
     const { first, stable } = await this.#offsets();
-    const start = Math.max(first, this.position - count);
+    const start = Math.max(first, this.#bounds.start, this.position - count);
     let ready: ReadyMessage[] = [];
     // Track the start of a gap to skip it in one step, because it can span millions of offsets.
     let totalBytes = 0, previous = start;
@@ -255,7 +270,8 @@ class PartitionSource {
     offset: number,
     { count, allowsLarge = false }: { count: number; allowsLarge?: boolean },
   ): Promise<{ bytes: number; end: number; gapStart?: number; messages: ReadyMessage[] }> {
-    const { broker, topic: { topicId }, decompression } = this.#options;
+    const { broker, topic: { topicId }, decompression, maybePause } = this.#options;
+    if (maybePause !== undefined) await maybePause();
     const spec = { offset, count, maxBytes: this.#maxBytes, topicId };
     const { isNonBlocking } = this;
     const fetched = decompression.readInTurn(() =>
@@ -359,12 +375,22 @@ class PartitionSource {
     { isLarge, matches }: { isLarge: boolean; matches: boolean },
   ): ReadyMessage {
     const { offset, sizeBytes, timestampMs } = reader;
-    const position = { offset, endOffset: offset + 1, timestampMs, unreadable: null };
-    if (!matches) return { ...position, sizeBytes: 0, found: null, isLarge: false };
+    const endOffset = offset + 1;
+    if (!matches) {
+      return {
+        offset,
+        endOffset,
+        timestampMs,
+        unreadable: null,
+        sizeBytes: 0,
+        found: null,
+        isLarge: false,
+      };
+    }
     const found = isLarge
       ? null
       : messageJson(this.partition, reader.message(), this.#options.largeValues);
-    return { ...position, sizeBytes, found, isLarge };
+    return { offset, endOffset, timestampMs, unreadable: null, sizeBytes, found, isLarge };
   }
 
   #offsets(): Promise<{ first: number; stable: number }> {

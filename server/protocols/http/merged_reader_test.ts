@@ -7,7 +7,7 @@ import { DecompressionBudget } from "../../records/mod.ts";
 import { partitionName } from "../../metadata/mod.ts";
 import { MemoryBroker } from "../../../tests/helpers/kafka/mod.ts";
 import { testBudgets } from "../../../tests/helpers/protocols/mod.ts";
-import { MergedReader, type ReadOffsets } from "./merged_reader.ts";
+import { MergedReader, type OffsetBounds, type ReadOffsets } from "./merged_reader.ts";
 import type { MessageFilter } from "./message_filter.ts";
 
 const ENCODER = new TextEncoder();
@@ -36,6 +36,7 @@ async function topicOf(times: Times): Promise<{ broker: MemoryBroker; topicId: s
 
 interface ReadOptions {
   places: ReadOffsets;
+  bounds?: Map<number, OffsetBounds>;
   isBackward?: boolean;
   filter?: MessageFilter | null;
 }
@@ -43,7 +44,7 @@ interface ReadOptions {
 /** Reads to the end. Returns the message values. */
 async function readAll(
   { broker, topicId }: Awaited<ReturnType<typeof topicOf>>,
-  { filter = null, isBackward = false, places }: ReadOptions,
+  { bounds = new Map(), filter = null, isBackward = false, places }: ReadOptions,
 ): Promise<string[]> {
   const clock = new RealClock();
   const { scheduler } = testBudgets(clock);
@@ -51,6 +52,7 @@ async function readAll(
   const decompression = new TightDecompression(clock, 1);
   const reader = new MergedReader({
     broker,
+    bounds,
     places,
     isBackward,
     filter,
@@ -244,4 +246,28 @@ Deno.test("MergedReader.dropReadAhead() frees its buffers without skipping messa
     reader.dropReadAhead();
   }
   assert.deepEqual(times, [1, 2, 3, 4, 5, 6, 7]);
+});
+
+Deno.test("MergedReader returns exactly the messages within its bounds, in both directions", async () => {
+  await fc.assert(
+    fc.asyncProperty(
+      TIMES,
+      fc.nat(8),
+      fc.nat(16),
+      fc.boolean(),
+      async (times, start, end, isBackward) => {
+        const partitions = times.map((batches, index) =>
+          batches.flat().map((_, at) => `${index}/${at}`)
+        );
+        const values = await readAll(await topicOf(times), {
+          isBackward,
+          places: new Map(partitions.map(({ length }, index) => [index, isBackward ? length : 0])),
+          bounds: new Map(
+            partitions.map(({ length }, index) => [index, { start: Math.min(start, length), end }]),
+          ),
+        });
+        assert.deepEqual(values.sort(), partitions.flatMap((all) => all.slice(start, end)).sort());
+      },
+    ),
+  );
 });

@@ -1,14 +1,21 @@
 /**
- * Message filters: substring search, and conditions on the fields of JSON values.
+ * Message filters: substring search, and conditions on the key, the headers and the fields of JSON values.
  *
  * @module
  */
 
 import { LinearSearch } from "../../common/mod.ts";
-import { compareDecimals, decimalFrom, ExactNumber, parseExactJson } from "../../../world/mod.ts";
+import {
+  compareDecimals,
+  decimalFrom,
+  ExactNumber,
+  parseExactJson,
+  valuesAt,
+} from "../../../world/mod.ts";
 import type { Message } from "../../records/mod.ts";
+import { literalMatcher } from "./bytes_literal.ts";
 import { hasMoreValues } from "./json_limit.ts";
-import { characterStart } from "./message_json.ts";
+import { characterStart, timeMsOf } from "./message_json.ts";
 
 /** Tests whether a message matches. Each step of the generator takes bounded time. */
 export type MessageFilter = (message: Message) => Generator<void, boolean, void>;
@@ -24,28 +31,50 @@ const VALUES_MAX = 100_000;
 const JSON_BYTES_MAX = 4 * 1024 * 1024;
 /** Bytes searched per step. */
 const STEP_BYTES = 64 * 1024;
+/** Fixed cost of searching one header, in bytes. */
+const HEADER_BYTES = 64;
 const DECODER = new TextDecoder();
 /** Preserves a byte order mark, because a chunk may start in the middle of the text. */
 const CHUNK_DECODER = new TextDecoder("utf-8", { ignoreBOM: true });
 
 /** The filter parameters of a request. */
 export interface FilterQuery {
-  /** A case-insensitive substring of the key or value. */
+  /** A case-insensitive substring of the key, the value or a header value. */
   readonly filter?: string | undefined;
+  /** The entire key (bytes_literal.ts). */
+  readonly key?: string | undefined;
+  /** Conditions of the form `name` or `name=value`. All must match. */
+  readonly header?: readonly string[] | undefined;
+  /** The minimum timestamp. An offset range can't enforce it, because timestamps may be out of order. */
+  readonly since?: string | undefined;
   /** Conditions in the form of {@link CONDITION}. All must match. */
   readonly field?: readonly string[] | undefined;
 }
 
 /** Builds the filter. Returns `null` if the query has no filter. */
-export function filterOf({ field = [], filter }: FilterQuery): MessageFilter | null {
+export function filterOf(
+  { field = [], filter, header = [], key, since }: FilterQuery,
+): MessageFilter | null {
   const conditions = field.map(parseCondition);
-  const search = filter ? new LinearSearch(foldCase(filter)) : null;
-  if (conditions.length === 0 && search === null) return null;
-  return function* ({ key, value }) {
-    if (search !== null && !(yield* contains(key, search)) && !(yield* contains(value, search))) {
-      return false;
+  const tests = header.map(parseHeaderCondition);
+  if (key !== undefined) {
+    const isKey = literalMatcher(key);
+    tests.push((message) => isKey(message.key));
+  }
+  if (since !== undefined) {
+    const sinceMs = timeMsOf(since);
+    tests.push(({ timestampMs }) => timestampMs >= sinceMs);
+  }
+  const search = filter ? textSearchOf(filter) : null;
+  if (conditions.length === 0 && tests.length === 0 && search === null) return null;
+  return function* (message) {
+    for (const test of tests) {
+      if (!test(message)) return false;
+      yield;
     }
+    if (search !== null && !(yield* search(message))) return false;
     if (conditions.length === 0) return true;
+    const { value } = message;
     const isParsable = value !== null && value.length <= JSON_BYTES_MAX;
     const json = isParsable ? parseJson(DECODER.decode(value)) : undefined;
     for (const condition of conditions) {
@@ -54,6 +83,29 @@ export function filterOf({ field = [], filter }: FilterQuery): MessageFilter | n
     }
     return true;
   };
+}
+
+/** Also matches binary data that the text denotes, so that users find a number by typing what the console shows. */
+function textSearchOf(text: string): MessageFilter {
+  const search = new LinearSearch(foldCase(text)), isLiteral = literalMatcher(text);
+  return function* ({ headers, key, value }) {
+    if (isLiteral(key) || isLiteral(value)) return true;
+    if ((yield* contains(key, search)) || (yield* contains(value, search))) return true;
+    let stepBytes = 0;
+    for (const { value } of headers) {
+      if (isLiteral(value) || (yield* contains(value, search))) return true;
+      if ((stepBytes += HEADER_BYTES + (value?.length ?? 0)) < STEP_BYTES) continue;
+      stepBytes = 0;
+      yield;
+    }
+    return false;
+  };
+}
+
+function parseHeaderCondition(text: string): (message: Message) => boolean {
+  const [wanted, operand] = text.split(/=(.*)/s);
+  const isValue = operand === undefined ? () => true : literalMatcher(operand);
+  return ({ headers }) => headers.some(({ name, value }) => name === wanted && isValue(value));
 }
 
 /** Searches UTF-8 bytes for a case-folded string. */
@@ -84,21 +136,18 @@ function parseCondition(text: string): (json: unknown) => boolean {
     if (typeof value !== "string" || number !== null) return null;
     return value < operand ? -1 : Number(value > operand);
   };
-  return (json) => {
-    const value = keys.reduce<unknown>(memberOf, json);
-    const isEqual = () => compare(value) === 0 || textOf(value) === operand;
-    if (operator === "=") return isEqual();
-    if (operator === "!=") return value !== undefined && !isEqual();
+  const isEqual = (value: unknown) => compare(value) === 0 || textOf(value) === operand;
+  const isInOrder = (value: unknown) => {
     const order = compare(value);
     if (order === null) return false;
     if (order === 0) return operator.endsWith("=");
     return operator.startsWith("<") === order < 0;
   };
-}
-
-function memberOf(value: unknown, key: string): unknown {
-  if (typeof value !== "object" || value === null || !Object.hasOwn(value, key)) return undefined;
-  return (value as Record<string, unknown>)[key];
+  return (json) => {
+    const values = valuesAt(json, keys, { includesElements: true });
+    if (operator === "!=") return values.length > 0 && !values.some(isEqual);
+    return values.some(operator === "=" ? isEqual : isInOrder);
+  };
 }
 
 function textOf(value: unknown): string | undefined {

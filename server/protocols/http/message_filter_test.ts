@@ -3,10 +3,21 @@ import { filterOf, type FilterQuery } from "./message_filter.ts";
 
 const ENCODER = new TextEncoder();
 
-function fits(query: FilterQuery, value: string | null, key: string | null = null): boolean {
-  const bytesOf = (text: string | null) => text === null ? null : ENCODER.encode(text);
-  const message = { offset: 0, timestampMs: 0, headers: [] };
-  const steps = filterOf(query)!({ ...message, key: bytesOf(key), value: bytesOf(value) });
+type Data = string | Uint8Array | null;
+
+function fits(
+  query: FilterQuery,
+  value: Data,
+  { headers = {}, key = null }: { headers?: Record<string, Data>; key?: Data } = {},
+): boolean {
+  const bytesOf = (data: Data) => typeof data === "string" ? ENCODER.encode(data) : data;
+  const steps = filterOf(query)!({
+    offset: 0,
+    timestampMs: 0,
+    key: bytesOf(key),
+    value: bytesOf(value),
+    headers: Object.entries(headers).map(([name, data]) => ({ name, value: bytesOf(data) })),
+  });
   for (;;) {
     const step = steps.next();
     if (step.done) return step.value;
@@ -16,8 +27,8 @@ function fits(query: FilterQuery, value: string | null, key: string | null = nul
 Deno.test("filterOf() matches a substring of the key or value, ignoring case", () => {
   assert.equal(filterOf({}), null);
   assert.equal(fits({ filter: "Time" }, "a TIMEOUT happened"), true);
-  assert.equal(fits({ filter: "alice" }, null, "user-alice"), true);
-  assert.equal(fits({ filter: "bob" }, "alice", "carol"), false);
+  assert.equal(fits({ filter: "alice" }, null, { key: "user-alice" }), true);
+  assert.equal(fits({ filter: "bob" }, "alice", { key: "carol" }), false);
 });
 
 Deno.test("filterOf() compares the fields of a JSON value", () => {
@@ -88,5 +99,64 @@ Deno.test("filterOf() doesn't parse values that would block the event loop", () 
 Deno.test("filterOf() matches a substring that spans two steps, even if a character is split", () => {
   for (let before = 65_520; before <= 65_536; before++) {
     assert.ok(fits({ filter: "οδυσσευς 🚢" }, `${"x".repeat(before)}ΟΔΥΣΣΕΥΣ 🚢`), `${before}`);
+  }
+});
+
+Deno.test("filterOf() matches an entire key as text, integer, UUID or hex", () => {
+  const cases: [string, string, boolean][] = [
+    ["42", "3432", true],
+    ["4", "3432", false],
+    ["42", "0000002a", true],
+    ["42", "000000000000002a", true],
+    ["-2", "fffffffe", true],
+    ["4294967338", "0000002a", false],
+    ["9223372036854775807", "7fffffffffffffff", true],
+    ["123E4567-e89b-12d3-a456-426614174000", "123e4567e89b12d3a456426614174000", true],
+    ["0x00ff", "00ff", true],
+    ["0x0ff", "00ff", false],
+    ["0x", "", true],
+  ];
+  for (const [key, hex, expected] of cases) {
+    assert.equal(fits({ key }, null, { key: Uint8Array.fromHex(hex) }), expected, `${key} ${hex}`);
+  }
+  assert.equal(fits({ key: "" }, ""), false);
+});
+
+Deno.test("filterOf() matches headers by name, value or substring", () => {
+  const headers = { trace: "a=b", attempt: Uint8Array.of(0, 0, 0, 3), empty: null };
+  const cases: [FilterQuery, boolean][] = [
+    [{ header: ["trace=a=b", "attempt=3", "empty"] }, true],
+    [{ header: ["trace=a"] }, false],
+    [{ header: ["trace=3"] }, false],
+    [{ header: ["trace", "other"] }, false],
+    [{ header: ["empty="] }, false],
+    [{ filter: "=B" }, true],
+    [{ filter: "3" }, true],
+    [{ filter: "4" }, false],
+  ];
+  for (const [query, expected] of cases) {
+    assert.equal(fits(query, null, { headers }), expected, JSON.stringify(query));
+  }
+});
+
+Deno.test("filterOf() tests a bounded number of array elements", () => {
+  const value = JSON.stringify({
+    items: [{ sku: "S1", length: 5 }, { sku: "S2", tags: ["new"] }],
+    ids: Array.from({ length: 10_001 }, (_, id) => id),
+  });
+  for (
+    const field of [
+      "items.sku=S2",
+      "items.0.sku=S1",
+      "items.sku!=S3",
+      "items.tags=new",
+      "items.length>4",
+      "ids=9999",
+    ]
+  ) {
+    assert.equal(fits({ field: [field] }, value), true, field);
+  }
+  for (const field of ["items.0.sku=S2", "items.2.sku=S2", "items.sku!=S1", "ids=10000"]) {
+    assert.equal(fits({ field: [field] }, value), false, field);
   }
 });

@@ -9,11 +9,19 @@ import type { TopicDescription } from "../../broker/mod.ts";
 import type { Clock } from "../../../world/mod.ts";
 import { READ_BYTES_MAX } from "../../common/mod.ts";
 import { appendDepsOf, appendLines, appendMessages } from "./appends.ts";
+import { searchPacer } from "./filter_scan.ts";
 import { liveEvents } from "./live.ts";
 import { MergedReader } from "./merged_reader.ts";
 import { CONDITION, filterOf, type FilterQuery } from "./message_filter.ts";
 import { bytesOf, Message, messageOf, NewMessage } from "./message_json.ts";
-import { formatPageCursor, type Selection, startOf, type StartQuery } from "./page_cursor.ts";
+import {
+  boundsOf,
+  formatPageCursor,
+  type RangeQuery,
+  type Selection,
+  startOf,
+  type StartQuery,
+} from "./page_cursor.ts";
 import { invalidRequest } from "./problems.ts";
 import { JSON_TYPE, LINES_TYPE, mediaTypeOf } from "./request_body.ts";
 import { jsonOf, type Route, route, type RouteCall } from "./routes.ts";
@@ -70,31 +78,41 @@ const pageCursor = z.string().max(4000);
 const TIME =
   /^(\d{1,15}|\d{4}-(0[1-9]|1[0-2])-(0[1-9]|[12]\d|3[01])(T([01]\d|2[0-3]):[0-5]\d(:[0-5]\d(\.\d{1,9})?)?(Z|[+-][01]\d:[0-5]\d)?)?)$/;
 
+const optionalTime = z.string().max(40)
+  .regex(TIME, "expected 2026-12-20T22:50:00Z or Unix milliseconds").optional();
+
+/** A query parameter that may be repeated. */
+function conditions(pattern: RegExp, expected: string): z.ZodPreprocess<z.ZodArray<z.ZodString>> {
+  return z.preprocess(
+    (value) => value === undefined ? [] : [value].flat(),
+    z.array(z.string().max(1000).regex(pattern, expected)).max(20),
+  ).openapi({ type: "array", items: { type: "string", pattern: pattern.source } });
+}
+
 /** Query parameters that select the messages and the starting point. */
 const selection = {
   partition: integer(0, PARTITION_MAX).optional()
     .describe("Default: all partitions, merged by timestamp"),
   offset: integer(0, Number.MAX_SAFE_INTEGER).optional()
     .describe("Start at this offset in each partition"),
-  time: z.string().max(40).regex(TIME, "expected 2026-12-20T22:50:00Z or Unix milliseconds")
-    .optional()
+  time: optionalTime
     .describe(
       "Start at the first message at or after this time: ISO 8601 (UTC by default) or Unix milliseconds",
     ),
   after: pageCursor.optional()
     .describe("The `after` cursor of an earlier page. It overrides `offset` and `time`"),
-  filter: z.string().max(1000).optional().describe("A substring of the key or value"),
-  field: z.preprocess(
-    (value) => value === undefined ? [] : [value].flat(),
-    z.array(
-      z.string().max(1000).regex(
-        CONDITION,
-        "expected a condition such as user.id=42 or latency>100",
-      ),
-    ).max(20),
-  ).openapi({ type: "array", items: { type: "string", pattern: CONDITION.source } })
+  filter: z.string().max(1000).optional().describe(
+    "A substring of the key, the value or a header value, ignoring case. Also matches binary data as `key` does",
+  ),
+  key: z.string().max(1000).optional().describe(
+    "The entire key. An integer also matches its 4 or 8 big-endian bytes, a UUID its 16 bytes, and `0x00ff` those bytes",
+  ),
+  header: conditions(/^[^=]/, "expected a header name, or name=value")
+    .describe("A header that must be present: `name`, or `name=value` with a value as for `key`"),
+  field: conditions(CONDITION, "expected a condition such as user.id=42 or latency>100")
     .describe(
       "A condition on JSON values, such as `user.id=42` or `latency>100`. " +
+        "In an array, `items.0.sku` tests one element, and `items.sku` the first 10,000. " +
         "Values with more than 4 MiB or 100,000 elements never match",
     ),
 };
@@ -104,7 +122,11 @@ const MessagesQuery = z.object({
   ...selection,
   before: pageCursor.optional()
     .describe("The `before` cursor of an earlier page"),
+  since: optionalTime.describe("Omit messages before this time"),
+  until: optionalTime.describe("End each partition before its first message at or after this time"),
   limit: integer(1, 1000).default(50),
+  scanMs: integer(1, SCAN_MS_MAX).default(SCAN_MS_MAX)
+    .describe("Time after which a filtered request returns the matches so far, in milliseconds"),
 });
 export type MessagesQuery = z.infer<typeof MessagesQuery>;
 
@@ -117,17 +139,17 @@ export const MESSAGE_ROUTES: readonly Route[] = [
   route("GET /v1/topics/{topic}/messages", {
     summary: "Read messages",
     description: "Without `offset`, `time`, `after` or `before`, returns the latest messages. " +
-      "A filtered request scans a limited number of messages: continue from `after` until `isEnd`.",
+      "A filtered request scans for a limited time: repeat it with `after` or `before` until `isEnd`.",
     params: TopicPath,
     query: MessagesQuery,
     response: jsonOf(MessagePage, "Messages in timestamp order"),
   }, async (call) => {
-    const { query, session: { admission, client } } = call;
+    const { closed, query, session: { admission, client } } = call;
     const bytesMax = admission.responses.reserve(PAGE_BYTES_MAX);
     const { after, offset, time } = query;
     const isBackward = after === undefined && offset === undefined && time === undefined;
     const reading = await beginReading(call, { query, isBackward, aheadBytesMax: () => bytesMax });
-    return await readPage(reading, { bytesMax, clock: client.clock, count: query.limit });
+    return await readPage(reading, { bytesMax, clock: client.clock, closed, count: query.limit });
   }),
 
   route("GET /v1/topics/{topic}/messages/live", {
@@ -224,37 +246,49 @@ async function beginReading(
   { aheadBytesMax, isBackward, query }: {
     aheadBytesMax: () => number;
     isBackward: boolean;
-    query: FilterQuery & StartQuery;
+    query: FilterQuery & RangeQuery & StartQuery & { scanMs?: number };
   },
 ): Promise<Reading> {
   const topic = await requireTopic(broker, params.topic);
   const selection = await startOf(broker, topic, query);
   const filter = filterOf(query);
+  const { places } = selection, { scanMs = SCAN_MS_MAX, since, until } = query;
+  const hasRange = since !== undefined || until !== undefined;
   const reader = new MergedReader({
     broker,
     isBackward,
-    places: selection.places,
+    places,
+    ...hasRange && { bounds: await boundsOf(broker, topic, { places, since, until }) },
     topic,
     filter,
+    // A live stream has no scan time. It must keep up with the producers.
+    ...filter !== null && query.scanMs !== undefined &&
+      { maybePause: searchPacer(session.client.clock) },
     scheduler: session.client.budgets.scheduler,
     decompression: deps.decompression,
     largeValues,
     aheadBytesMax,
   });
-  const scanMsMax = filter === null ? Infinity : SCAN_MS_MAX;
+  const scanMsMax = filter === null ? Infinity : scanMs;
   return { isBackward, reader, selection, topic, scanMsMax };
 }
 
 async function readPage(
   { isBackward, reader, scanMsMax, selection, topic: { topicId } }: Reading,
-  { bytesMax, clock, count }: { bytesMax: number; clock: Clock; count: number },
+  { bytesMax, clock, closed, count }: {
+    bytesMax: number;
+    clock: Clock;
+    closed: AbortSignal;
+    count: number;
+  },
 ): Promise<MessagePage> {
   const deadlineMs = clock.nowMs() + scanMsMax;
   const messages: Message[] = [];
   const unreadable: UnreadableRange[] = [];
   let bytes = 0, isEnd = false, scanned = 0;
   while (
-    messages.length + unreadable.length < count && bytes < bytesMax && clock.nowMs() < deadlineMs
+    messages.length + unreadable.length < count && bytes < bytesMax && clock.nowMs() < deadlineMs &&
+    !closed.aborted
   ) {
     const read = await reader.next();
     isEnd = read === null;

@@ -10,7 +10,7 @@
 import type { Broker, TopicDescription } from "../../broker/mod.ts";
 import { TopicRecreatedError } from "../../common/mod.ts";
 import { partitionName } from "../../metadata/mod.ts";
-import type { ReadOffsets } from "./merged_reader.ts";
+import type { OffsetBounds, ReadOffsets } from "./merged_reader.ts";
 import { timeMsOf } from "./message_json.ts";
 import { HttpError, invalidRequest } from "./problems.ts";
 
@@ -100,6 +100,34 @@ export async function startOf(
     [index, offset ?? await startOffsetOf(partitionName(topic.name, index))] as const
   );
   return { places: new Map(await Promise.all(places)), isAllPartitions: partition === undefined };
+}
+
+/** The query parameters that select a time range. */
+export interface RangeQuery {
+  readonly since?: string | undefined;
+  readonly until?: string | undefined;
+}
+
+/** Converts a time range to offsets, so that messages outside it are never read. @throws {HttpError} */
+export async function boundsOf(
+  broker: Broker,
+  topic: TopicDescription,
+  { places, since, until }: RangeQuery & { places: ReadOffsets },
+): Promise<Map<number, OffsetBounds>> {
+  if (since !== undefined && until !== undefined && parseTime(since) >= parseTime(until)) {
+    throw invalidRequest(`the time range from ${since} to ${until} is empty: choose a later end`);
+  }
+  const offsetAt = async (name: string, time: string) =>
+    (await broker.offsetAt(name, parseTime(time)))?.offset;
+  const bounds = [...places.keys()].map(async (index) => {
+    const name = partitionName(topic.name, index);
+    // Get the last stable offset first. Otherwise a message that arrives between two lookups is on the wrong side.
+    const { stable } = await broker.offsets(name, topic.topicId);
+    const start = since === undefined ? 0 : await offsetAt(name, since) ?? stable;
+    const end = until === undefined ? Infinity : await offsetAt(name, until) ?? stable;
+    return [index, { start: Math.min(start, stable), end }] as const;
+  });
+  return new Map(await Promise.all(bounds));
 }
 
 function parseTime(time: string): number {

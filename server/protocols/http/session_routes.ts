@@ -6,7 +6,7 @@
 
 import { z } from "@hono/zod-openapi";
 import { bodyLimit } from "hono/body-limit";
-import type { Access } from "../../auth/mod.ts";
+import { type Access, CLUSTER_OWNER, LOCAL_OWNER } from "../../auth/mod.ts";
 import { deletedCookie, logIn } from "./logins.ts";
 import { HttpError } from "./problems.ts";
 import { jsonOf, noContent, type Route, route } from "./routes.ts";
@@ -33,6 +33,8 @@ const Login = only({
 /** The client's principal and ACLs. */
 export const Session = z.object({
   user: z.string().nullable().describe("null if the client is not logged in"),
+  loginName: z.string().nullable().describe("Like `user`, but empty for the cluster password"),
+  isEncrypted: z.boolean().describe("Whether the node uses TLS, regardless of any proxy"),
   mustLogIn: z.boolean().describe("Whether the client must log in before other requests"),
   isClusterOpen: z.boolean().describe("Whether the cluster has no users and no password"),
   acls: z.array(AclBinding).describe("`alter` on the cluster implies all other ACLs"),
@@ -45,7 +47,7 @@ export const SESSION_ROUTES: readonly Route[] = [
     summary: "Get the current user",
     isUnstable: true,
     response: jsonOf(Session, "The current user and its ACLs"),
-  }, ({ access }) => sessionOf(access)),
+  }, ({ access, deps }) => sessionOf(access, deps)),
 
   route("POST /v1/session", {
     summary: "Log in and set a session cookie",
@@ -58,7 +60,7 @@ export const SESSION_ROUTES: readonly Route[] = [
     const isSecure = deps.isEncrypted || /^https:/.test(context.req.header("origin") ?? "");
     const { access, cookie } = await logIn(context.req.raw, { session, isSecure, ...json });
     context.header("set-cookie", cookie);
-    return sessionOf(access);
+    return sessionOf(access, deps);
   }),
 
   route("DELETE /v1/session", {
@@ -68,6 +70,10 @@ export const SESSION_ROUTES: readonly Route[] = [
   }, ({ context }) => context.header("set-cookie", deletedCookie(context.req.raw))),
 ];
 
-function sessionOf({ mustLogIn, isClusterOpen, acls, user }: Access): Session {
-  return { user, mustLogIn, isClusterOpen, acls: acls.map(aclJson) };
+function sessionOf(
+  { mustLogIn, isClusterOpen, acls, user }: Access,
+  { isEncrypted }: { isEncrypted: boolean },
+): Session {
+  const loginName = user === CLUSTER_OWNER || user === LOCAL_OWNER ? "" : user;
+  return { user, loginName, isEncrypted, mustLogIn, isClusterOpen, acls: acls.map(aclJson) };
 }
