@@ -6,6 +6,8 @@
 
 import type { JSX } from "preact";
 import { ExactNumber } from "../../world/exact_json.ts";
+import { isPathName } from "./columns.ts";
+import { CONDITION_CHARACTERS_MAX } from "./filters.tsx";
 import { countValues, truncateText } from "./values.ts";
 
 /** Maximum number of members shown per array or object. */
@@ -15,9 +17,6 @@ const MEMBERS_MAX = 500;
  * freeze the browser.
  */
 const VALUES_MAX = 10_000;
-
-/** Maximum length of a condition that the API accepts. */
-const CONDITION_CHARACTERS_MAX = 1000;
 
 /** Props of {@link JsonTree}. */
 interface JsonTreeProps {
@@ -59,7 +58,7 @@ function Node(
             {!isList && <span class="json-name">{name}:</span>}
             <Node
               value={member}
-              path={[...path, name]}
+              path={isList && path.length > 0 ? path : [...path, name]}
               valuesMax={valuesMax / visibleMembers.length}
               onFilter={onFilter}
             />
@@ -80,9 +79,8 @@ function Primitive(
   const kind = value === null ? "null" : value instanceof ExactNumber ? "number" : typeof value;
   const text = kind === "string" ? truncateText(JSON.stringify(value)) : `${value}`;
   const condition = `${path.join(".")}=${value}`;
-  // Conditions use dot-separated paths, so field names must not contain dots or operators.
   const canFilter = path.length > 0 && value !== null &&
-    condition.length <= CONDITION_CHARACTERS_MAX && path.every((name) => !/[.=!<>]/.test(name));
+    condition.length <= CONDITION_CHARACTERS_MAX && path.every(isPathName);
   if (!canFilter) return <span class={`json-${kind}`}>{text}</span>;
   return (
     <button

@@ -7,7 +7,7 @@
 import { useEffect, useState } from "preact/hooks";
 import { Backoff } from "../../world/backoff.ts";
 import { apiPath, type Message } from "../api/mod.ts";
-import type { MessageWindow, View } from "./message_window.ts";
+import { filterQuery, type MessageWindow, type View } from "./message_window.ts";
 
 /** Messages are batched for this interval, so that the list renders only a few times per second. */
 const BATCH_INTERVAL_MS = 200;
@@ -51,8 +51,8 @@ class LiveFeed {
   }
 
   #connect(): EventSource {
-    const { fields, filter, topic } = this.#view;
-    const query = { after: this.#after, filter, field: fields };
+    const { topic } = this.#view;
+    const query = { after: this.#after, ...filterQuery(this.#view) };
     const path = apiPath(["topics", topic, "messages", "live"], query);
     const source = new EventSource(path);
     source.onerror = () => {

@@ -5,7 +5,7 @@
  */
 
 import type { JSX } from "preact";
-import { useState } from "preact/hooks";
+import { useMemo, useState } from "preact/hooks";
 import type { Bytes, Message } from "../api/mod.ts";
 import {
   ago,
@@ -16,29 +16,50 @@ import {
   day,
   Icon,
   IconButton,
+  Select,
   timeOfDay,
 } from "../ui/mod.ts";
+import type { Display } from "./columns.ts";
+import { messageCommands } from "./commands.ts";
+import {
+  decode,
+  escapeControls,
+  type Format,
+  formatsOf,
+  isBinary,
+  literalOf,
+  preview,
+} from "./decoding.ts";
+import { fullText, saveFile } from "./download.ts";
+import { CONDITION_CHARACTERS_MAX } from "./filters.tsx";
 import { JsonTree } from "./json_tree.tsx";
+import type { View } from "./message_window.ts";
+import { ShareDialog } from "./share_dialog.tsx";
 import { linkToMessage } from "./view_query.ts";
-import { hexDump, lengthOf, objectOf, preview, truncateText } from "./values.ts";
+import { firstBytes, hexDump, lengthOf, objectOf, truncateText } from "./values.ts";
 
-type Form = "JSON" | "Text" | "Hex";
+/** Maximum number of characters shown of a key or a header. */
+const FACT_CHARACTERS_MAX = 1000;
 
 /** Props of {@link MessageDetails}. */
 export interface MessageDetailsProps {
-  topic: string;
+  view: View;
+  display: Display;
   message: Message;
   hasPartitions: boolean;
   onClose: () => void;
   /** Called when the user chooses to resend the message. */
   onSend: () => void;
-  onFilter: (condition: string) => void;
+  onFilter: (change: Partial<View>) => void;
 }
 
 /** Shows a message's timestamp, key, headers and value. */
 export function MessageDetails(props: MessageDetailsProps): JSX.Element {
-  const { hasPartitions, message, onClose, onFilter, onSend, topic } = props;
+  const { display, hasPartitions, message, onClose, onFilter, onSend, view } = props,
+    { topic } = view;
   const { headers, key, offset, partition, timestamp, value } = message;
+  const [isSharing, setSharing] = useState(false);
+  const fileName = `${topic}-${partition}-${offset}`;
   return (
     <aside class="message-details" aria-label="Message">
       <header>
@@ -48,36 +69,107 @@ export function MessageDetails(props: MessageDetailsProps): JSX.Element {
           </a>
           {hasPartitions && <span class="quiet">· partition {partition}</span>}
         </h2>
-        <button type="button" class="plain" onClick={onSend}>
-          <Icon name="send" />Resend
-        </button>
         <IconButton icon="close" label="Close" onClick={onClose} />
       </header>
       <div class="message-content">
+        <div class="message-actions">
+          <button type="button" onClick={() => setSharing(true)}>
+            <Icon name="link" />Share
+          </button>
+          <button
+            type="button"
+            title="Save the key, value and headers as JSON"
+            onClick={() => saveFile(`${fileName}.json`, [`${JSON.stringify(message, null, 2)}\n`])}
+          >
+            <Icon name="download" />Download
+          </button>
+          <button type="button" onClick={onSend}>
+            <Icon name="send" />Resend
+          </button>
+        </div>
         <dl class="facts">
           <dt>Timestamp</dt>
           <dd>{timestamp === null ? "unknown" : <Timestamp time={timestamp} />}</dd>
-          <dt>Key</dt>
-          <dd class="mono">
-            {key === null ? <span class="quiet">none</span> : preview(key, 1000)}
-          </dd>
+          <Fact
+            name="Key"
+            bytes={key}
+            preferred={display.keyAs}
+            onFilter={(key) => onFilter({ key })}
+          />
           {headers.map(({ name, value }, index) => (
-            <HeaderFact key={index} name={name} value={value} />
+            <Fact
+              key={`${index} ${name}`}
+              name={name}
+              bytes={value}
+              isHeader
+              onFilter={(text) => onFilter({ headers: [...view.headers, `${name}=${text}`] })}
+            />
           ))}
         </dl>
         {value === null
           ? <p class="quiet">The value is null. In a compacted topic, this is a tombstone.</p>
-          : <Value value={value} onFilter={onFilter} />}
+          : (
+            <Value
+              value={value}
+              preferred={display.valueAs}
+              fileName={fileName}
+              onFilter={(field) => onFilter({ fields: [...view.fields, field] })}
+            />
+          )}
       </div>
+      {isSharing && (
+        <ShareDialog
+          title="Share this message"
+          link={linkToMessage(topic, message)}
+          commandsOf={(connection) => messageCommands(connection, { message, topic })}
+          onClose={() => setSharing(false)}
+        />
+      )}
     </aside>
   );
 }
 
-function HeaderFact({ name, value }: { name: string; value: Bytes | null }): JSX.Element {
+/** Shows the key or a header. */
+function Fact({ bytes, isHeader = false, name, onFilter, preferred = null }: {
+  name: string;
+  bytes: Bytes | null;
+  isHeader?: boolean;
+  preferred?: Format | null;
+  onFilter: (literal: string) => void;
+}): JSX.Element {
+  const [chosen, setChosen] = useState<Format | null>(null);
+  const term = isHeader ? <dt class="mono" title="Header">{name}</dt> : <dt>{name}</dt>;
+  if (bytes === null) {
+    return (
+      <>
+        {term}
+        <dd class="mono quiet">none</dd>
+      </>
+    );
+  }
+  const { format } = decode(bytes, chosen ?? preferred), literal = literalOf(bytes);
+  const canFilter = /^[^=]+$/.test(name) && name.length + literal.length < CONDITION_CHARACTERS_MAX;
   return (
     <>
-      <dt class="mono" title="Header">{name}</dt>
-      <dd class="mono">{value === null ? "" : preview(value, 1000)}</dd>
+      {term}
+      <dd class="fact">
+        <span class="mono">{preview(bytes, FACT_CHARACTERS_MAX, { format })}</span>
+        {(isBinary(bytes) || format !== "Text") && (
+          <Select
+            label={`Show ${name} as`}
+            options={formatsOf(bytes)}
+            value={format}
+            onChange={setChosen}
+          />
+        )}
+        {canFilter && (
+          <IconButton
+            icon="search"
+            label={`Find messages with this ${isHeader ? name : "key"}`}
+            onClick={() => onFilter(literal)}
+          />
+        )}
+      </dd>
     </>
   );
 }
@@ -91,27 +183,45 @@ function Timestamp({ time }: { time: string }): JSX.Element {
   );
 }
 
-function Value(
-  { onFilter, value }: { value: Bytes; onFilter: (condition: string) => void },
-): JSX.Element {
-  const json = objectOf(value);
-  const forms: Form[] = [
-    ...(json === undefined ? [] : ["JSON"] as const),
-    ...(typeof value === "string" ? ["Text"] as const : []),
-    "Hex",
-  ];
-  const [requested, setRequested] = useState<Form>("JSON");
-  const form = forms.includes(requested) ? requested : forms[0]!;
+function Value({ fileName, onFilter, preferred, value }: {
+  value: Bytes;
+  preferred: Format | null;
+  fileName: string;
+  onFilter: (condition: string) => void;
+}): JSX.Element {
+  const json = useMemo(() => objectOf(decode(value).text), [value]);
+  const forms = [...json === undefined ? [] : ["JSON"] as const, ...formatsOf(value)];
+  const [requested, setRequested] = useState<Format | "JSON" | null>(null);
+  const form =
+    ([requested, preferred, "JSON"] as const).find((form) => form && forms.includes(form)) ??
+      decode(value).format;
+  const { format, text } = decode(value, form === "JSON" ? null : form);
+  const copied = useMemo(() => fullText(value, format), [value, format]);
+  const extension = isBinary(value) ? "bin" : json === undefined ? "txt" : "json";
   return (
     <section class="message-value">
       <div class="bar">
         <Choice label="Show the value as" options={forms} value={form} onChange={setRequested} />
         <span class="quiet">{bytesText(lengthOf(value))}</span>
-        {typeof value === "string" && <CopyButton text={value} />}
+        <span class="actions">
+          <CopyButton text={copied} />
+          <button
+            type="button"
+            class="plain"
+            onClick={() =>
+              saveFile(`${fileName}-value.${extension}`, [firstBytes(value, Infinity)])}
+          >
+            <Icon name="download" />Save value
+          </button>
+        </span>
       </div>
-      {form === "JSON" && <JsonTree value={json} onFilter={onFilter} />}
-      {form === "Text" && <pre class="text">{truncateText(value as string)}</pre>}
-      {form === "Hex" && <pre class="hex">{hexDump(value)}</pre>}
+      {form === "JSON"
+        ? <JsonTree value={json} onFilter={onFilter} />
+        : form !== "Hex" && <pre class="text">{escapeControls(truncateText(text))}</pre>}
+      {form === "Schema" && (
+        <p class="quiet">Walrus doesn't decode schemas. Look up the id in your schema registry.</p>
+      )}
+      {(form === "Hex" || form === "Schema") && <pre class="hex">{hexDump(value)}</pre>}
     </section>
   );
 }

@@ -5,10 +5,13 @@
  */
 
 import type { JSX } from "preact";
+import { useMemo } from "preact/hooks";
 import type { Bytes, Message } from "../api/mod.ts";
 import { count, day, timeOfDay, VirtualTable } from "../ui/mod.ts";
+import { cellsOf, type Display } from "./columns.ts";
+import { decode, type Format, preview } from "./decoding.ts";
 import type { Direction, MessageWindow } from "./message_window.ts";
-import { objectOf, preview } from "./values.ts";
+import { objectOf } from "./values.ts";
 
 const ROW_HEIGHT_PX = 28;
 const KEY_CHARACTERS = 60;
@@ -16,6 +19,7 @@ const KEY_CHARACTERS = 60;
 /** Props of {@link MessageList}. */
 export interface MessageListProps {
   window: MessageWindow;
+  display: Display;
   hasPartitions: boolean;
   /** The message shown in the detail pane. */
   selected: Message | null;
@@ -28,6 +32,7 @@ export interface MessageListProps {
 export function MessageList(props: MessageListProps): JSX.Element {
   const { selected, hasPartitions, isAtEnd, onChoose, onScrolled, window } = props;
   const { base, messages } = window;
+  const { columns, keyAs, valueAs } = props.display;
   const now = new Date();
   const hasKeys = messages.some(({ key }) => key !== null);
   const oldest = messages[0]?.timestamp ?? null;
@@ -45,7 +50,10 @@ export function MessageList(props: MessageListProps): JSX.Element {
   };
   const load = (direction: Direction) => void window.load(direction);
   return (
-    <div class={showsDates ? "message-list has-days" : "message-list"}>
+    <div
+      class={showsDates ? "message-list has-days" : "message-list"}
+      style={{ "--columns": columns.length }}
+    >
       <VirtualTable
         label="Messages"
         head={
@@ -54,6 +62,9 @@ export function MessageList(props: MessageListProps): JSX.Element {
             {hasPartitions && <span role="columnheader" class="number partition">Part.</span>}
             <span role="columnheader" class="number offset">Offset</span>
             {hasKeys && <span role="columnheader" class="key">Key</span>}
+            {columns.map((column) => (
+              <span key={column} role="columnheader" class="column" title={column}>{column}</span>
+            ))}
             <span role="columnheader" class="value">Value</span>
           </div>
         }
@@ -85,17 +96,35 @@ export function MessageList(props: MessageListProps): JSX.Element {
               <span role="gridcell" class="number offset">{count(message.offset)}</span>
               {hasKeys && (
                 <span role="gridcell" class="key">
-                  {message.key !== null && preview(message.key, KEY_CHARACTERS)}
+                  {message.key !== null && preview(message.key, KEY_CHARACTERS, { format: keyAs })}
                 </span>
               )}
+              <Cells message={message} columns={columns} />
               <span role="gridcell" class="value">
-                <ValuePreview value={message.value} />
+                <ValuePreview value={message.value} format={valueAs} />
               </span>
             </div>
           );
         }}
       />
     </div>
+  );
+}
+
+function Cells(
+  { columns, message }: { message: Message; columns: readonly string[] },
+): JSX.Element {
+  const cells = useMemo(
+    () =>
+      cellsOf(message, columns).map((text) => preview(text, CHARACTERS_MAX, { format: "Text" })),
+    [message, JSON.stringify(columns)],
+  );
+  return (
+    <>
+      {cells.map((text, at) => (
+        <span key={at} role="gridcell" class="column" title={text}>{text}</span>
+      ))}
+    </>
   );
 }
 
@@ -130,11 +159,15 @@ const PARSED_CHARACTERS_MAX = 20_000;
 const FIELDS_MAX = 20;
 
 /** A one-line preview of a value. For a JSON object, it shows the fields without quotes. */
-function ValuePreview({ value }: { value: Bytes | null }): JSX.Element {
+function ValuePreview(
+  { format, value }: { value: Bytes | null; format: Format | null },
+): JSX.Element {
   if (value === null) return <i>no value</i>;
-  const isShort = typeof value === "string" && value.length <= PARSED_CHARACTERS_MAX;
-  const json = isShort ? objectOf(value) : undefined;
-  if (json === undefined || Array.isArray(json)) return <>{preview(value, CHARACTERS_MAX)}</>;
+  const { text } = decode(value, format);
+  const json = text.length <= PARSED_CHARACTERS_MAX ? objectOf(text) : undefined;
+  if (json === undefined || Array.isArray(json)) {
+    return <>{preview(value, CHARACTERS_MAX, { format })}</>;
+  }
   return (
     <>
       {Object.entries(json).slice(0, FIELDS_MAX).map(([name, member]) => (

@@ -21,6 +21,12 @@ const MESSAGES_MAX = 5000;
 const CHARACTERS_MAX = 50_000_000;
 /** Number of messages per request. */
 const PAGE_MESSAGES = 200;
+/** The API's maximum number of messages per request. */
+const PAGE_MESSAGES_MAX = 1000;
+/** Scan time of a search's first request, so that the first matches appear at once. It doubles with each request. */
+const SCAN_MS_MIN = 100;
+/** The API's maximum scan time. */
+const SCAN_MS_MAX = 1000;
 
 /** The initial position of a view. */
 export type Start =
@@ -35,10 +41,17 @@ export interface View {
   /** `null` selects all partitions. */
   readonly partition: number | null;
   readonly start: Start;
-  /** Substring that the key or value must contain. */
+  /** Substring that the key, the value or a header must contain. */
   readonly filter: string;
   /** Conditions such as `user.id=42`. */
   readonly fields: readonly string[];
+  /** The entire key, or empty for any key. */
+  readonly key: string;
+  /** Conditions such as `trace=7f`. */
+  readonly headers: readonly string[];
+  /** The time range in ISO 8601. An empty string leaves that end open. */
+  readonly since: string;
+  readonly until: string;
 }
 
 /** The end of the window at which messages are added. */
@@ -68,13 +81,15 @@ export class MessageWindow {
   scanned = 0;
   /** Error of the last request. It blocks loading until {@link retry} is called. */
   error: RequestError | null = null;
+  /** Whether the user stopped the search. It blocks loading until {@link retry} is called. */
+  isStopped = false;
 
   readonly #view: View;
   readonly #onChange: () => void;
   readonly #read: ReadPage;
-  readonly #closed = new AbortController();
+  #requests = new AbortController();
   #pages: Page[] = [];
-  #failedDirection: Direction = "older";
+  #retryDirection: Direction = "older";
 
   /** @param onChange Called when a public field changes. */
   constructor(view: View, onChange: () => void, read: ReadPage = request) {
@@ -83,9 +98,10 @@ export class MessageWindow {
     this.#onChange = onChange;
   }
 
-  /** Whether the view has a text filter or a field condition. */
+  /** Whether the view has any filter. */
   get isFiltered(): boolean {
-    return this.#view.filter !== "" || this.#view.fields.length > 0;
+    const { fields, filter, headers, key, since, until } = this.#view;
+    return [fields, filter, headers, key, since, until].some(({ length }) => length > 0);
   }
 
   /** Page cursor after the last message, or `null` before the first load. */
@@ -104,14 +120,16 @@ export class MessageWindow {
   /** Loads a page of messages. With a filter, this may take many requests. */
   async load(direction: Direction): Promise<void> {
     // Without this check, a list scrolled to its end would retry an unreachable node in a tight loop.
-    if (this.error !== null) return;
+    if (this.error !== null || this.isStopped) return;
     if (this.loading.has(direction) || this.ended.has(direction)) return;
     this.loading.add(direction);
     this.#onChange();
-    const { signal } = this.#closed;
+    const { signal } = this.#requests;
     try {
-      for (let found = 0; found < PAGE_MESSAGES && this.loading.has(direction);) {
-        const page = await this.#read(this.#pathOf(direction), { signal });
+      for (let found = 0, scanMs = SCAN_MS_MIN; found < PAGE_MESSAGES;) {
+        const page = await this.#read(this.#pathOf(direction, { scanMs }), { signal });
+        if (signal.aborted) return;
+        scanMs = Math.min(2 * scanMs, SCAN_MS_MAX);
         found += page.messages.length;
         this.scanned += page.scanned;
         if (page.isEnd) this.ended.add(direction);
@@ -121,19 +139,21 @@ export class MessageWindow {
     } catch (error) {
       if (signal.aborted) return;
       this.error = asRequestError(error);
-      this.#failedDirection = direction;
+      this.#retryDirection = direction;
     }
     this.loading.delete(direction);
     this.#onChange();
   }
 
-  #pathOf(direction: Direction, count = PAGE_MESSAGES): string {
-    const { fields, filter, partition, topic } = this.#view;
+  #pathOf(direction: Direction, limits: { limit?: number; scanMs: number }): string {
+    const { partition, since, topic, until } = this.#view;
     const cursor = direction === "older" ? this.#pages[0]?.before : this.after;
     const query: Query = {
-      limit: count,
-      filter,
-      field: fields,
+      limit: PAGE_MESSAGES,
+      ...limits,
+      ...filterQuery(this.#view),
+      since,
+      until,
       ...(cursor !== undefined && cursor !== null
         ? { [direction === "older" ? "before" : "after"]: cursor }
         : { ...startQuery(this.#view.start), partition: partition ?? undefined }),
@@ -141,18 +161,21 @@ export class MessageWindow {
     return apiPath(["topics", topic, "messages"], query);
   }
 
-  /** Retries the failed load. */
+  /** Retries the failed load, or continues the stopped search. */
   async retry(): Promise<void> {
     this.error = null;
-    await this.load(this.#failedDirection);
+    this.isStopped = false;
+    await this.load(this.#retryDirection);
   }
 
   /** Checks for messages after the last one, without adding them to the window. */
   async checkForNew(): Promise<void> {
-    if (this.hasNew || !this.ended.has("newer") || this.after === null) return;
-    const { signal } = this.#closed;
+    if (this.isStopped || this.hasNew || !this.ended.has("newer") || this.after === null) return;
+    const { signal } = this.#requests;
     const { after } = this;
-    const page = await this.#read(this.#pathOf("newer", 1), { signal }).catch(() => null);
+    const page = await this.#read(this.#pathOf("newer", { limit: 1, scanMs: SCAN_MS_MIN }), {
+      signal,
+    }).catch(() => null);
     // Ignore the page if the window has advanced meanwhile. `page.before` can't show that, because it may differ from
     // `after` just by listing newly added partitions.
     if (page === null || page.messages.length === 0 || after !== this.after) return;
@@ -162,12 +185,17 @@ export class MessageWindow {
 
   /** Loads the messages that arrived after the last one. */
   async loadNew(): Promise<void> {
+    this.isStopped = false;
     this.ended.delete("newer");
     await this.load("newer");
   }
 
   /** Stops the search, and keeps the messages found so far. */
   stop(): void {
+    this.isStopped = true;
+    this.#retryDirection = [...this.loading][0] ?? this.#retryDirection;
+    this.#requests.abort();
+    this.#requests = new AbortController();
     this.loading.clear();
     this.#onChange();
   }
@@ -211,8 +239,26 @@ export class MessageWindow {
 
   /** Cancels all requests. */
   close(): void {
-    this.#closed.abort();
+    this.#requests.abort();
   }
+}
+
+/** Returns the API's parameters for the filters on a message's content. */
+export function filterQuery({ fields, filter, headers, key }: Omit<View, "topic">): Query {
+  return { filter, key, header: headers, field: fields };
+}
+
+/** Returns the API's parameters for reading an entire view forward. */
+export function firstPageQuery(view: View): Query {
+  const { partition, since, start, until } = view;
+  return {
+    ...filterQuery(view),
+    since,
+    until,
+    partition: partition ?? undefined,
+    ...startQuery(start.at === "newest" ? { at: "oldest" } : start),
+    limit: PAGE_MESSAGES_MAX,
+  };
 }
 
 /** Converts a start position to the API's parameters. Without any, the API starts at the newest messages. */

@@ -8,6 +8,10 @@ const VIEW: View = {
   start: { at: "newest" },
   filter: "",
   fields: [],
+  key: "",
+  headers: [],
+  since: "",
+  until: "",
 };
 
 /** A fake API for a topic with the given number of messages. Its page cursors are offsets. */
@@ -113,4 +117,19 @@ Deno.test("MessageWindow keeps its messages when a request fails, and can retry"
   isBroken = false;
   await window.retry();
   assert.deepEqual([window.error, window.messages.length], [null, 400]);
+});
+
+Deno.test("MessageWindow.stop() aborts the request, and scrolling doesn't restart the search", async () => {
+  const topic = new FakeTopic(1000), signals: AbortSignal[] = [];
+  const window = new MessageWindow({ ...VIEW, key: "x" }, () => {}, (path, { signal }) => {
+    signals.push(signal);
+    return topic.read(path);
+  });
+  const opened = window.open();
+  window.stop();
+  await opened;
+  await window.load("older");
+  assert.deepEqual(signals.map(({ aborted }) => aborted), [true]);
+  await window.retry();
+  assert.deepEqual(rangeOf(window), [800, 999]);
 });

@@ -21,14 +21,20 @@ import {
   useListener,
   useRoute,
 } from "../ui/mod.ts";
+import type { Display } from "./columns.ts";
+import { ColumnsDialog } from "./columns_dialog.tsx";
+import { searchCommands } from "./commands.ts";
+import { DownloadDialog } from "./download_dialog.tsx";
+import { FilterButtons, FilterChips } from "./filters.tsx";
 import { useHighlight } from "./highlight.ts";
 import { useLiveFeed } from "./live_feed.ts";
 import { MessageDetails } from "./message_details.tsx";
 import { MessageList } from "./message_list.tsx";
 import { MessageWindow, type View } from "./message_window.ts";
 import { ProduceDialog } from "./produce_dialog.tsx";
+import { ShareDialog } from "./share_dialog.tsx";
 import { Toolbar } from "./toolbar.tsx";
-import { queryOf, viewOf } from "./view_query.ts";
+import { displayOf, displayQuery, queryOf, viewOf } from "./view_query.ts";
 
 /** A live view that was hidden for longer than this restarts at the newest messages instead of resuming. */
 const ABSENCE_MS_MAX = 60_000;
@@ -42,6 +48,7 @@ export function MessagesPage({ topic }: { topic: TopicDetails }): JSX.Element {
   const requested = viewOf(topic.name, query);
   // Keep the object's identity until the URL selects a different view.
   const view = useMemo(() => requested, [JSON.stringify(requested)]);
+  const display = displayOf(query);
   const isLive = query.has("live");
   const { isHidden, resumeCount } = useTabVisibility(isLive);
   const window = useMessageWindow(view, topic, { isLive, resumeCount });
@@ -55,24 +62,35 @@ export function MessagesPage({ topic }: { topic: TopicDetails }): JSX.Element {
 
   const first = window.messages[0];
   const opensFirst = query.has("open");
+  const linkedOffset = opensFirst && view.start.at === "offset" ? view.start.offset : null;
+  const isMissing = useMemo(
+    () => linkedOffset !== null && window.after !== null && first?.offset !== linkedOffset,
+    [window, window.after === null, linkedOffset],
+  );
   useEffect(() => {
-    if (opensFirst && first !== undefined) setSelected(first);
+    if (opensFirst && first !== undefined && !isMissing) setSelected(first);
   }, [window, first === undefined, opensFirst]);
   useHighlight(".messages", view.filter);
   const isReconnecting = useLiveFeed(window, view, isLive && !isHidden);
   const show = (change: Partial<View>) => {
     const next = { ...view, ...change };
-    const live = isLive && next.start.at === "newest" ? 1 : undefined;
+    const live = isLive && next.start.at === "newest" && next.until === "" ? 1 : undefined;
     // Don't add a browser history entry for each pause in typing.
     const replaceHistory =
       (view.filter !== "" && next.filter !== "" && view.filter !== next.filter) ||
       (view.start.at === "time" && next.start.at === "time" && view.start !== next.start);
-    go(linkTo(["topics", topic.name], { ...queryOf(next), live }), { replaceHistory });
+    go(linkTo(["topics", topic.name], { ...queryOf(next), ...displayQuery(display), live }), {
+      replaceHistory,
+    });
   };
   const setLive = (isLive: boolean) => {
     const isAtNewest = window.ended.has("newer");
     const start = isLive && !isAtNewest ? { at: "newest" } as const : view.start;
-    const query = { ...queryOf({ ...view, start }), live: isLive ? 1 : undefined };
+    const query = {
+      ...queryOf({ ...view, start, until: "" }),
+      ...displayQuery(display),
+      live: isLive ? 1 : undefined,
+    };
     go(linkTo(["topics", topic.name], query), { replaceHistory: true });
     if (isLive) setAtEnd(true);
   };
@@ -81,12 +99,23 @@ export function MessagesPage({ topic }: { topic: TopicDetails }): JSX.Element {
     // In live mode the feed delivers the message, so loading it would duplicate it.
     if (!isLive) void window.loadNew();
   };
-  const addCondition = (field: string) => show({ fields: [...new Set([...view.fields, field])] });
+  // A link to a message selects its partition and offset. A search from there must cover the entire topic.
+  const search = (change: Partial<View>) =>
+    show({ ...opensFirst && { partition: null, start: { at: "newest" } }, ...change });
+  const setDisplay = (next: Display) =>
+    go(
+      linkTo(["topics", topic.name], {
+        ...queryOf(view),
+        ...displayQuery(next),
+        live: isLive ? 1 : undefined,
+      }),
+    );
   const hasPartitions = topic.partitionCount > 1;
   return (
     <div
       class={`messages ${selected === null ? "" : "has-details"}`}
-      onKeyDown={(event) => event.key === "Escape" && setSelected(null)}
+      onKeyDown={(event) =>
+        event.key === "Escape" && !(event.target as Element).closest("dialog") && setSelected(null)}
     >
       <div class="toolbar">
         <Toolbar view={view} partitionCount={topic.partitionCount} onChange={show} />
@@ -105,6 +134,17 @@ export function MessagesPage({ topic }: { topic: TopicDetails }): JSX.Element {
             Send a message
           </button>
         </span>
+        <div class="filter-bar">
+          <FilterButtons view={view} messages={window.messages} onChange={search} />
+          <ResultActions view={view} window={window} display={display} onDisplay={setDisplay} />
+        </div>
+        <FilterChips view={view} onChange={show} />
+        {isMissing && (
+          <Notice isWarning>
+            There is no message at offset{" "}
+            {count(linkedOffset)}. Retention or compaction may have deleted it.
+          </Notice>
+        )}
       </div>
       <div class="message-area">
         {window.messages.length === 0
@@ -112,6 +152,7 @@ export function MessagesPage({ topic }: { topic: TopicDetails }): JSX.Element {
           : (
             <MessageList
               window={window}
+              display={display}
               hasPartitions={hasPartitions}
               selected={selected}
               onChoose={setSelected}
@@ -132,12 +173,13 @@ export function MessagesPage({ topic }: { topic: TopicDetails }): JSX.Element {
       <Status window={window} isLive={isLive} isReconnecting={isReconnecting} />
       {selected !== null && (
         <MessageDetails
-          topic={topic.name}
+          view={view}
+          display={display}
           message={selected}
           hasPartitions={hasPartitions}
           onClose={() => setSelected(null)}
           onSend={() => setSending({ original: selected })}
-          onFilter={addCondition}
+          onFilter={search}
         />
       )}
       {sending !== null && (
@@ -147,6 +189,48 @@ export function MessagesPage({ topic }: { topic: TopicDetails }): JSX.Element {
           original={sending.original}
           onClose={() => setSending(null)}
           onProduced={scrollToEnd}
+        />
+      )}
+    </div>
+  );
+}
+
+/** The buttons that act on the listed messages, with their dialogs. */
+function ResultActions({ display, onDisplay, view, window }: {
+  view: View;
+  window: MessageWindow;
+  display: Display;
+  onDisplay: (display: Display) => void;
+}): JSX.Element {
+  const [open, setOpen] = useState<"Columns" | "Download" | "Share" | null>(null);
+  const close = () => setOpen(null);
+  return (
+    <div class="actions" role="group" aria-label="Result">
+      {([["Columns", "columns"], ["Download", "download"], ["Share", "link"]] as const).map((
+        [name, icon],
+      ) => (
+        <button key={name} type="button" class="plain" onClick={() => setOpen(name)}>
+          <Icon name={icon} />
+          {name}
+        </button>
+      ))}
+      {open === "Columns" && (
+        <ColumnsDialog
+          display={display}
+          messages={window.messages}
+          onChange={onDisplay}
+          onClose={close}
+        />
+      )}
+      {open === "Download" && (
+        <DownloadDialog view={view} display={display} window={window} onClose={close} />
+      )}
+      {open === "Share" && (
+        <ShareDialog
+          title="Share this search"
+          link={location.hash}
+          commandsOf={(connection) => searchCommands(connection, view)}
+          onClose={close}
         />
       )}
     </div>
@@ -212,12 +296,22 @@ function NoMessages(
 ): JSX.Element {
   const { error, isFiltered, loading, scanned } = window;
   if (error !== null) return <Failure error={error} onRetry={() => void window.retry()} />;
-  if (loading.size > 0 && !isFiltered) return <Loading what="messages" />;
-  if (loading.size > 0) {
+  if (window.isStopped) {
+    return (
+      <Empty title="Search stopped">
+        <p>{count(scanned)} messages scanned, no matches yet.</p>
+      </Empty>
+    );
+  }
+  // The first render precedes the first request.
+  const isLoading = loading.size > 0 || window.after === null;
+  if (isLoading && !isFiltered) return <Loading what="messages" />;
+  if (isLoading) {
     return (
       <Empty title="Searching …">
         <progress max={total ?? scanned} value={scanned} aria-label="Messages scanned" />
         <p>{count(scanned)} messages scanned, no matches yet.</p>
+        <p>A time range makes a search faster.</p>
       </Empty>
     );
   }
@@ -275,15 +369,15 @@ function Status(
       {isLive && (isReconnecting ? "Reconnecting …" : <span class="is-live">Live</span>)}
       {isFiltered
         ? <span>{count(messages.length)} found in {count(scanned)} messages</span>
-        : <span>{counted(messages.length, "message")} shown</span>}
+        : window.after !== null && <span>{counted(messages.length, "message")} shown</span>}
       {unreadable.length > 0 && <Unreadable ranges={unreadable} />}
-      {isFiltered && loading.size > 0 && (
+      {isFiltered && (loading.size > 0 || window.isStopped) && (
         <button
           type="button"
           class="plain"
-          onClick={() => window.stop()}
+          onClick={() => window.isStopped ? void window.retry() : window.stop()}
         >
-          Stop searching
+          {window.isStopped ? "Continue searching" : "Stop searching"}
         </button>
       )}
     </div>

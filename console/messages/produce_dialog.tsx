@@ -8,8 +8,25 @@ import type { JSX } from "preact";
 import { useRef, useState } from "preact/hooks";
 import type { MessagePosition } from "../../client/message_types.ts";
 import { apiPath, type Bytes, type Message, request } from "../api/mod.ts";
-import { count, Dialog, Field, Icon, IconButton, Input, Notice, Select } from "../ui/mod.ts";
+import {
+  bytesText,
+  Choice,
+  count,
+  Dialog,
+  Field,
+  Icon,
+  IconButton,
+  Input,
+  Notice,
+  Select,
+} from "../ui/mod.ts";
+import { isBinary, preview } from "./decoding.ts";
 import { objectOf, TEXT_CHARACTERS_MAX } from "./values.ts";
+
+const SOURCES = ["Text", "File", "Tombstone"] as const;
+/** No node accepts a larger message, and encoding a much larger file would crash the page. */
+const FILE_BYTES_MAX = 16 * 1024 * 1024;
+const PREVIEW_CHARACTERS = 80;
 
 /** Props of {@link ProduceDialog}. */
 export interface ProduceDialogProps {
@@ -26,8 +43,12 @@ export interface ProduceDialogProps {
 export function ProduceDialog(props: ProduceDialogProps): JSX.Element {
   const { onClose, onProduced, original, partitionCount, topic } = props;
   const [key, setKey] = useState(original?.key ?? "");
-  const [value, setValue] = useState(original === null ? "" : original.value);
-  const placeholderText = readOnlyPlaceholder(original === null ? "" : original.value);
+  const [value, setValue] = useState(original?.value ?? "");
+  const placeholderText = readOnlyPlaceholder(original?.value ?? "");
+  const [source, setSource] = useState<typeof SOURCES[number]>(
+    original?.value === null ? "Tombstone" : "Text",
+  );
+  const fileInput = useRef<HTMLInputElement>(null);
   const [headers, setHeaders] = useState<readonly { name: string; value: Bytes | null }[]>(
     original?.headers ?? [],
   );
@@ -38,7 +59,11 @@ export function ProduceDialog(props: ProduceDialogProps): JSX.Element {
   const send = async () => {
     const body = {
       ...(key !== "" && { key }),
-      value,
+      value: source === "Text"
+        ? value
+        : source === "File"
+        ? await readFile(fileInput.current!.files![0]!)
+        : null,
       headers: headers.filter(({ name }) => name !== ""),
       ...(partition !== "" && { partition: Number(partition) }),
     };
@@ -67,9 +92,16 @@ export function ProduceDialog(props: ProduceDialogProps): JSX.Element {
     >
       <div class="side-by-side">
         <Field label="Key" hint="Messages with the same key stay in order.">
-          {typeof key === "string"
-            ? <Input class="mono" value={key} onText={setKey} />
-            : <input disabled aria-label="Key" value="bytes" />}
+          {typeof key === "string" && !isBinary(original?.key ?? "")
+            ? (
+              <Input
+                class="mono"
+                required={source === "Tombstone" && original === null}
+                value={key}
+                onText={setKey}
+              />
+            )
+            : <input disabled aria-label="Key" value={preview(key, PREVIEW_CHARACTERS)} />}
         </Field>
         {partitionCount > 1 && (
           <Field label="Partition">
@@ -84,23 +116,36 @@ export function ProduceDialog(props: ProduceDialogProps): JSX.Element {
           </Field>
         )}
       </div>
-      <Field label="Value">
-        {placeholderText === null
-          ? (
-            <textarea
-              class="mono"
-              rows={9}
-              spellcheck={false}
-              autofocus
-              value={value as string}
-              onInput={(event) => setValue(event.currentTarget.value)}
-            />
-          )
-          : <input disabled aria-label="Value" value={placeholderText} />}
-        <small>
-          {placeholderText === null ? hintFor(value as string) : "The value is sent unchanged."}
-        </small>
-      </Field>
+      <Choice label="Content" options={SOURCES} value={source} onChange={setSource} />
+      {source === "File" && (
+        <Field label="File to send" hint="Its bytes become the value of one message.">
+          <input ref={fileInput} type="file" required />
+        </Field>
+      )}
+      {source === "Tombstone" && (
+        <p class="quiet">
+          A tombstone has a key and no value. In a compacted topic, it deletes the key.
+        </p>
+      )}
+      {source === "Text" && (
+        <Field label="Value">
+          {placeholderText === null
+            ? (
+              <textarea
+                class="mono"
+                rows={7}
+                spellcheck={false}
+                autofocus
+                value={value as string}
+                onInput={(event) => setValue(event.currentTarget.value)}
+              />
+            )
+            : <input disabled aria-label="Value" value={placeholderText} />}
+          <small>
+            {placeholderText === null ? hintFor(value as string) : "The value is sent unchanged."}
+          </small>
+        </Field>
+      )}
       <fieldset class="headers">
         <legend>Headers</legend>
         {headers.map(({ name, value }, index) => (
@@ -116,8 +161,10 @@ export function ProduceDialog(props: ProduceDialogProps): JSX.Element {
               class="mono"
               aria-label="Header value"
               placeholder="value"
-              disabled={typeof value === "object" && value !== null}
-              value={typeof value === "string" ? value : value === null ? "" : "bytes"}
+              disabled={isBinary(value ?? "")}
+              value={isBinary(value ?? "")
+                ? preview(value!, PREVIEW_CHARACTERS)
+                : value as string | null ?? ""}
               onText={(value) => setHeader(index, { value })}
             />
             <IconButton
@@ -136,13 +183,31 @@ export function ProduceDialog(props: ProduceDialogProps): JSX.Element {
         </button>
       </fieldset>
       {position !== null && (
-        <Notice>
-          Stored in partition {position.partition} at offset{" "}
-          {count(position.offset)}, acknowledged by a majority of the replicas.
-        </Notice>
+        <div ref={reveal}>
+          <Notice>
+            Stored in partition {position.partition} at offset{" "}
+            {count(position.offset)}, acknowledged by a majority of the replicas.
+          </Notice>
+        </div>
       )}
     </Dialog>
   );
+}
+
+/** Scrolls to the confirmation, which many headers push out of view. */
+function reveal(element: HTMLElement | null): void {
+  element?.scrollIntoView({ block: "nearest" });
+}
+
+async function readFile(file: File): Promise<Bytes> {
+  if (file.size > FILE_BYTES_MAX) {
+    throw new Error(
+      `${file.name} has ${bytesText(file.size)}, but a message can have at most ${
+        bytesText(FILE_BYTES_MAX)
+      }. Choose a smaller file.`,
+    );
+  }
+  return { base64: new Uint8Array(await file.arrayBuffer()).toBase64() };
 }
 
 function randomKey(): string {
@@ -150,9 +215,8 @@ function randomKey(): string {
 }
 
 /** Returns the placeholder for a value that is not editable, or `null` if it is editable. */
-function readOnlyPlaceholder(value: Bytes | null): string | null {
-  if (value === null) return "no value";
-  if (typeof value !== "string") return "bytes";
+function readOnlyPlaceholder(value: Bytes): string | null {
+  if (typeof value !== "string" || isBinary(value)) return preview(value, PREVIEW_CHARACTERS);
   return value.length > TEXT_CHARACTERS_MAX ? "too large to edit" : null;
 }
 

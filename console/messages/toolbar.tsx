@@ -6,11 +6,8 @@
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import { Icon, Input, SearchField, Select } from "../ui/mod.ts";
+import { SearchField, Select } from "../ui/mod.ts";
 import type { Start, View } from "./message_window.ts";
-
-/** A field condition, with the operators that the API supports. */
-const CONDITION = /^[^=!<>]+(=|!=|<=|>=|<|>).+$/s;
 
 /** Props of {@link Toolbar}. */
 export interface ToolbarProps {
@@ -19,9 +16,9 @@ export interface ToolbarProps {
   onChange: (change: Partial<View>) => void;
 }
 
-/** Controls for the start position, the partition and the filters. */
+/** Controls for the start position, the partition and the text search. */
 export function Toolbar({ onChange, partitionCount, view }: ToolbarProps): JSX.Element {
-  const { fields, filter, partition, start } = view;
+  const { filter, partition, start } = view;
   return (
     <>
       <StartField start={start} onChange={(start) => onChange({ start })} />
@@ -39,23 +36,10 @@ export function Toolbar({ onChange, partitionCount, view }: ToolbarProps): JSX.E
         />
       )}
       <SearchField
-        label="Search keys and values"
+        label="Search keys, values and headers"
         value={filter}
         onChange={(filter) => onChange({ filter })}
       />
-      <ConditionField onAdd={(field) => onChange({ fields: [...new Set([...fields, field])] })} />
-      {fields.map((field) => (
-        <button
-          key={field}
-          type="button"
-          class="chip"
-          title="Remove this condition"
-          onClick={() => onChange({ fields: fields.filter((other) => other !== field) })}
-        >
-          {field}
-          <Icon name="close" />
-        </button>
-      ))}
     </>
   );
 }
@@ -129,33 +113,7 @@ function TimeField(
 }
 
 /** Formats a timestamp for a `datetime-local` input, which has no time zone. */
-function localTime(text: string): string {
+export function localTime(text: string): string {
   const date = new Date(text);
   return new Date(date.getTime() - date.getTimezoneOffset() * 60_000).toISOString().slice(0, 19);
-}
-
-function ConditionField({ onAdd }: { onAdd: (condition: string) => void }): JSX.Element {
-  const [text, setText] = useState("");
-  const [isInvalid, setInvalid] = useState(false);
-  const add = (event: Event) => {
-    event.preventDefault();
-    const condition = text.trim();
-    if (condition === "") return;
-    setInvalid(!CONDITION.test(condition));
-    if (!CONDITION.test(condition)) return;
-    onAdd(condition);
-    setText("");
-  };
-  return (
-    <form class="condition" onSubmit={add}>
-      <Input
-        aria-label="JSON field condition"
-        aria-invalid={isInvalid}
-        placeholder="field=value"
-        title="Filter JSON values by a field, such as level=error or user.age>30. Press Enter to add the condition."
-        value={text}
-        onText={setText}
-      />
-    </form>
-  );
 }

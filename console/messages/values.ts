@@ -9,8 +9,6 @@ import type { Bytes } from "../api/mod.ts";
 import { count } from "../ui/format.ts";
 
 const ENCODER = new TextEncoder();
-/** Number of bytes in the preview of a binary value. */
-const PREVIEW_BYTES = 24;
 /** Maximum number of bytes in a hex dump. */
 const HEX_BYTES_MAX = 15 * 1024;
 /** Maximum number of characters to show or edit. The largest values would freeze the browser. */
@@ -29,11 +27,10 @@ export function lengthOf(value: Bytes): number {
   return 3 * base64.length / 4 - (base64.endsWith("==") ? 2 : base64.endsWith("=") ? 1 : 0);
 }
 
-/** Returns up to `length` bytes from the start of a value. `length` must be a multiple of three. */
-function firstBytes(value: Bytes, length: number): Uint8Array {
+/** Returns up to `length` bytes from the start of a value. `length` must be a multiple of three, or `Infinity`. */
+export function firstBytes(value: Bytes, length: number): Uint8Array<ArrayBuffer> {
   if (typeof value === "string") return ENCODER.encode(value.slice(0, length)).subarray(0, length);
-  const start = atob(value.base64.slice(0, 4 * length / 3));
-  return Uint8Array.from(start, (character) => character.charCodeAt(0));
+  return Uint8Array.fromBase64(value.base64.slice(0, 4 * length / 3));
 }
 
 /** Parses a value as a JSON object or array. Returns `undefined` if it is neither. */
@@ -59,16 +56,8 @@ export function countValues(json: unknown): number {
   return Object.values(json).reduce<number>((sum, member) => sum + countValues(member), 1);
 }
 
-/** Returns a one-line preview of a value, with at most `length` characters. */
-export function preview(value: Bytes, length: number): string {
-  if (typeof value !== "string") {
-    const start = hexOf(firstBytes(value, PREVIEW_BYTES));
-    return lengthOf(value) > PREVIEW_BYTES ? `${start} …` : start;
-  }
-  return value.slice(0, length).replace(/\s+/g, " ");
-}
-
-function hexOf(bytes: Uint8Array): string {
+/** Formats bytes as `00 ff`. */
+export function hexOf(bytes: Uint8Array): string {
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join(" ");
 }
 

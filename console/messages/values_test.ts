@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
-import { countValues, hexDump, lengthOf, preview } from "./values.ts";
+import { preview } from "./decoding.ts";
+import { countValues, hexDump, lengthOf } from "./values.ts";
 
 Deno.test("preview() and hexDump() show the first bytes, and the number of remaining bytes", () => {
   for (const length of [0, 1, 2, 3, 23, 24, 25, 26, 100, 20_000]) {

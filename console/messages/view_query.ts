@@ -6,7 +6,9 @@
 
 import type { Message, Query } from "../api/mod.ts";
 import { linkTo } from "../ui/route.ts";
-import type { Start, View } from "./message_window.ts";
+import type { Display } from "./columns.ts";
+import { FORMATS } from "./decoding.ts";
+import { filterQuery, type Start, type View } from "./message_window.ts";
 
 /** Parses a view from a query string. Ignores invalid values. */
 export function viewOf(topic: string, query: URLSearchParams): View {
@@ -15,13 +17,39 @@ export function viewOf(topic: string, query: URLSearchParams): View {
     partition: numberOf(query.get("partition")),
     start: startOf(query.get("from") ?? ""),
     filter: query.get("filter") ?? "",
-    fields: query.getAll("field"),
+    fields: [...new Set(query.getAll("field"))],
+    key: query.get("key") ?? "",
+    headers: [...new Set(query.getAll("header"))],
+    since: timeOf(query.get("since")),
+    until: timeOf(query.get("until")),
   };
 }
 
 /** The inverse of {@link viewOf}. */
-export function queryOf({ fields, filter, partition, start }: Omit<View, "topic">): Query {
-  return { partition: partition ?? undefined, from: startText(start), filter, field: fields };
+export function queryOf(view: Omit<View, "topic">): Query {
+  const { partition, since, start, until } = view;
+  return {
+    partition: partition ?? undefined,
+    from: startText(start),
+    ...filterQuery(view),
+    since,
+    until,
+  };
+}
+
+/** Parses the columns and formats from a query string. Ignores invalid values. */
+export function displayOf(query: URLSearchParams): Display {
+  const formatOf = (name: string) => FORMATS.find((format) => format === query.get(name)) ?? null;
+  return {
+    columns: [...new Set(query.getAll("column"))],
+    keyAs: formatOf("keyAs"),
+    valueAs: formatOf("valueAs"),
+  };
+}
+
+/** The inverse of {@link displayOf}. */
+export function displayQuery({ columns, keyAs, valueAs }: Display): Query {
+  return { column: columns, keyAs: keyAs ?? "", valueAs: valueAs ?? "" };
 }
 
 /** Returns the URL that opens a message, with the following messages listed. */
@@ -54,4 +82,8 @@ function startText(start: Start): string {
 
 function numberOf(text: string | null): number | null {
   return text !== null && /^\d{1,15}$/.test(text) ? Number(text) : null;
+}
+
+function timeOf(text: string | null): string {
+  return new Date(text ?? "").toJSON() ?? "";
 }

@@ -11,7 +11,17 @@ Deno.test("viewOf() parses the output of queryOf()", () => {
     { at: "time", time: "2026-12-20T22:50:23.000Z" },
   ];
   for (const start of starts) {
-    const view = { topic: "logs", partition: 3, start, filter: "a b", fields: ["level=error"] };
+    const view = {
+      topic: "logs",
+      partition: 3,
+      start,
+      filter: "a b",
+      fields: ["level=error"],
+      key: "a&b",
+      headers: ["trace=1"],
+      since: "2026-12-20T22:50:23.000Z",
+      until: "",
+    };
     const { query } = parseRoute(linkTo(["topics", "logs"], queryOf(view)));
     assert.deepEqual(viewOf("logs", query), view);
   }

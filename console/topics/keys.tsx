@@ -6,7 +6,7 @@
 
 import type { JSX } from "preact";
 import { apiPath, type KeyPage, type Message, type TopicDetails, usePolled } from "../api/mod.ts";
-import { linkToMessage, preview } from "../messages/mod.ts";
+import { linkToMessage, literalOf, preview } from "../messages/mod.ts";
 import {
   ago,
   type Column,
@@ -44,6 +44,10 @@ export function Keys({ topic: { name } }: { topic: TopicDetails }): JSX.Element 
     ],
     ["Value", (message) => preview(message.value!, VALUE_CHARACTERS), "mono"],
     ["Updated", ({ timestamp }) => ago(timestamp), "quiet"],
+    [
+      "History",
+      ({ key }) => <a href={linkTo(["topics", name], { key: literalOf(key!) })}>Messages</a>,
+    ],
   ];
   return (
     <div class="scroll keys">
@@ -57,7 +61,16 @@ export function Keys({ topic: { name } }: { topic: TopicDetails }): JSX.Element 
         : value === null
         ? <Loading what="keys" />
         : value.messages.length === 0
-        ? <Empty title={search === "" ? "No keys" : `No keys match “${search}”`} />
+        ? (
+          <Empty title={search === "" ? "No keys" : `No keys match “${search}”`}>
+            {search !== "" && (
+              <p>
+                For a binary or deleted key,{" "}
+                <a href={linkTo(["topics", name], { key: search })}>search the messages</a>.
+              </p>
+            )}
+          </Empty>
+        )
         : <Table columns={columns} rows={value.messages} />}
       <nav aria-label="Key pages">
         {after !== undefined && <a href={linkTo(path, { search })}>First page</a>}

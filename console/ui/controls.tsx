@@ -20,7 +20,13 @@ export function IconButton(
   { icon, label, onClick }: { icon: IconName; label: string; onClick: () => void },
 ): JSX.Element {
   return (
-    <button type="button" class="plain icon-only" aria-label={label} onClick={onClick}>
+    <button
+      type="button"
+      class="plain icon-only"
+      aria-label={label}
+      title={label}
+      onClick={onClick}
+    >
       <Icon name={icon} />
     </button>
   );
@@ -94,16 +100,26 @@ export function Choice<T extends string>(
 }
 
 /** A button that copies text to the clipboard. */
-export function CopyButton({ text }: { text: string }): JSX.Element | null {
+export function CopyButton({ text }: { text: string }): JSX.Element {
   const [isCopied, setCopied] = useState(false);
   useEffect(() => {
     if (!isCopied) return;
     const timer = globalThis.setTimeout(() => setCopied(false), CONFIRMATION_MS);
     return () => globalThis.clearTimeout(timer);
   }, [isCopied]);
-  // The Clipboard API is available only in secure contexts: HTTPS and localhost.
-  if (navigator.clipboard === undefined) return null;
-  const copy = () => void navigator.clipboard.writeText(text).then(() => setCopied(true));
+  const copy = () => {
+    if (isSecureContext) {
+      return void navigator.clipboard.writeText(text).then(() => setCopied(true));
+    }
+    // The Clipboard API is available only in secure contexts: HTTPS and localhost.
+    const fill = (event: ClipboardEvent) => {
+      event.clipboardData!.setData("text/plain", text);
+      event.preventDefault();
+    };
+    document.addEventListener("copy", fill);
+    setCopied(document.execCommand("copy"));
+    document.removeEventListener("copy", fill);
+  };
   return (
     <button type="button" class="plain" onClick={copy}>
       <Icon name={isCopied ? "check" : "copy"} />

@@ -6,7 +6,7 @@
 
 import "./dialog.css";
 import type { ComponentChildren, JSX } from "preact";
-import { useEffect, useRef } from "preact/hooks";
+import { useLayoutEffect, useRef } from "preact/hooks";
 import { apiPath, request, type RequestOptions } from "../api/mod.ts";
 import { Notice } from "./notices.tsx";
 import { go, linkTo } from "./route.ts";
@@ -16,8 +16,8 @@ import { IconButton } from "./controls.tsx";
 /** Props of {@link Dialog}. */
 export interface DialogProps {
   title: string;
-  /** Label of the submit button. */
-  action: string;
+  /** Label of the submit button. A dialog without one only shows information. */
+  action?: string;
   isDangerous?: boolean;
   /** Disables the submit button. */
   isDisabled?: boolean;
@@ -26,18 +26,23 @@ export interface DialogProps {
   children: ComponentChildren;
   onClose: () => void;
   /** Performs the action. If it fails, the dialog stays open and shows the error. */
-  onSubmit: () => Promise<void>;
+  onSubmit?: () => Promise<void> | void;
 }
 
 /** A modal form. Escape closes it. */
 export function Dialog(props: DialogProps): JSX.Element {
   const { action, children, isDangerous, isDisabled, isDone, onClose, onSubmit, title } = props;
   const element = useRef<HTMLDialogElement>(null);
-  const { isBusy, problem, run: submit } = useAction((event: Event) => {
+  const { isBusy, problem, run: submit } = useAction(async (event: Event) => {
     event.preventDefault();
-    return onSubmit();
+    await onSubmit?.();
   });
-  useEffect(() => element.current?.showModal(), []);
+  useLayoutEffect(() => {
+    const opener = document.activeElement as HTMLElement | null;
+    element.current!.showModal();
+    // The browser restores the focus only when a dialog is closed, not when it is removed.
+    return () => queueMicrotask(() => opener?.focus());
+  }, []);
   return (
     <dialog ref={element} onClose={onClose} aria-label={title}>
       <form onSubmit={submit}>
@@ -48,14 +53,18 @@ export function Dialog(props: DialogProps): JSX.Element {
         <div class="dialog-content">{children}</div>
         {problem !== null && <Notice isWarning>{problem}</Notice>}
         <footer>
-          <button type="button" onClick={onClose}>{isDone ? "Done" : "Cancel"}</button>
-          <button
-            type="submit"
-            class={isDangerous ? "danger" : "primary"}
-            disabled={isBusy || isDisabled}
-          >
-            {action}
+          <button type="button" onClick={onClose}>
+            {isDone || action === undefined ? "Done" : "Cancel"}
           </button>
+          {action !== undefined && (
+            <button
+              type="submit"
+              class={isDangerous ? "danger" : "primary"}
+              disabled={isBusy || isDisabled}
+            >
+              {action}
+            </button>
+          )}
         </footer>
       </form>
     </dialog>

@@ -149,15 +149,17 @@ async function useConsole(
   await step("finds a message by a field, and another one by its text", async () => {
     const orders = Array.from({ length: ORDERS }, (_, id) => JSON.stringify({ id, total: id % 7 }));
     await client.produce("orders", orders);
-    await page.getByLabel("JSON field condition").fill("id=417");
+    await page.getByRole("button", { name: "JSON field" }).click();
+    await dialog.getByLabel("Field").fill("id");
+    await dialog.getByLabel("Value").fill("417");
     await page.keyboard.press("Enter");
     await row(/418.*id.*417/).waitFor();
     assert.equal(await page.getByRole("row").count(), 2, "the head, and the message");
     await page.getByRole("button", { name: "id=417" }).click();
-    await page.getByLabel("Search keys and values").fill("FIRST");
+    await page.getByLabel("Search keys, values and headers").fill("FIRST");
     await row("first").waitFor();
     await page.getByText("1 found in").waitFor();
-    await page.getByLabel("Search keys and values").fill("");
+    await page.getByLabel("Search keys, values and headers").fill("");
   });
 
   await step("follows new messages", async () => {
@@ -240,7 +242,7 @@ async function useConsole(
     await page.getByText("Skip to content").press("Enter");
     await page.locator("main:focus").waitFor();
     await row("last").waitFor();
-    const search = page.getByLabel("Search keys and values");
+    const search = page.getByLabel("Search keys, values and headers");
     await search.pressSequentially("sent ");
     await page.waitForURL(/filter=sent$/);
     await search.pressSequentially("while");

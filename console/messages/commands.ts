@@ -1,0 +1,101 @@
+/**
+ * Builds the `curl` and `kcat` commands for a message or a search.
+ *
+ * ⛔ Producers control a message, and the author of a link controls a search. Every such word must pass {@link quote}.
+ *
+ * @module
+ */
+
+import { apiPath, type Message } from "../api/mod.ts";
+import { firstPageQuery, type View } from "./message_window.ts";
+import { TEXT_CHARACTERS_MAX } from "./values.ts";
+
+/** How a command reaches the cluster. */
+export interface Connection {
+  /** The console's URL, which may be a proxy's. */
+  readonly pageUrl: string;
+  /** A node's advertised address. */
+  readonly broker: string;
+  /** Whether the node uses TLS. */
+  readonly isEncrypted: boolean;
+  /** Empty for the cluster password, and `null` without a login. */
+  readonly loginName: string | null;
+}
+
+/** Commands by their label. */
+export type Commands = Record<string, string>;
+
+const PASSWORD = '"$WALRUS_PASSWORD"';
+
+/** Quotes a shell word. Fish treats `\\` and `\'` as escapes even in single quotes, so those backslashes go outside. */
+export function quote(word: string): string {
+  if (/^\w[\w.:/@=-]*$/.test(word)) return word;
+  return `'${word.replace(/'|\\(?=['\\]|$)/g, "'\\$&'")}'`;
+}
+
+/** Returns the commands that read a message and send a copy of it. */
+export function messageCommands(
+  connection: Connection,
+  { message, topic }: { message: Message; topic: string },
+): Commands {
+  const { headers, key, offset, partition, value } = message;
+  const path = ["topics", topic, "messages"];
+  // Escape everything but printable ASCII, because terminals interpret control characters when they are pasted.
+  const body = JSON.stringify({ key, value, headers }).slice(0, TEXT_CHARACTERS_MAX)
+    .replace(/[^ -~]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`);
+  return {
+    "Read with curl": curl(connection, apiPath(path, { partition, offset, limit: 1 })),
+    "Read the value with kcat": `${
+      kcat(connection, topic)
+    } -p ${partition} -o ${offset} -c 1 -f %s`,
+    ...body.length < TEXT_CHARACTERS_MAX && {
+      "Send a copy with curl": `printf %s ${quote(body)} |\n  ${
+        curl(connection, apiPath(path))
+      } -H 'Content-Type: application/json' -d @-`,
+    },
+  };
+}
+
+/** Returns the commands that print all messages of a view, oldest first. kcat can't filter by content. */
+export function searchCommands(connection: Connection, view: View): Commands {
+  const { fields, filter, headers, key, partition, since, start, topic, until } = view;
+  const path = apiPath(["topics", topic, "messages"], firstPageQuery(view));
+  const startMs = Math.max(
+    Date.parse(since) || 0,
+    start.at === "time" ? Date.parse(start.time) : 0,
+  );
+  const canUseKcat = [filter, key, ...fields, ...headers].join("") === "" &&
+    (start.at !== "offset" || since === "");
+  return {
+    "Read with curl and jq": [
+      `after=; while page=$(${curl(connection, path)}"$after"); do`,
+      `  printf %s "$page" | jq -c '.messages[]'`,
+      `  after=$(printf %s "$page" | jq -er 'select(.isEnd | not) | "&after=" + .after') || break`,
+      "done",
+    ].join("\n"),
+    ...canUseKcat && {
+      "Read the values with kcat": [
+        kcat(connection, topic),
+        ...partition === null ? [] : [`-p ${partition}`],
+        `-o ${start.at === "offset" ? start.offset : startMs > 0 ? `s@${startMs}` : "beginning"}`,
+        ...until === "" ? [] : [`-o e@${Date.parse(until)}`],
+      ].join(" "),
+    },
+  };
+}
+
+function curl({ loginName, pageUrl }: Connection, path: string): string {
+  const login = loginName === null ? "" : ` -u ${quote(`${loginName}:`)}${PASSWORD}`;
+  return `curl -fsS${login} ${quote(new URL(path, pageUrl).href)}`;
+}
+
+function kcat({ broker, isEncrypted, loginName }: Connection, topic: string): string {
+  const settings = loginName === null ? isEncrypted ? ["security.protocol=SSL"] : [] : [
+    `security.protocol=SASL_${isEncrypted ? "SSL" : "PLAINTEXT"}`,
+    "sasl.mechanism=SCRAM-SHA-512",
+    // Kafka clients can't use the cluster password.
+    `sasl.username=${loginName === "" ? '"$WALRUS_USER"' : quote(loginName)}`,
+    `sasl.password=${PASSWORD}`,
+  ];
+  return [`kcat -C -q -e -b ${quote(broker)} -t ${quote(topic)}`, ...settings].join(" -X ");
+}
