@@ -7,7 +7,7 @@
  * @module
  */
 
-import { type Clock, type Scheduler, TURN_MS } from "../../../world/mod.ts";
+import { type Clock, type Scheduler, sleep, TURN_MS } from "../../../world/mod.ts";
 import {
   type DecompressionBudget,
   type MessageReader,
@@ -35,7 +35,7 @@ const STEP_MS_MIN = 0.25;
 export function searchPacer(clock: Clock): () => Promise<void> | undefined {
   let resumedMs = clock.nowMs();
   const pause = async () => {
-    await clock.sleep(PAUSE_MS);
+    await sleep(clock, PAUSE_MS);
     // ⛔ Many timers can expire in one turn.
     await clock.scheduler.next("request");
     resumedMs = clock.nowMs();

@@ -21,7 +21,7 @@ import { MemoryBroker } from "../../../tests/helpers/kafka/mod.ts";
 import type { Access } from "../../auth/mod.ts";
 import { ClientConnection, type OpenSession, type Session } from "../mod.ts";
 import { testAccess, testBudgets, testGuard } from "../../../tests/helpers/protocols/mod.ts";
-import { PIPELINED_MAX } from "./http_session.ts";
+import { type HttpSession, PIPELINED_MAX } from "./http_session.ts";
 import { openHttp } from "./mod.ts";
 
 const ENCODER = new TextEncoder();
@@ -720,4 +720,23 @@ Deno.test("DELETE resolves the topic name against current metadata, not the node
   assert.deepEqual(ids, [null]);
   client.close();
   await client.ended;
+});
+
+Deno.test("A search stops reading when its client disconnects", async () => {
+  const client = new TestClient(), { memory } = client;
+  await memory.describeTopic("logs", { create: true });
+  await memory.openAppends().append("logs", producedBatch({ values: Array(1000).fill("hay") }));
+  const fetch = memory.fetch.bind(memory);
+  let reads = 0;
+  memory.fetch = async (name, spec) => {
+    reads++;
+    client.close();
+    await until(() => (client.session as HttpSession).stream.closed);
+    return await fetch(name, spec);
+  };
+  await client.send(
+    "GET /v1/topics/logs/messages?offset=0&key=needle HTTP/1.1\nHost: localhost\n\n",
+  );
+  await client.ended;
+  assert.equal(reads, 1);
 });
