@@ -15,6 +15,8 @@ import { objectOf } from "./values.ts";
 
 const ROW_HEIGHT_PX = 28;
 const KEY_CHARACTERS = 60;
+/** The key column is as wide as the longest of this many keys. */
+const MEASURED_KEYS = 200;
 
 /** Props of {@link MessageList}. */
 export interface MessageListProps {
@@ -35,6 +37,16 @@ export function MessageList(props: MessageListProps): JSX.Element {
   const { columns, keyAs, valueAs } = props.display;
   const now = new Date();
   const hasKeys = messages.some(({ key }) => key !== null);
+  const keyLength = useMemo(
+    () =>
+      Math.max(
+        0,
+        ...messages.slice(-MEASURED_KEYS).map(({ key }) =>
+          preview(key ?? "", KEY_CHARACTERS, { format: keyAs }).length
+        ),
+      ),
+    [messages, keyAs],
+  );
   const oldest = messages[0]?.timestamp ?? null;
   const showsDates = oldest !== null && !isSameDay(new Date(oldest), now);
   const index = selected === null
@@ -52,7 +64,7 @@ export function MessageList(props: MessageListProps): JSX.Element {
   return (
     <div
       class={showsDates ? "message-list has-days" : "message-list"}
-      style={{ "--columns": columns.length }}
+      style={{ "--columns": columns.length, "--key-length": keyLength }}
     >
       <VirtualTable
         label="Messages"
@@ -89,7 +101,7 @@ export function MessageList(props: MessageListProps): JSX.Element {
               aria-selected={at === index}
               onClick={() => onChoose(message)}
             >
-              <Time time={message.timestamp} now={now} />
+              <Time time={message.timestamp} now={now} showsDate={showsDates} />
               {hasPartitions && (
                 <span role="gridcell" class="number partition">{message.partition}</span>
               )}
@@ -128,12 +140,14 @@ function Cells(
   );
 }
 
-function Time({ now, time }: { now: Date; time: string | null }): JSX.Element {
+function Time(
+  { now, showsDate, time }: { now: Date; showsDate: boolean; time: string | null },
+): JSX.Element {
   if (time === null) return <span role="gridcell" class="time">–</span>;
   const date = new Date(time);
   return (
     <span role="gridcell" class="time">
-      {!isSameDay(date, now) && <span class="day">{day(date, now)}</span>}
+      {(showsDate || !isSameDay(date, now)) && <span class="day">{day(date, now)}</span>}
       {timeOfDay(date)}
     </span>
   );

@@ -5,6 +5,7 @@
  * @module
  */
 
+import { Backoff } from "../../world/backoff.ts";
 import {
   apiPath,
   asRequestError,
@@ -23,10 +24,8 @@ const CHARACTERS_MAX = 50_000_000;
 const PAGE_MESSAGES = 200;
 /** The API's maximum number of messages per request. */
 const PAGE_MESSAGES_MAX = 1000;
-/** Scan time of a search's first request, so that the first matches appear at once. It doubles with each request. */
-const SCAN_MS_MIN = 100;
-/** The API's maximum scan time. */
-const SCAN_MS_MAX = 1000;
+/** Scan time of a search's requests. It starts short, so that the first matches appear at once. */
+const SCAN_TIME = new Backoff({ minMs: 100, maxMs: 1000 });
 
 /** The initial position of a view. */
 export type Start =
@@ -126,10 +125,10 @@ export class MessageWindow {
     this.#onChange();
     const { signal } = this.#requests;
     try {
-      for (let found = 0, scanMs = SCAN_MS_MIN; found < PAGE_MESSAGES;) {
+      for (let found = 0, requests = 1; found < PAGE_MESSAGES; requests++) {
+        const scanMs = SCAN_TIME.ceilingMs(requests);
         const page = await this.#read(this.#pathOf(direction, { scanMs }), { signal });
         if (signal.aborted) return;
-        scanMs = Math.min(2 * scanMs, SCAN_MS_MAX);
         found += page.messages.length;
         this.scanned += page.scanned;
         if (page.isEnd) this.ended.add(direction);
@@ -145,7 +144,7 @@ export class MessageWindow {
     this.#onChange();
   }
 
-  #pathOf(direction: Direction, limits: { limit?: number; scanMs: number }): string {
+  #pathOf(direction: Direction, limits: { limit?: number; scanMs?: number }): string {
     const { partition, since, topic, until } = this.#view;
     const cursor = direction === "older" ? this.#pages[0]?.before : this.after;
     const query: Query = {
@@ -173,7 +172,7 @@ export class MessageWindow {
     if (this.isStopped || this.hasNew || !this.ended.has("newer") || this.after === null) return;
     const { signal } = this.#requests;
     const { after } = this;
-    const page = await this.#read(this.#pathOf("newer", { limit: 1, scanMs: SCAN_MS_MIN }), {
+    const page = await this.#read(this.#pathOf("newer", { limit: 1 }), {
       signal,
     }).catch(() => null);
     // Ignore the page if the window has advanced meanwhile. `page.before` can't show that, because it may differ from

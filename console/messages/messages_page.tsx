@@ -370,6 +370,8 @@ function Status(
       {isFiltered
         ? <span>{count(messages.length)} found in {count(scanned)} messages</span>
         : window.after !== null && <span>{counted(messages.length, "message")} shown</span>}
+      {isFiltered && messages.length > 0 && loading.size === 0 && !window.isStopped &&
+        window.ended.size < 2 && <span>Scroll for more</span>}
       {unreadable.length > 0 && <Unreadable ranges={unreadable} />}
       {isFiltered && (loading.size > 0 || window.isStopped) && (
         <button
