@@ -9,6 +9,7 @@ const ELEMENTS_MAX = 10_000;
 
 /**
  * Returns the values at a path. In an array, a number selects one element, and a name applies to every element.
+ * `length` also selects the length of an array.
  *
  * @param options.includesElements Also returns the elements of an array at the end of the path.
  */
@@ -25,9 +26,10 @@ export function valuesAt(
     const name = path[depth];
     if (name === undefined) found.push(value);
     if (typeof value !== "object" || value === null) continue;
-    if (name !== undefined && Object.prototype.propertyIsEnumerable.call(value, name)) {
+    if (name !== undefined && Object.hasOwn(value, name)) {
       queue.push([(value as Record<string, unknown>)[name], depth + 1]);
-    } else if (
+    }
+    if (
       Array.isArray(value) && (name === undefined ? includesElements : !/^\d+$/.test(name))
     ) {
       for (let at = 0; at < value.length && elementsLeft > 0; at++, elementsLeft--) {

@@ -106,7 +106,7 @@ await withCluster({}, async ({ nodes }) => {
     );
   }
 
-  for (const query of ["key=none", "filter=none", "field=items.sku=none"]) {
+  for (const query of ["key=none", "search=none", "field=items.sku=none"]) {
     console.log(`no search: ${await appendLatency(client)}`);
     const [scanned, latency] = await Promise.all([
       search(url + query, AbortSignal.timeout(PHASE_MS)),
@@ -116,7 +116,7 @@ await withCluster({}, async ({ nodes }) => {
   }
 
   const idleMs = await cpuMsOf(pid!), cancel = new AbortController();
-  const response = fetch(`${url}filter=none`, { signal: cancel.signal }).catch(() => {});
+  const response = fetch(`${url}search=none`, { signal: cancel.signal }).catch(() => {});
   const busyMs = await cpuMsOf(pid!);
   cancel.abort();
   console.log(

@@ -244,7 +244,7 @@ export class MessageWindow {
 
 /** Returns the API's parameters for the filters on a message's content. */
 export function filterQuery({ fields, filter, headers, key }: Omit<View, "topic">): Query {
-  return { filter, key, header: headers, field: fields };
+  return { search: filter, key, header: headers, field: fields };
 }
 
 /** Returns the API's parameters for reading an entire view forward. */

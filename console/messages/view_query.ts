@@ -8,7 +8,7 @@ import type { Message, Query } from "../api/mod.ts";
 import { linkTo } from "../ui/route.ts";
 import type { Display } from "./columns.ts";
 import { FORMATS } from "./decoding.ts";
-import { filterQuery, type Start, type View } from "./message_window.ts";
+import type { Start, View } from "./message_window.ts";
 
 /** Parses a view from a query string. Ignores invalid values. */
 export function viewOf(topic: string, query: URLSearchParams): View {
@@ -27,11 +27,14 @@ export function viewOf(topic: string, query: URLSearchParams): View {
 
 /** The inverse of {@link viewOf}. */
 export function queryOf(view: Omit<View, "topic">): Query {
-  const { partition, since, start, until } = view;
+  const { fields, filter, headers, key, partition, since, start, until } = view;
   return {
     partition: partition ?? undefined,
     from: startText(start),
-    ...filterQuery(view),
+    filter,
+    key,
+    header: headers,
+    field: fields,
     since,
     until,
   };

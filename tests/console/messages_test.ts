@@ -136,6 +136,8 @@ async function useMessages(
   });
 
   await step("finds a trace id with the keyboard, and links to its message", async () => {
+    await open("orders?filter=F-417");
+    await found(1);
     await open("orders");
     await button("Header").press("Enter");
     await page.keyboard.type("trace-id");

@@ -39,8 +39,10 @@ const CHUNK_DECODER = new TextDecoder("utf-8", { ignoreBOM: true });
 
 /** The filter parameters of a request. */
 export interface FilterQuery {
-  /** A case-insensitive substring of the key, the value or a header value. */
+  /** A case-insensitive substring of the key or value. */
   readonly filter?: string | undefined;
+  /** Like `filter`, but also covers header values and binary data. */
+  readonly search?: string | undefined;
   /** The entire key (bytes_literal.ts). */
   readonly key?: string | undefined;
   /** Conditions of the form `name` or `name=value`. All must match. */
@@ -53,7 +55,7 @@ export interface FilterQuery {
 
 /** Builds the filter. Returns `null` if the query has no filter. */
 export function filterOf(
-  { field = [], filter, header = [], key, since }: FilterQuery,
+  { field = [], filter, header = [], key, search, since }: FilterQuery,
 ): MessageFilter | null {
   const conditions = field.map(parseCondition);
   const tests = header.map(parseHeaderCondition);
@@ -65,14 +67,17 @@ export function filterOf(
     const sinceMs = timeMsOf(since);
     tests.push(({ timestampMs }) => timestampMs >= sinceMs);
   }
-  const search = filter ? textSearchOf(filter) : null;
-  if (conditions.length === 0 && tests.length === 0 && search === null) return null;
+  const searches = [
+    ...filter ? [substringOf(filter)] : [],
+    ...search ? [textSearchOf(search)] : [],
+  ];
+  if (conditions.length === 0 && tests.length === 0 && searches.length === 0) return null;
   return function* (message) {
     for (const test of tests) {
       if (!test(message)) return false;
       yield;
     }
-    if (search !== null && !(yield* search(message))) return false;
+    for (const matches of searches) if (!(yield* matches(message))) return false;
     if (conditions.length === 0) return true;
     const { value } = message;
     const isParsable = value !== null && value.length <= JSON_BYTES_MAX;
@@ -82,6 +87,13 @@ export function filterOf(
       if (!condition(json)) return false;
     }
     return true;
+  };
+}
+
+function substringOf(text: string): MessageFilter {
+  const search = new LinearSearch(foldCase(text));
+  return function* ({ key, value }) {
+    return (yield* contains(key, search)) || (yield* contains(value, search));
   };
 }
 

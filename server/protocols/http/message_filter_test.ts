@@ -130,9 +130,10 @@ Deno.test("filterOf() matches headers by name, value or substring", () => {
     [{ header: ["trace=3"] }, false],
     [{ header: ["trace", "other"] }, false],
     [{ header: ["empty="] }, false],
-    [{ filter: "=B" }, true],
-    [{ filter: "3" }, true],
-    [{ filter: "4" }, false],
+    [{ filter: "=B" }, false],
+    [{ search: "=B" }, true],
+    [{ search: "3" }, true],
+    [{ search: "4" }, false],
   ];
   for (const [query, expected] of cases) {
     assert.equal(fits(query, null, { headers }), expected, JSON.stringify(query));
@@ -151,6 +152,7 @@ Deno.test("filterOf() tests a bounded number of array elements", () => {
       "items.sku!=S3",
       "items.tags=new",
       "items.length>4",
+      "items.length=2",
       "ids=9999",
     ]
   ) {

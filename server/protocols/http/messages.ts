@@ -101,7 +101,8 @@ const selection = {
     ),
   after: pageCursor.optional()
     .describe("The `after` cursor of an earlier page. It overrides `offset` and `time`"),
-  filter: z.string().max(1000).optional().describe(
+  filter: z.string().max(1000).optional().describe("A substring of the key or value"),
+  search: z.string().max(1000).optional().describe(
     "A substring of the key, the value or a header value, ignoring case. Also matches binary data as `key` does",
   ),
   key: z.string().max(1000).optional().describe(
