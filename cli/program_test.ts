@@ -303,9 +303,9 @@ testCli("walrus cli groups shows lag, resets offsets and deletes groups", async 
     (await cli("groups")).out,
     "group    state  members  partitions  lag  topics\nbilling  empty        0           1    2  t\n",
   );
-  const table = "partition  committed  end  lag  last commit  member\n" +
-    "t/1                1    3    2  -            -\n";
-  strictEqual((await cli("groups", "billing")).out, table);
+  const { error, out } = await cli("groups", "billing");
+  match(out, /lag +age +last commit +member\nt\/0 +- +0 +0 +- .*\nt\/1 +1 +3 +2 +[\d.]+ m?s /);
+  match(error, /The group has no members/);
   strictEqual(JSON.parse((await cli("groups", "--json")).out).groups[0].name, "billing");
   match((await cli("groups", "nobody")).error, /group nobody not found/);
   const reset = ["groups", "reset", "billing", "t/1", "--to"];
@@ -320,6 +320,8 @@ testCli("walrus cli groups shows lag, resets offsets and deletes groups", async 
     (await cli("groups", "reset", "two words", "t", "--to", "latest", "--dry-run")).error,
     /two words had no committed offsets in t/,
   );
+  match((await cli(...reset.slice(0, -1), "--shift-by", "-1")).out, /t\/1 +2 +1\n/);
+  strictEqual((await cli(...reset.slice(0, -1))).code, 2);
   deepStrictEqual((await cli(...reset, "tomorrow")).code, 2);
   strictEqual((await cli("groups", "delete", "billing")).out, "OK\n");
   match((await cli("groups", "delete", "billing")).error, /group billing not found/);
@@ -332,13 +334,14 @@ Deno.test("offsetsTable() shows the member of each partition", () => {
     committedOffset: 1000,
     endOffset: 3500,
     lag: 2500,
+    lagMs: 5000,
     member: "m",
   };
   const committedTime = new Date(2026, 0, 5, 10, 30).toISOString();
   const members = [{ id: "m", clientId: "app", host: "::1", partitionCount: 1 }];
   deepStrictEqual(offsetsTable({ members, offsets: [{ ...position, committedTime }] }), [
-    "partition  committed    end    lag  last commit          member",
-    "t/1            1,000  3,500  2,500  2026-01-05 10:30:00  app at ::1",
+    "partition  committed    end    lag  age  last commit          member",
+    "t/1            1,000  3,500  2,500  5 s  2026-01-05 10:30:00  app at ::1",
   ]);
 });
 

@@ -48,6 +48,7 @@ import {
 } from "./cluster/mod.ts";
 import type { DecompressionBudget } from "./records/mod.ts";
 import {
+  ConsumerHistory,
   DIAGNOSTICS_RPC,
   diagnosticsOf,
   serveStatus,
@@ -343,8 +344,15 @@ export class Services {
       ...all,
     );
     const diagnostics = () => diagnosticsOf({ ...base, describeProcess: world.describeProcess });
+    const history = new ConsumerHistory({
+      ...context,
+      reports: () => this.broker.groupReports(),
+      rebalances: groups.calls.groups.rebalances,
+      queues: queues.calls.queues,
+    });
     this.broker = createClusterBroker({
       ...context,
+      history,
       diagnostics,
       features,
       leadershipChecks,
@@ -374,6 +382,7 @@ export class Services {
       serveReplicas(segments, clock),
       ...servePartitions(routes, watermarkWatcher),
       deps.storageQuotas.endpoints,
+      history.endpoints,
       serveStatus(() => this.broker.status()),
       serve(DIAGNOSTICS_RPC, { report: diagnostics }),
       ...all.flatMap((feature) => feature.endpoints),
@@ -389,6 +398,7 @@ export class Services {
       membership,
       secretRotation,
       housekeeping,
+      history,
     ];
     this.#notifyOrder = [
       leases,
@@ -402,6 +412,7 @@ export class Services {
       ...all,
     ];
     this.#stopOrder = [
+      history,
       jobs,
       deps.storageQuotas,
       availability,

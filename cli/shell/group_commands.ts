@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Command } from "commander";
+import { type Command, InvalidArgumentError, Option } from "commander";
 import { splitPartition } from "../../client/wire/mod.ts";
 import type { Group, GroupChanges, GroupDetails } from "../../server/protocols/http/api.ts";
 import { printableText } from "../../world/mod.ts";
@@ -21,7 +21,7 @@ import {
   type ShellDeps,
   type YesFlag,
 } from "./parts.ts";
-import { counted, grouped } from "../../world/units.ts";
+import { counted, durationText, grouped } from "../../world/units.ts";
 import { changesTable, parseTarget, type ResetFlags, TARGET_NOTE } from "./offset_reset.ts";
 
 function pathOf(group: string): `/v1/groups/${string}` {
@@ -33,7 +33,9 @@ export function groupsCommand(deps: ShellDeps): Command {
   return shellCommand(deps, {
     name: "groups",
     summary: "Show consumer groups and their lag.",
-    note: '"lag" is the number of messages that the group has not consumed yet.',
+    note: '"lag" is the number of messages that the group has not consumed yet.\n' +
+      "Without a committed offset, all retained messages of a partition count.\n" +
+      '"age" is the age of the first of them.',
     examples: ["groups", "groups billing"],
   }).argument("[group]", "show the offsets and members of this group")
     .option("--json", "print JSON with more details")
@@ -47,6 +49,7 @@ export function groupsCommand(deps: ShellDeps): Command {
       }
       const details = await client.http<GroupDetails>(`GET ${pathOf(group)}`);
       printTable(deps, details, { json, table: offsetsTable });
+      if (!json) { for (const { text } of details.causes) deps.warn(printableText(text)); }
     })
     .addCommand(resetCommand(deps))
     .addCommand(deleteCommand(deps));
@@ -72,13 +75,14 @@ export function offsetsTable(
   columns?: number,
 ): string[] {
   const byId = new Map(members.map((member) => [member.id, member]));
-  const counts = ["committed", "end", "lag"];
+  const counts = ["committed", "end", "lag", "age"];
   const rows = offsets.map(
-    ({ committedOffset, committedTime, endOffset, lag, member: id, ...topicPartition }) => {
+    ({ committedOffset, committedTime, endOffset, lag, lagMs, member: id, ...topicPartition }) => {
       const member = byId.get(id ?? "");
       return [
         `${topicPartition.topic}/${topicPartition.partition}`,
         ...[committedOffset, endOffset, lag].map(countText),
+        lag && lagMs !== null ? durationText(lagMs) : NONE,
         isoTimeText(committedTime),
         member === undefined ? NONE : `${member.clientId} at ${member.host}`,
       ];
@@ -90,6 +94,13 @@ export function offsetsTable(
   });
 }
 
+type GroupResetFlags = Partial<ResetFlags> & { shiftBy?: { shiftBy: number } };
+
+function parseShift(text: string): { shiftBy: number } {
+  if (/^[+-]?\d{1,15}$/.test(text)) return { shiftBy: Number(text) };
+  throw new InvalidArgumentError("Expected an integer, such as 1 or -100.");
+}
+
 function resetCommand(deps: ShellDeps): Command {
   return shellCommand(deps, {
     name: "reset",
@@ -97,21 +108,27 @@ function resetCommand(deps: ShellDeps): Command {
     note: TARGET_NOTE + "A time selects the first message with that timestamp or a later one.",
     examples: [
       "groups reset billing orders --to 2h --dry-run",
-      "groups reset billing orders/3 --to 1200",
+      "groups reset billing orders/3 --shift-by 1",
     ],
   }).argument("<group>")
     .argument("<topic>", "topic, or partition such as logs/3", partitionOrTopic)
-    .requiredOption(
-      "--to <target>",
-      "where the group resumes consuming",
-      parseTarget,
+    .option("--to <target>", "where the group resumes consuming", parseTarget)
+    .addOption(
+      new Option("--shift-by <count>", "move by this many offsets; negative moves back").argParser(
+        parseShift,
+      ).conflicts("to"),
     )
+    .hook("preAction", (command) => {
+      const { shiftBy, to } = command.opts<GroupResetFlags>();
+      if (!to && !shiftBy) command.error("error: specify --to <target> or --shift-by <count>");
+    })
     .option("--dry-run", "show the new offsets without applying them")
     .option("--json", "print JSON")
     .clientAction(
-      async (client, group: string, name: string, { dryRun = false, json, to }: ResetFlags) => {
+      async (client, group: string, name: string, flags: GroupResetFlags) => {
+        const { dryRun = false, json, shiftBy, to } = flags;
         const { partition, topic } = splitPartition(name)!;
-        const body = { ...to, topic, partition: partition ?? undefined, dryRun };
+        const body = { ...to, ...shiftBy, topic, partition: partition ?? undefined, dryRun };
         const { changes } = await client.http<GroupChanges>(`POST ${pathOf(group)}/reset`, body);
         printTable(deps, { changes }, {
           json,

@@ -18,6 +18,9 @@ import { COMMAND } from "./call_costs.ts";
 import type { Caller } from "./authorizer.ts";
 import { UserAcls } from "./user_acls.ts";
 
+const TOPICS = [{ topic: "logs" }, { topic: "secret" }];
+const GROUP = { group: "billing", members: [], positions: TOPICS, topics: TOPICS };
+
 /** The calls that reach the broker even if the client has no ACLs or is unauthenticated. */
 const FOR_EVERYBODY: readonly string[] = [
   "queues.configured",
@@ -29,6 +32,7 @@ const FOR_EVERYBODY: readonly string[] = [
   "groupReports",
   "groups.coordinator",
   "groups.list",
+  "lagHistory",
   "newProducerId",
   "nodeSettings",
   "notReadyReason",
@@ -112,11 +116,13 @@ const RESULTS: Readonly<Record<string, unknown>> = {
   ]),
   "transactionCalls.pendingOf": Promise.resolve(["logs", "secret"]),
   "transactions.addPartitions": Promise.resolve([null]),
-  groupReports: Promise.resolve([{ group: "secret" }, {
-    group: "billing",
-    members: [],
-    positions: [{ topic: "logs" }, { topic: "secret" }],
-  }]),
+  groupReports: Promise.resolve([{ group: "secret" }, GROUP]),
+  inspectGroup: Promise.resolve(GROUP),
+  lagHistory: Promise.resolve({
+    samples: [{
+      series: ["billing", "secret"].flatMap((name) => TOPICS.map((row) => ({ ...row, name }))),
+    }],
+  }),
   metrics: Promise.resolve([{ rows: ROWS }]),
   status: Promise.resolve(STATUS),
   allStatuses: Promise.resolve([STATUS]),
@@ -136,6 +142,7 @@ const ARGUMENTS: Readonly<Record<string, unknown[]>> = {
   "groups.fetchOffsets": ["billing", ["logs"]],
   deleteGroupOffsets: ["billing", ["logs"]],
   groupReports: [],
+  queueHistory: [QUEUE],
   reassignments: [["logs"]],
   "transactions.addOffsets": [PRODUCER, { groupId: "billing", offsets: [] }],
   "transactions.addPartitions": [PRODUCER, ["logs"]],
@@ -270,6 +277,8 @@ Deno.test("authorizedBroker() filters lists to the resources that the caller may
     await broker.openTransactions(),
     await broker.groups.list(),
     await broker.groupReports(),
+    await broker.inspectGroup("billing"),
+    await broker.lagHistory(["billing", "secret"]),
     await broker.queues.list(),
     await broker.metrics(),
     await broker.status(),

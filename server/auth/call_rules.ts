@@ -30,7 +30,9 @@ import { isReservedId } from "../features/transactions/mod.ts";
 import { GROUP_SETTINGS, type QueueName } from "../features/queues/mod.ts";
 import type { Authorizer } from "./authorizer.ts";
 import {
+  visibleGroup,
   visibleGroups,
+  visibleLagHistory,
   visibleMetrics,
   visibleOpenTransactions,
   visibleStatus,
@@ -296,6 +298,17 @@ export const BROKER_RULES: Rules<Broker> = {
     needs: (check, [name]) =>
       name === undefined ? loggedIn(check) : check.must("describe", "group", name),
     shows: visibleGroups,
+  },
+  inspectGroup: {
+    needs: group("describe"),
+    shows: (check, report) => report && visibleGroup(check, report),
+  },
+  lagHistory: { needs: loggedIn, shows: visibleLagHistory },
+  queueHistory: {
+    needs(check, [{ queue, topic }]) {
+      check.must("describe", "group", queue);
+      check.must("describe", "topic", topic);
+    },
   },
   describeGroup: { needs: group("describe") },
   resetGroup: {

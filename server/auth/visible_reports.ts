@@ -8,19 +8,37 @@
 
 import type { BackgroundJobReport, GroupReport, TransactionsReport } from "../common/mod.ts";
 import type { MetricTable, ResourceLabels } from "../metrics/mod.ts";
-import { type NodeStatus, totalLagOf } from "../reports/mod.ts";
+import { type LagHistory, type NodeStatus, totalLagOf } from "../reports/mod.ts";
 import type { TransactionReport } from "../features/transactions/mod.ts";
 import type { Authorizer } from "./authorizer.ts";
 
 /** Omits the groups and topics that the caller cannot describe. */
 export function visibleGroups(
-  { canDescribeGroup, canDescribeTopic }: Authorizer,
+  authorizer: Authorizer,
   reports: readonly GroupReport[],
 ): GroupReport[] {
-  return reports.filter(({ group }) => canDescribeGroup(group)).map((report) => {
-    const positions = report.positions.filter(({ topic }) => canDescribeTopic(topic));
-    return { ...report, positions, lag: totalLagOf(positions) };
-  });
+  return reports.filter(({ group }) => authorizer.canDescribeGroup(group)).map((report) =>
+    visibleGroup(authorizer, report)
+  );
+}
+
+/** Omits a group's topics that the caller cannot describe. */
+export function visibleGroup<Report extends GroupReport>(
+  { canDescribeTopic }: Authorizer,
+  report: Report,
+): Report {
+  const isVisible = ({ topic }: { topic: string }) => canDescribeTopic(topic);
+  const positions = report.positions.filter(isVisible), topics = report.topics.filter(isVisible);
+  return { ...report, positions, topics, lag: totalLagOf(topics) };
+}
+
+/** Omits the series of the groups and topics that the caller cannot describe. */
+export function visibleLagHistory(authorizer: Authorizer, history: LagHistory): LagHistory {
+  const samples = history.samples.map(({ series, timesMs }) => ({
+    timesMs,
+    series: series.filter(({ name, topic }) => canDescribe(authorizer, { group: name, topic })),
+  }));
+  return { ...history, samples };
 }
 
 /** Omits the transactional ids, partitions and groups that the caller cannot describe. */

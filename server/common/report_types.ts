@@ -80,10 +80,20 @@ export interface GroupReport {
   /** `joining` and `syncing` are phases of a rebalance. In `reconciling`, members keep consuming while it runs. */
   state: "empty" | "joining" | "syncing" | "stable" | "reconciling";
   members: readonly GroupMember[];
-  /** One entry for each partition that has a committed offset or is assigned to a member. */
+  /** The partitions that have a committed offset or a member. A single group's report has all partitions of its topics. */
   positions: readonly GroupOffset[];
-  /** Total lag over all partitions with a committed offset, or `null` if the lag of any is unknown. */
+  /** The topics in which the group has a committed offset or an assignment. */
+  topics: readonly TopicLag[];
+  /** Total lag over these topics, or `null` if any is unknown. */
   lag: number | null;
+}
+
+/** A group's lag in all partitions of a topic. Both counts are `null` if a partition's leader does not respond. */
+export interface TopicLag {
+  topic: string;
+  lag: number | null;
+  /** The part of `lag` in partitions without a committed offset, where all retained messages count. */
+  lagWithoutCommit: number | null;
 }
 
 /** A consumer in a group. */
@@ -113,9 +123,10 @@ export interface GroupOffset extends TopicPartition {
 export interface ResetTarget {
   /**
    * `earliest` is the log start offset, and `latest` the high watermark. `time` (Unix time in milliseconds) selects the
-   * first message at or after that time, or the high watermark if there is none.
+   * first message at or after that time, or the high watermark if there is none. `shiftBy` moves the committed
+   * offset, or else the log start offset, and stops at either end of the log.
    */
-  to: { offset: number } | { time: number } | "earliest" | "latest";
+  to: { offset: number } | { time: number } | { shiftBy: number } | "earliest" | "latest";
   /** Only report the changes, without applying them. */
   isDryRun: boolean;
   topic: string;

@@ -23,6 +23,8 @@ export interface GroupLagList {
   groups: number;
   /** Lag by group and topic, largest first, at most {@link LAGS_MAX} rows. */
   lags: { group: string; topic: string; lag: number; missed: number; members: number }[];
+  /** The same for partitions without a committed offset. They raise no alert, because some groups never commit. */
+  withoutCommit: { group: string; topic: string; lag: number }[];
 }
 
 /** Dependencies of {@link GroupLags}. */
@@ -54,6 +56,15 @@ export class GroupLags {
       walrus_consumer_group_missed_records_total: counter(
         "Records that were deleted before the group had consumed them. Exported for the 1,000 group/topic pairs with the highest lag.",
         ({ missed }) => missed,
+      ),
+    }),
+    defineRowMetrics({
+      rows: async () => (await this.now())?.withoutCommit ?? [],
+      labels: ["group", "topic"],
+    }, {
+      walrus_consumer_group_lag_without_commit_records: gauge(
+        "Retained records in a topic's partitions where the group has no committed offset. Exported for the 1,000 highest values.",
+        ({ lag }) => lag,
       ),
     }),
     defineRowMetrics({
@@ -105,15 +116,22 @@ export function lagsOf(
   const rows: GroupLagList["lags"] = reports.flatMap(({ group, members, positions }) => {
     const byTopic = new Map<string, GroupLagList["lags"][number]>();
     for (const { committedOffset, endOffset, lag, topic } of positions) {
-      if (lag === null) continue;
+      if (lag === null || committedOffset === null) continue;
       const row = byTopic.get(topic) ??
         { group, topic, lag: 0, missed: skipped(group, topic), members: members.length };
       byTopic.set(topic, row);
       row.lag += lag;
       // The lag excludes records below the log start offset.
-      row.missed += Math.max(0, endOffset! - committedOffset! - lag);
+      row.missed += Math.max(0, endOffset! - committedOffset - lag);
     }
     return [...byTopic.values()];
   });
-  return { groups: reports.length, lags: rows.sort((a, b) => b.lag - a.lag).slice(0, LAGS_MAX) };
+  const withoutCommit = reports.flatMap(({ group, topics }) =>
+    topics.flatMap(({ lagWithoutCommit: lag, topic }) => lag === null ? [] : { group, topic, lag })
+  );
+  return { groups: reports.length, lags: largestOf(rows), withoutCommit: largestOf(withoutCommit) };
+}
+
+function largestOf<Row extends { lag: number }>(rows: Row[]): Row[] {
+  return rows.sort((a, b) => b.lag - a.lag).slice(0, LAGS_MAX);
 }

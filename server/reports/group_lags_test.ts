@@ -3,7 +3,7 @@ import type { GroupReport } from "../common/mod.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
 import { GroupLags, LAGS_MAX, lagsOf } from "./group_lags.ts";
 
-const NOBODY = { type: null, state: "empty", members: [], lag: null } as const;
+const NOBODY = { type: null, state: "empty", members: [], topics: [], lag: null } as const;
 const UNKNOWN = {
   committedOffset: 0,
   committed_ms: null,
@@ -27,6 +27,14 @@ Deno.test("lagsOf() sums over partitions, and reports the groups with the larges
   assert.equal(count, LAGS_MAX + 2);
   assert.equal(lags.length, LAGS_MAX);
   assert.deepEqual(lags[0], { group: "slow", topic: "t", lag: 7, missed: 2, members: 0 });
+});
+
+Deno.test("lagsOf() keeps partitions without a commit out of the lag that alerts use", () => {
+  const report = groupWith("g", [3, 40]);
+  report.positions[1]!.committedOffset = null;
+  report.topics = [{ topic: "t", lag: 43, lagWithoutCommit: 40 }];
+  const { lags, withoutCommit } = lagsOf([report], () => 0);
+  assert.deepEqual([lags[0]!.lag, withoutCommit[0]!.lag], [3, 40]);
 });
 
 Deno.test("GroupLags caches its values, and bounds the wait for a refresh", async () => {

@@ -1,22 +1,13 @@
 /**
- * The report of all groups, with one object per group.
+ * The report of groups: their members, committed offsets and lag.
  *
- * | key | value |
- * | --- | ----- |
- * | `group` | the group id |
- * | `kind` | the group protocol, `classic` or `consumer`; null if the group never had members |
- * | `state` | `empty`, `joining`, `syncing` or `stable` (features/groups/classic_group.ts) |
- * | `members` | [{`id`, `client`, `host`}], at most 4 MiB in total |
- * | `positions` | for each partition that has a committed offset or is assigned: {`topic`, `partition`} and these keys: |
- * | … `committed`, `committed_ms` | the committed offset, and the time of a Kafka client's commit; null without a commit |
- * | … `end`, `lag` | the high watermark, and the retained messages between both offsets; null if the leader doesn't respond |
- * | … `member` | id of the member that is assigned the partition, or null |
- * | `lag` | the sum over all partitions; null if any lag is unknown |
+ * In a partition without a committed offset, all retained messages count as lag. That is an upper bound, because the
+ * server doesn't know the consumer's `auto.offset.reset`.
  *
  * @module
  */
 
-import type { GroupOffset, GroupReport } from "../common/mod.ts";
+import type { GroupOffset, GroupReport, TopicLag } from "../common/mod.ts";
 import type { StoredOffset } from "../features/groups/offsets/mod.ts";
 import type { MembersReport } from "../features/groups/mod.ts";
 import { logStartOffsetOf, type PartitionInfo, partitionName } from "../metadata/mod.ts";
@@ -29,6 +20,8 @@ export interface GroupsView {
   readonly partitionNow: (name: string) => PartitionInfo | undefined;
   /** High watermarks of the partitions whose leaders responded. */
   readonly ends: ReadonlyMap<string, { readonly next: number }>;
+  /** Whether partitions with neither a commit nor a member get rows. ⛔ For all groups, no quota would bound them. */
+  readonly hasAllPartitions?: boolean;
   /** Called periodically to yield to the event loop. */
   readonly maybeYield: () => Promise<void> | undefined;
 }
@@ -48,13 +41,16 @@ export async function collectGroupOffsets(
   return positions;
 }
 
-/** Returns the names of all partitions in the report. */
+/** Returns the names of all partitions of the report's topics. */
 export function reportedPartitions(
-  { members, positions }: Pick<GroupsView, "members" | "positions">,
+  { members, partitionNow, positions }: Pick<GroupsView, "members" | "partitionNow" | "positions">,
 ): Set<string> {
   const names = new Set(positions.map(({ partition }) => partition.name));
   for (const { members: each } of members) {
     for (const { partitions } of each) for (const name of namesOf(partitions)) names.add(name);
+  }
+  for (const topic of new Set(names.values().map((name) => partitionNow(name)?.topic))) {
+    for (const { name } of topic?.partitions ?? []) names.add(name);
   }
   return names;
 }
@@ -79,7 +75,7 @@ export async function groupsReport(view: GroupsView): Promise<GroupReport[]> {
     const committed_ms = commitMetadata?.committedMs ?? null;
     put(groupId, partition.name, { committedOffset: offset, committed_ms, member: null });
   }
-  const summaries = new Map<string, Omit<GroupReport, "positions" | "lag">>();
+  const summaries = new Map<string, Omit<GroupReport, "positions" | "topics" | "lag">>();
   for (const { group, members: each, ...summary } of members) {
     for (const { id, partitions } of each) {
       for (const name of namesOf(partitions)) {
@@ -95,10 +91,19 @@ export async function groupsReport(view: GroupsView): Promise<GroupReport[]> {
     });
   }
   const reports: GroupReport[] = [];
+  const retained = new Map<string, number>();
   for (const group of [...new Set([...rows.keys(), ...summaries.keys()])].sort()) {
+    if (view.hasAllPartitions) {
+      for (const topic of new Set(rows.get(group)?.values().map(({ topic }) => topic))) {
+        for (const { name } of partitionNow(topic)?.topic.partitions ?? []) {
+          if (!rows.get(group)!.has(name)) put(group, name, NO_POSITION);
+        }
+      }
+    }
     const groupRows = [...rows.get(group)?.values() ?? []].sort(byPartition);
     const summary = summaries.get(group) ?? { group, type: null, state: "empty", members: [] };
-    reports.push({ ...summary, positions: groupRows, lag: totalLagOf(groupRows) });
+    const topics = topicLagsOf(groupRows, { view, retained });
+    reports.push({ ...summary, positions: groupRows, topics, lag: totalLagOf(topics) });
     if ((rowCount += groupRows.length) < ROWS_PER_CHECK) continue;
     await maybeYield();
     rowCount = 0;
@@ -108,13 +113,39 @@ export async function groupsReport(view: GroupsView): Promise<GroupReport[]> {
 
 type Position = Pick<GroupOffset, "committedOffset" | "committed_ms" | "member">;
 
+const NO_POSITION: Readonly<Position> = { committedOffset: null, committed_ms: null, member: null };
+
+/** Sums a group's lag by topic. `retained` caches each topic's message count for all groups. `NaN` is unknown. */
+function topicLagsOf(
+  rows: readonly GroupOffset[],
+  { retained, view }: { view: GroupsView; retained: Map<string, number> },
+): TopicLag[] {
+  const retainedIn = (partition?: PartitionInfo) =>
+    partition === undefined
+      ? NaN
+      : Math.max(0, (view.ends.get(partition.name)?.next ?? NaN) - logStartOffsetOf(partition));
+  return Array.from(Map.groupBy(rows, ({ topic }) => topic), ([topic, ofTopic]) => {
+    const partitions = view.partitionNow(topic)?.topic.partitions ?? [];
+    const committed = ofTopic.filter(({ committedOffset }) => committedOffset !== null);
+    const total = retained.getOrInsertComputed(
+      topic,
+      () => partitions.reduce((sum, each) => sum + retainedIn(each), 0),
+    );
+    const lagWithoutCommit = committed.length === partitions.length
+      ? 0
+      : committed.reduce((rest, { partition }) => rest - retainedIn(partitions[partition]), total);
+    const lag = committed.reduce((sum, { lag }) => sum + (lag ?? NaN), lagWithoutCommit);
+    return Number.isNaN(lag)
+      ? { topic, lag: null, lagWithoutCommit: null }
+      : { topic, lag, lagWithoutCommit };
+  });
+}
+
 function rowOf(partition: PartitionInfo, end: number | null, position: Position): GroupOffset {
   const { committedOffset } = position;
   // A group behind the log start offset resumes there.
-  const next = committedOffset === null
-    ? null
-    : Math.max(committedOffset, logStartOffsetOf(partition));
-  const lag = next === null || end === null ? null : Math.max(0, end - next);
+  const next = Math.max(committedOffset ?? 0, logStartOffsetOf(partition));
+  const lag = end === null ? null : Math.max(0, end - next);
   return {
     topic: partition.topic.name,
     partition: partition.index,
@@ -125,10 +156,12 @@ function rowOf(partition: PartitionInfo, end: number | null, position: Position)
 }
 
 /** Returns a group's total lag, or `null` if the lag of any partition is unknown. */
-export function totalLagOf(rows: readonly GroupOffset[]): number | null {
+export function totalLagOf(
+  topics: readonly TopicLag[],
+  part: "lag" | "lagWithoutCommit" = "lag",
+): number | null {
   let sum = 0;
-  for (const { committedOffset, lag } of rows) {
-    if (committedOffset === null) continue;
+  for (const { [part]: lag } of topics) {
     if (lag === null) return null;
     sum += lag;
   }

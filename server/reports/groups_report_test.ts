@@ -49,7 +49,11 @@ Deno.test("groupsReport() includes assigned partitions without a committed offse
     { group: "idle", type: "classic", state: "empty", members: [] },
   ];
   const positions = [position("g", "t", 4), position("cursor", "t", 1), position("g", "gone", 1)];
-  assert.deepEqual([...reportedPartitions({ members, positions })], ["t", "gone", "t/1"]);
+  assert.deepEqual([...reportedPartitions({ ...view(), members, positions })], [
+    "t",
+    "gone",
+    "t/1",
+  ]);
   const groups = await groupsReport({ ...view({ ends: { t: 4, "t/1": 8 } }), positions, members });
   assert.deepEqual(groups.map(({ group, type }) => [group, type]), [
     ["cursor", null],
@@ -61,10 +65,24 @@ Deno.test("groupsReport() includes assigned partitions without a committed offse
     own!.positions.map(({ committedOffset, lag, member }) => [committedOffset, lag, member]),
     [
       [4, 0, "m"],
-      [null, null, "m"],
+      [null, 3, "m"],
     ],
   );
-  assert.equal(own!.lag, 0);
+  assert.equal(own!.lag, 3);
+});
+
+Deno.test("groupsReport() counts partitions with neither a commit nor a member", async () => {
+  const input = {
+    ...view({ ends: { t: 10, "t/1": 8 } }),
+    positions: [position("g", "t", 4)],
+    members: [],
+  };
+  assert.deepEqual([...reportedPartitions(input)], ["t", "t/1"]);
+  for (const hasAllPartitions of [false, true]) {
+    const [group] = await groupsReport({ ...input, hasAllPartitions });
+    assert.deepEqual(group!.topics, [{ topic: "t", lag: 9, lagWithoutCommit: 3 }]);
+    assert.deepEqual(group!.positions.map(({ lag }) => lag), hasAllPartitions ? [6, 3] : [6]);
+  }
 });
 
 Deno.test("groupsReport() yields periodically, for any number of committed offsets", async () => {

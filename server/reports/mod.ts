@@ -9,10 +9,13 @@
 
 export * from "./backup_problems.ts";
 export * from "./cluster_problems.ts";
+export * from "./consumer_history.ts";
 export * from "./diagnostics.ts";
+export * from "./group_inspector.ts";
 export * from "./group_lags.ts";
 export * from "./groups_report.ts";
 export * from "./job_problems.ts";
+export * from "./lag_causes.ts";
 export * from "./limit_problems.ts";
 export * from "./node_status.ts";
 export * from "./nodes_report.ts";
@@ -21,6 +24,7 @@ export * from "./overview_report.ts";
 export * from "./problem.ts";
 export * from "./raft_report.ts";
 export * from "./report_metrics.ts";
+export * from "./sampled_series.ts";
 export * from "./shared_reports.ts";
 export * from "./state_report.ts";
 export * from "./topics_report.ts";

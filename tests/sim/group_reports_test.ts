@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import type { ResetTarget } from "../../server/common/report_types.ts";
 import { INTERNAL_OFFSETS_TOPIC } from "../../server/features/groups/offsets/mod.ts";
+import { lagCausesOf, trendsOf } from "../../server/reports/mod.ts";
 import { startedCluster } from "./directed_cluster.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
 
@@ -85,10 +86,39 @@ Deno.test("Any node describes groups, and resets and deletes empty groups", asyn
         member: memberId,
       }],
     });
-    assert.partialDeepStrictEqual(cursor, { group: "old.cursor", type: null, members: [], lag: 0 });
+    assert.partialDeepStrictEqual(cursor, {
+      group: "old.cursor",
+      type: null,
+      members: [],
+      lag: 10,
+    });
     assert.deepEqual((await groupsOf(groupId, host)).map(({ group }) => group), [groupId]);
     assert.deepEqual(await groupsOf("nobody", host), []);
   }
+
+  // The member commits the same offset again and again, as Java's consumer does.
+  const consume = async (committedOffset: number, seconds: number) => {
+    const topics = [{ name: "t", partitions: [{ ...partitions[0]!, committedOffset }] }];
+    for (let i = 0; i < seconds; i += 5) {
+      await clock.settle(consumer.ask("OffsetCommit", 5, { ...commit, topics }));
+      await clock.runFor(5000);
+    }
+  };
+  const inspect = async (host?: string) =>
+    (await administer((broker) => broker.inspectGroup(groupId), host))!;
+  await consume(3, 60);
+  assert.deepEqual(lagCausesOf(await inspect()), []);
+  await consume(3, 50);
+  for (const host of ["n1", "n2", "n3"]) {
+    const group = await inspect(host), position = { topic: "t", partition: 1, offset: 3 };
+    assert.partialDeepStrictEqual(lagCausesOf(group), [{ kind: "stuckConsumer", position }]);
+    assert.ok(group.positions[1]!.lagMs! > 100_000);
+    assert.deepEqual(group.rebalances.map(({ reason }) => reason), ["joined"]);
+    const { nowMs, samples } = await administer((broker) => broker.lagHistory([groupId]), host);
+    assert.deepEqual(trendsOf(samples, nowMs)(groupId).values.slice(-3), [7, 7, 7]);
+  }
+  await consume(4, 5);
+  assert.deepEqual(lagCausesOf(await inspect()), []);
 
   const reset = (to: ResetTarget["to"], more: Partial<ResetTarget> = {}) =>
     administer(
@@ -115,6 +145,9 @@ Deno.test("Any node describes groups, and resets and deletes empty groups", asyn
   );
   assert.equal((await reset({ time: 0 }, { partition }))[0]!.to, 0);
   assert.equal((await reset({ time: 99999999999999 }, { partition }))[0]!.to, 10);
+  for (const [shiftBy, to] of [[-3, 7], [1, 8], [-99, 0], [99, 10]] as const) {
+    assert.equal((await reset({ shiftBy }, { partition }))[0]!.to, to);
+  }
   await remove();
   await assert.rejects(remove(), /group billing.* not found/);
   assert.deepEqual((await groupsOf()).map(({ group }) => group), ["old.cursor"]);

@@ -38,6 +38,7 @@ import {
   type Reply,
 } from "./group.ts";
 import { GroupError, toPersistError } from "./group_error.ts";
+import type { RebalanceReason } from "./rebalance_log.ts";
 
 /** Maximum number of assignment protocols per member. Real clients list only a few. */
 const PROTOCOLS_MAX = 100;
@@ -170,7 +171,10 @@ export class ClassicGroup implements Group {
       restored.lacksMetadata = record.isMetadataOmitted ?? false;
       group.#members.add({ ...restored, assignment: Uint8Array.fromBase64(assignment) });
     }
-    if (record.isMetadataOmitted) group.#rebalance(nowMs);
+    if (record.isMetadataOmitted) {
+      deps.onRebalance("coordinatorChanged");
+      group.#rebalance(nowMs);
+    }
     return group;
   }
 
@@ -306,7 +310,7 @@ export class ClassicGroup implements Group {
   leave(identity: MemberIdentity, nowMs: number): void {
     if (this.#issuedMemberIds.delete(identity.memberId)) return this.#maybeEndJoining(nowMs);
     const member = this.#members.requireLeavingMember(identity);
-    this.#removeAll((each) => each === member, nowMs);
+    this.#removeAll((each) => each === member, "left", nowMs);
   }
 
   validateCommit(request: MemberOfGeneration, nowMs: number): void {
@@ -325,7 +329,11 @@ export class ClassicGroup implements Group {
   /** Removes members whose sessions have expired, and ends a phase that has timed out. */
   tick(nowMs: number): void {
     for (const [id, ms] of this.#issuedMemberIds) if (ms <= nowMs) this.#issuedMemberIds.delete(id);
-    this.#removeAll((member) => !isWaiting(member) && member.expiresMs <= nowMs, nowMs);
+    this.#removeAll(
+      (member) => !isWaiting(member) && member.expiresMs <= nowMs,
+      "sessionTimeout",
+      nowMs,
+    );
     if (this.#phaseEndsMs <= nowMs) this.#endPhase(nowMs);
     this.#maybeEndJoining(nowMs);
   }
@@ -341,7 +349,7 @@ export class ClassicGroup implements Group {
       return;
     }
     this.#phaseEndsMs = Infinity;
-    this.#removeAll(({ isSyncPending }) => isSyncPending, nowMs);
+    this.#removeAll(({ isSyncPending }) => isSyncPending, "rebalanceTimeout", nowMs);
   }
 
   /** Delays the first rebalance, so that members that start at about the same time join in a single rebalance. */
@@ -356,6 +364,7 @@ export class ClassicGroup implements Group {
     this.#members.add(member);
     if (this.#initial !== null) this.#initial.hasNew = true;
     if (this.#members.size === 1) this.#current.leader = member.id;
+    this.#deps.onRebalance("joined", member);
     this.#joinNow(member, reply, nowMs);
   }
 
@@ -381,6 +390,7 @@ export class ClassicGroup implements Group {
     const formerLeader = this.#current.leader;
     if (this.#current.leader === old.id) this.#current.leader = member.id;
     if (this.#state !== "stable" || this.#selectProtocol() !== this.#current.protocol) {
+      this.#deps.onRebalance("joined", member);
       return this.#joinNow(member, reply, nowMs);
     }
     this.#deps.save(this.record, (_, error) => {
@@ -412,6 +422,8 @@ export class ClassicGroup implements Group {
     const isRetry = isSame &&
       (this.#state === "syncing" ||
         (this.#state === "stable" && member.id !== this.#current.leader));
+    // During a rebalance, all members rejoin.
+    if (!isRetry && this.#state !== "joining") this.#deps.onRebalance("rejoined", member);
     if (isRetry) reply(this.#joinResponse(member));
     else this.#joinNow(member, reply, nowMs);
   }
@@ -446,7 +458,7 @@ export class ClassicGroup implements Group {
       // A static member may be restarting, so it stays in the group until its session expires.
       // The leader can assign partitions to it only with its metadata.
       const mayBeAbsent = member.instanceId !== null && !member.lacksMetadata;
-      if (member.joining === null && !mayBeAbsent) this.#removeMember(member);
+      if (member.joining === null && !mayBeAbsent) this.#removeMember(member, "rebalanceTimeout");
     }
     const joined = [...this.#members.values()].filter(({ joining }) => joining !== null);
     if (this.#members.size > 0 && joined.length === 0) {
@@ -502,6 +514,7 @@ export class ClassicGroup implements Group {
         return this.#respondToSyncs((member) => this.#syncResponse(member), nowMs);
       }
       this.#respondToSyncs(() => toPersistError(error), nowMs);
+      this.#deps.onRebalance("writeFailed");
       this.#rebalance(nowMs);
     });
   }
@@ -517,14 +530,15 @@ export class ClassicGroup implements Group {
     }
   }
 
-  #removeAll(predicate: (member: Member) => boolean, nowMs: number): void {
+  #removeAll(predicate: (member: Member) => boolean, reason: RebalanceReason, nowMs: number): void {
     const removed = [...this.#members.values()].filter(predicate);
     if (removed.length === 0) return;
-    for (const member of removed) this.#removeMember(member);
+    for (const member of removed) this.#removeMember(member, reason);
     this.#rebalance(nowMs);
   }
 
-  #removeMember(member: Member): void {
+  #removeMember(member: Member, reason: RebalanceReason): void {
+    this.#deps.onRebalance(reason, member);
     const text = `member ${member.id} was removed from group ${this.id}`;
     rejectPending(member, new GroupError("unknownMember", text));
     this.#members.remove(member);

@@ -22,6 +22,7 @@ class Scene {
   readonly responses: Map<string, string | Joined | Synced> = new Map();
   nowMs = 0;
   group: ClassicGroup;
+  readonly reasons: string[] = [];
   #ids = 0;
 
   constructor({ initialDelayMs = 0 } = {}) {
@@ -34,6 +35,7 @@ class Scene {
       initialDelayMs: () => initialDelayMs,
       newId: () => `${++this.#ids}`,
       onResize: () => {},
+      onRebalance: (reason) => this.reasons.push(reason),
       save: (record, done) => {
         this.saved.push({
           record: JSON.stringify(record),
@@ -229,6 +231,7 @@ Deno.test("ClassicGroup removes a member that fails in any state", async (t) => 
     scene.join("a", { memberId: a.memberId });
     assert.deepEqual(scene.joined("a").members.length, 1);
     assert.equal(scene.commit(b), "unknownMember");
+    assert.deepEqual(scene.reasons, ["joined", "joined", "sessionTimeout"]);
   });
   await t.step("joining: the others wait until its session expires", () => {
     const { scene, a } = stableScene();

@@ -386,6 +386,7 @@ export class ConsumerGroup implements Group {
     this.#requireCapacity({ topics: request.topics ?? [], pattern: request.pattern ?? "" });
     const member = newMember(info);
     this.#addMember(member);
+    this.#deps.onRebalance("joined", member);
     this.#isUnsaved = this.#wasUsed = true;
     return member;
   }
@@ -444,6 +445,7 @@ export class ConsumerGroup implements Group {
     member.assignor = request.assignor ?? assignor;
     const isChanged = isNewSubscription || member.assignor !== assignor;
     if (isChanged) {
+      if (member.epoch !== JOIN_EPOCH) this.#deps.onRebalance("subscriptionChanged", member);
       member.subscription = { topics: [...new Set(topics)].sort(), pattern };
       if (pattern !== "") this.#patterns.add(pattern);
       this.#isUnsaved = true;
@@ -498,6 +500,7 @@ export class ConsumerGroup implements Group {
     const extraMembers = Math.max(0, this.#members.size - ASSIGNMENT_DELAY.fromMembers);
     this.#nextAssignmentMs = nowMs + extraMembers * ASSIGNMENT_DELAY.msPerMember;
     this.#isOutdated = false;
+    const topicsChanged = this.#topicsVersion !== this.#deps.topics.version;
     this.#lookUpTopics();
     const members = [...this.#members.values()];
     const subscribers = members.map(({ id, target, topics }) => ({
@@ -508,6 +511,8 @@ export class ConsumerGroup implements Group {
     const assignment = assignPartitions(subscribers, this.assignor);
     const isSame = members.every(({ id, target }) => areSame(assignment.get(id)!, target));
     if (isSame) return;
+    // A change of the members is still unsaved, and has its own event.
+    if (topicsChanged && !this.#isUnsaved) this.#deps.onRebalance("topicsChanged");
     for (const member of members) member.target = assignment.get(member.id)!;
     this.#epoch++;
     this.#isUnsaved = true;
@@ -584,6 +589,12 @@ export class ConsumerGroup implements Group {
     const removed = [...this.#members.values()].filter(predicate);
     if (removed.length === 0) return;
     for (const member of removed) {
+      const reason = member.expiresMs <= nowMs
+        ? "sessionTimeout"
+        : member.revokeByMs <= nowMs
+        ? "rebalanceTimeout"
+        : "left";
+      this.#deps.onRebalance(reason, member);
       for (const partition of [...member.partitions.keys()]) {
         this.#releasePartition(member, partition);
       }

@@ -37,6 +37,7 @@ class Scene {
   isSlow = false;
   /** Whether regular expressions are resolved. */
   isResolved = true;
+  readonly reasons: string[] = [];
   #ids = 0;
 
   constructor(partitions = 4) {
@@ -50,6 +51,7 @@ class Scene {
       groupId: "g",
       newId: () => `id${++this.#ids}`,
       onResize: () => {},
+      onRebalance: (reason) => this.reasons.push(reason),
       topics: {
         get version() {
           return version();
@@ -234,6 +236,7 @@ Deno.test("ConsumerGroup assigns new partitions, new topics and re-created topic
   scene.setTopic("logs", 6, 1);
   scene.beat("a");
   assert.deepEqual(scene.shares().a, "012345");
+  assert.deepEqual(scene.reasons, ["joined", "topicsChanged"]);
   scene.setTopic("later", 1, 2);
   scene.setTopic("orders", 1, 3);
   scene.setTopic("other", 1, 4);

@@ -62,6 +62,7 @@ import {
   truncateReport,
 } from "./member_report.ts";
 import { commitOf, DELETED, type OffsetToCommit } from "./offset_commits.ts";
+import { RebalanceLog } from "./rebalance_log.ts";
 import { ShareGroup, type ShareHeartbeat, type ShareHeartbeatResult } from "./share_group.ts";
 import { SkippedRecords } from "./skipped_records.ts";
 import { TopicCatalog, type TopicSource } from "./topic_catalog.ts";
@@ -131,6 +132,7 @@ export class GroupCoordinator {
   readonly log: SegmentOwner;
   readonly writer: OffsetWriter;
   readonly skipped: SkippedRecords;
+  readonly rebalances: RebalanceLog = new RebalanceLog(() => this.#wallMs);
   /** Time of the last full scan by {@link expire}. */
   #lastExpiryMs = -Infinity;
 
@@ -687,6 +689,7 @@ export class GroupCoordinator {
       settings: () => metadata.state.queues.settings.get(groupId)?.settings,
       topics: this.#topics,
       newId: () => random.uuid(),
+      onRebalance: this.rebalances.listenerOf(groupId),
       onResize: (bytes: number) => this.#resize(groupId, bytes),
       save: (state: SavedClassic | SavedConsumers, done: SaveCallback) => {
         const entry = this.#groups.get(groupId);

@@ -8,6 +8,7 @@ import { highestUse, type Limit } from "../../metrics/mod.ts";
 import type { PartitionId } from "./assignor.ts";
 import type { DescribedGroup, GroupKind, GroupState, MemberInfo } from "./described_group.ts";
 import { GroupError } from "./group_error.ts";
+import type { RebalanceListener } from "./rebalance_log.ts";
 
 /** Maximum number of members in a group. */
 export const MEMBERS_MAX = 10_000;
@@ -48,6 +49,7 @@ export interface GroupDeps<Saved> {
   readonly newId: () => string;
   /** Called before the members' memory use changes to `bytes`. @throws {GroupError} if that exceeds the quota. */
   readonly onResize: (bytes: number) => void;
+  readonly onRebalance: RebalanceListener;
   /** Persists the state, then calls `done`. */
   readonly save: (state: Saved, done: SaveCallback) => void;
 }

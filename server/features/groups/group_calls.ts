@@ -141,7 +141,8 @@ export class GroupCalls {
 
   /**
    * Atomically resets a group's offsets in one or all partitions of a topic: to the start, the end, an offset or a
-   * timestamp. Returns the changes, also for a dry run. A new group is charged to the memory quota of `owner`.
+   * timestamp, or by a distance. Returns the changes, also for a dry run.
+   * A new group is charged to the memory quota of `owner`.
    *
    * @throws {GroupError} if the group has members.
    */
@@ -162,12 +163,12 @@ export class GroupCalls {
     if (members !== undefined && members.members.length > 0) {
       throw new GroupError("groupNotEmpty", notEmptyMessage(members));
     }
+    const previousOffsets = await committedOffsets.fetchOffsets(group, null);
     const found = await mapConcurrently(
       requested,
-      (each) => this.#findOffset(each, to),
+      (each) => this.#findOffset(each, { to, from: previousOffsets.get(each.name)?.offset ?? 0 }),
       LOOKUP_LIMIT,
     );
-    const previousOffsets = await committedOffsets.fetchOffsets(group, null);
     // Offsets that Kafka clients committed expire once the group is empty. Offsets that replace them must expire too.
     const isKafka = members !== undefined ||
       [...previousOffsets.values()].some(({ commitMetadata }) => commitMetadata !== null);
@@ -182,11 +183,18 @@ export class GroupCalls {
     ));
   }
 
-  async #findOffset({ name, topic }: PartitionInfo, to: ResetTarget["to"]): Promise<number> {
+  async #findOffset(
+    { name, topic }: PartitionInfo,
+    { from, to }: { from: number; to: ResetTarget["to"] },
+  ): Promise<number> {
     const { broker, routes } = this.#deps;
     const { first, next } = await broker().offsets(name, routes.topicIds.of(topic));
     if (to === "earliest") return first;
     if (to === "latest") return next;
+    if ("shiftBy" in to) {
+      const clamp = (offset: number) => Math.min(next, Math.max(first, offset));
+      return clamp(clamp(from) + to.shiftBy);
+    }
     if ("time" in to) return (await routeOffsetAt(routes, name, to.time))?.offset ?? next;
     if (to.offset >= first && to.offset <= next) return to.offset;
     throw new OffsetOutOfRangeError(

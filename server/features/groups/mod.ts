@@ -16,6 +16,7 @@ export * from "./described_group.ts";
 export type { MemberOfGeneration, Reply } from "./group.ts";
 export * from "./group_error.ts";
 export * from "./member_report.ts";
+export * from "./rebalance_log.ts";
 export { compilePattern } from "./topic_catalog.ts";
 export type { OffsetToCommit } from "./offset_commits.ts";
 export { NAME_CHARS_MAX } from "./group_names.ts";

@@ -1,5 +1,5 @@
 /**
- * Administrative queue routes: purge, seek, and listing and redriving individual dead letters.
+ * Administrative queue routes: history, purge, seek, and listing and redriving individual dead letters.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import { timeText } from "./message_json.ts";
 import { HttpError } from "./problems.ts";
 import { QueueParams } from "./queues.ts";
 import { jsonOf, noContent, type Route, route } from "./routes.ts";
-import { count, integer, only, PARTITION_MAX, time } from "./schemas.ts";
+import { count, integer, only, PARTITION_MAX, time, Trend } from "./schemas.ts";
 
 /** The result of a purge. */
 export const QueuePurge = z.object({
@@ -69,10 +69,26 @@ export const DeadLetterPage = z.object({
 }).openapi("DeadLetterPage");
 export type DeadLetterPage = z.infer<typeof DeadLetterPage>;
 
+/** A queue's message counts over time. */
+export const QueueHistory = z.object({
+  available: Trend,
+  acquired: Trend,
+  delayed: Trend,
+  deadLetters: Trend,
+}).openapi("QueueHistory");
+export type QueueHistory = z.infer<typeof QueueHistory>;
+
 const offset = integer(0, Number.MAX_SAFE_INTEGER);
 
 /** The administrative queue routes. */
 export const QUEUE_OPERATION_ROUTES: readonly Route[] = [
+  route("GET /v1/topics/{topic}/queues/{queue}/history", {
+    summary: "Get a queue's counts in the last hour",
+    description: "Nodes keep the samples of 1,000 queues in memory, so a restart leaves a gap.",
+    params: QueueParams,
+    response: jsonOf(QueueHistory, "The counts; empty if the queue has no samples"),
+  }, ({ broker, params }) => broker.queueHistory(params)),
+
   route("POST /v1/topics/{topic}/queues/{queue}/purge", {
     summary: "Purge all available and delayed jobs",
     description: "Acquired jobs, dead letters and the topic are not affected.",

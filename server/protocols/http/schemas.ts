@@ -37,6 +37,15 @@ export const LinesPosition = z.object({
 }).openapi("LinesPosition");
 export type LinesPosition = z.infer<typeof LinesPosition>;
 
+/** Samples of a count. */
+export const Trend = z.object({
+  secondsAgo: z.array(count).describe(
+    "Age of each sample, oldest first. Samples are 30 s or more apart",
+  ),
+  values: z.array(count),
+}).openapi("Trend");
+export type Trend = z.infer<typeof Trend>;
+
 /** A range of unreadable messages. */
 export const UnreadableRange = z.object({
   partition: count,

@@ -1,0 +1,50 @@
+import assert from "node:assert/strict";
+import type { RebalanceReason } from "../features/groups/mod.ts";
+import type { InspectedOffset } from "./group_inspector.ts";
+import { lagCausesOf, STUCK_MS } from "./lag_causes.ts";
+
+const MEMBER = { id: "m", clientId: "app", host: "::1" };
+const STUCK: InspectedOffset = {
+  topic: "t",
+  partition: 0,
+  committedOffset: 1,
+  committed_ms: null,
+  endOffset: 3,
+  lag: 2,
+  member: "m",
+  nextOffset: 1,
+  lagMs: 0,
+  stalledMs: STUCK_MS,
+  blockedMs: null,
+};
+
+function kindsOf(change: Partial<InspectedOffset>, reasons: RebalanceReason[] = []): string[] {
+  return lagCausesOf({
+    group: "g",
+    type: "classic",
+    state: "stable",
+    members: [MEMBER],
+    topics: [],
+    lag: 2,
+    nowMs: 0,
+    positions: [{ ...STUCK, ...change }],
+    rebalances: reasons.toReversed().map((reason) => ({ ...MEMBER, atMs: 0, reason })),
+  }).map(({ kind }) => kind);
+}
+
+Deno.test("lagCausesOf() blames a consumer only if nothing else explains the stall", () => {
+  assert.deepEqual(kindsOf({}), ["stuckConsumer"]);
+  assert.deepEqual(kindsOf({ nextOffset: null }), []);
+  assert.deepEqual(kindsOf({ blockedMs: 100 }), []);
+  assert.deepEqual(kindsOf({ blockedMs: 60_000 }), ["openTransaction"]);
+  assert.deepEqual(kindsOf({ committedOffset: null }), ["noCommit", "noCommit"]);
+  assert.deepEqual(kindsOf({ endOffset: null, lag: null, nextOffset: null }), ["noLeader"]);
+});
+
+Deno.test("lagCausesOf() tells a crash loop from one restart of several consumers", () => {
+  const after = (...reasons: RebalanceReason[]) => kindsOf({ stalledMs: 0 }, reasons);
+  assert.deepEqual(after("left", "left", "left", "joined", "joined", "joined"), []);
+  assert.deepEqual(after("left", "joined", "sessionTimeout", "joined", "left", "joined"), [
+    "frequentRebalances",
+  ]);
+});
