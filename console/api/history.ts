@@ -5,6 +5,7 @@
  */
 
 import { createContext } from "preact";
+import type { Trend } from "../../server/protocols/http/api.ts";
 
 /** Maximum number of recent samples per series: ten minutes at a five-second interval. */
 const RECENT_SAMPLES_MAX = 120;
@@ -13,6 +14,8 @@ const OLDER_STEP_MS = 30_000;
 const OLDER_SAMPLES_MAX = 120;
 /** Maximum number of series. The least recently updated series is evicted. */
 const SERIES_MAX = 2000;
+/** Maximum distance at which a sample of the console replaces that of a node. */
+const NEARBY_MS = 3000;
 /** Window over which rates are averaged. */
 const RATE_WINDOW_MS = 20_000;
 
@@ -53,6 +56,15 @@ export class History {
     return older.length === 0 ? recent : [...older, ...recent];
   }
 
+  /** Returns the samples of a series, with the nodes' samples wherever the console has none of its own. */
+  withTrend(name: string, trend: readonly Sample[]): readonly Sample[] {
+    const own = this.samplesOf(name);
+    const missing = trend.filter(({ atMs }) =>
+      own.every((each) => Math.abs(each.atMs - atMs) > NEARBY_MS)
+    );
+    return [...missing, ...own].sort((a, b) => a.atMs - b.atMs);
+  }
+
   /** Returns a counter's rate per second, or `null` if it has fewer than two samples or was reset. */
   rateOf(name: string): number | null {
     const samples = this.samplesOf(name);
@@ -70,6 +82,12 @@ export class History {
       return value === null ? [] : [{ atMs: sample.atMs, value }];
     });
   }
+}
+
+/** Converts a trend that has just arrived to the browser's time. */
+export function trendSamples(trend: Trend | null | undefined, nowMs = Date.now()): Sample[] {
+  return trend?.values.map((value, i) => ({ value, atMs: nowMs - 1000 * trend.secondsAgo[i]! })) ??
+    [];
 }
 
 function rateBetween(first: Sample, last: Sample): number | null {

@@ -7,7 +7,7 @@
 
 import { useMemo, useReducer } from "preact/hooks";
 import { usePolling } from "./polling.ts";
-import { apiPath, asRequestError, request, type RequestError } from "./request.ts";
+import { apiPath, asRequestError, type Query, request, type RequestError } from "./request.ts";
 
 const PAGE_ITEMS = 100;
 /** Maximum page size of the API. */
@@ -24,6 +24,8 @@ export interface ListPage {
 export interface ListSource<Page extends ListPage, Item> {
   /** Last segment of the endpoint's path, such as `topics`. */
   readonly path: string;
+  /** Additional query parameters. */
+  readonly query?: Query;
   readonly itemsOf: (page: Page) => readonly Item[];
   /** Called for each item every time it is loaded. */
   readonly onRead: (item: Item) => void;
@@ -107,6 +109,7 @@ export class PagedList<Page extends ListPage, Item> {
 
   async #read(index: number, after: string | undefined, signal?: AbortSignal): Promise<void> {
     const path = apiPath([this.#source.path], {
+      ...this.#source.query,
       limit: this.#order === null ? PAGE_ITEMS : PAGE_ITEMS_MAX,
       after,
       search: this.#search,

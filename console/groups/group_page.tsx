@@ -5,36 +5,41 @@
  */
 
 import type { JSX } from "preact";
-import { useContext, useEffect, useState } from "preact/hooks";
+import { useContext, useMemo, useState } from "preact/hooks";
 import {
   apiPath,
   type GroupDetails,
-  type GroupMember,
-  type GroupOffset,
   HistoryContext,
+  type LagCause,
+  type TransactionList,
+  type Trend,
+  trendSamples,
   usePolled,
 } from "../api/mod.ts";
+import { linkToMessage } from "../messages/mod.ts";
 import {
-  ago,
   Chart,
-  type Column,
   count,
   counted,
   DeleteDialog,
+  durationText,
   ItemPage,
   linkTo,
+  Notice,
   shortCount,
-  Table,
 } from "../ui/mod.ts";
+import { Members, Partitions, Rebalances } from "./group_tables.tsx";
 import { ResetDialog } from "./reset_dialog.tsx";
 
-const REFRESH_MS = 3000;
+const REFRESH_MS = 3000, SLOW_REFRESH_MS = 30_000;
 
-/** Shows a group's lag, committed offsets and members. */
+/** Shows a group's lag and its causes, its partitions, members and rebalances. */
 export function GroupPage({ name }: { name: string }): JSX.Element {
   const polled = usePolled<GroupDetails>(apiPath(["groups", name]), REFRESH_MS);
   const history = useContext(HistoryContext);
-  useEffect(() => history.add(`lag ${name}`, polled.value?.lag ?? null), [polled.value]);
+  const trend = usePolled<Trend>(apiPath(["groups", name, "history"]), SLOW_REFRESH_MS).value;
+  const lastHour = useMemo(() => trendSamples(trend), [trend]);
+  useMemo(() => history.add(`lag ${name}`, polled.value?.lag ?? null), [polled.value]);
   const [dialog, setDialog] = useState<"reset" | "delete" | null>(null);
   const close = () => {
     setDialog(null);
@@ -45,8 +50,7 @@ export function GroupPage({ name }: { name: string }): JSX.Element {
       name={name}
       polled={polled}
       list="groups"
-      summary={({ memberCount, state }) =>
-        memberCount === 0 ? "no members" : `${state} · ${counted(memberCount, "member")}`}
+      summary={summaryOf}
       actions={
         <>
           <button type="button" onClick={() => setDialog("delete")}>Delete…</button>
@@ -56,18 +60,22 @@ export function GroupPage({ name }: { name: string }): JSX.Element {
     >
       {(group) => (
         <div class="scroll group">
+          {group.causes.map((cause, i) => <Cause key={i} cause={cause} />)}
           <Chart
             label="Consumer lag (messages)"
             format={shortCount}
             lines={[{
               label: "Lag",
               colour: "--accent",
-              samples: history.samplesOf(`lag ${name}`),
+              samples: history.withTrend(`lag ${name}`, lastHour),
             }]}
           />
-          <Table columns={offsetColumns(group)} rows={group.offsets} />
+          <h2>Partitions</h2>
+          <Partitions group={group} />
           {group.memberCount > 0 && <h2>Members</h2>}
-          {group.memberCount > 0 && <Table columns={MEMBER_COLUMNS} rows={group.members} />}
+          {group.memberCount > 0 && <Members group={group} />}
+          {group.type !== "simple" && <h2>Recent rebalances</h2>}
+          {group.type !== "simple" && <Rebalances group={group} />}
           {dialog === "reset" && <ResetDialog group={group} onClose={close} />}
           {dialog === "delete" && (
             <DeleteDialog
@@ -85,39 +93,37 @@ export function GroupPage({ name }: { name: string }): JSX.Element {
   );
 }
 
-function offsetColumns({ members, offsets }: GroupDetails): Column<GroupOffset>[] {
-  const lagMax = Math.max(1, ...offsets.map(({ lag }) => lag ?? 0));
-  const clients = new Map(members.map(({ clientId, id }) => [id, clientId]));
-  const linkOf = ({ committedOffset, partition, topic }: GroupOffset) =>
-    linkTo(["topics", topic], { partition, from: committedOffset ?? "oldest" });
+function summaryOf({ lag, lagMs, memberCount, state }: GroupDetails): string {
   return [
-    ["Topic", (row) => <a href={linkOf(row)}>{row.topic}</a>],
-    ["Partition", ({ partition }) => partition, "number"],
-    ["Committed offset", ({ committedOffset }) => count(committedOffset), "number"],
-    ["End offset", ({ endOffset }) => count(endOffset), "number"],
-    ["Lag", ({ lag }) => <Lag lag={lag} ratio={(lag ?? 0) / lagMax} />, "number"],
-    [
-      "Consumer",
-      ({ member }) => member === null ? <span class="quiet">none</span> : clients.get(member),
-    ],
-    ["Last commit", ({ committedTime }) => ago(committedTime), "quiet"],
-  ];
+    ...memberCount === 0 ? ["no members"] : [state, counted(memberCount, "member")],
+    `lag ${count(lag)}`,
+    ...lagMs ? [`${durationText(lagMs)} behind`] : [],
+  ].join(" · ");
 }
 
-const MEMBER_COLUMNS: readonly Column<GroupMember>[] = [
-  ["Client", ({ clientId }) => clientId],
-  ["Host", ({ host }) => host],
-  ["Partitions", ({ partitionCount }) => partitionCount, "number"],
-  ["Member ID", ({ id }) => id, "mono"],
-];
+function Cause({ cause: { kind, position, severity, text } }: { cause: LagCause }): JSX.Element {
+  const link = kind === "noLeader"
+    ? <a href={linkTo(["cluster"])}>Show the cluster's problems</a>
+    : position &&
+      (kind === "openTransaction"
+        ? <TransactionLink {...position} />
+        : <a href={linkToMessage(position.topic, position)}>Show the message</a>);
+  return <Notice isWarning={severity === "warning"}>{text} {link}</Notice>;
+}
 
-function Lag({ lag, ratio }: { lag: number | null; ratio: number }): JSX.Element {
+/** Names the transaction that blocks a partition, if the user may describe it. */
+function TransactionLink(
+  { partition, topic }: { topic: string; partition: number },
+): JSX.Element | null {
+  const { value } = usePolled<TransactionList>(apiPath(["transactions"]), SLOW_REFRESH_MS);
+  const name = partition === 0 ? topic : `${topic}/${partition}`;
+  const found = value?.transactions.find(({ waiting }) =>
+    waiting.some((each) => each.partition === name)
+  );
+  if (found === undefined) return null;
   return (
-    <>
-      <span class="lag-bar" aria-hidden="true">
-        <i style={{ width: `${100 * ratio}%` }} />
-      </span>
-      {count(lag)}
-    </>
+    <a href={linkTo(["transactions"])}>
+      Show transaction {found.transactionalId ?? found.producerId}
+    </a>
   );
 }

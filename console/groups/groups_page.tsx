@@ -7,7 +7,7 @@
 import "./groups.css";
 import type { JSX } from "preact";
 import { useContext, useMemo } from "preact/hooks";
-import { type Group, type GroupPage, HistoryContext } from "../api/mod.ts";
+import { type Group, type GroupPage, HistoryContext, trendSamples } from "../api/mod.ts";
 import { count, Empty, ListView, NoAccess, Sparkline } from "../ui/mod.ts";
 
 /** Lists the consumer groups with their lag. */
@@ -15,6 +15,7 @@ export function GroupsPage({ canDescribeAll }: { canDescribeAll: boolean }): JSX
   const history = useContext(HistoryContext);
   const source = useMemo(() => ({
     path: "groups",
+    query: { trend: "true" },
     itemsOf: ({ groups }: GroupPage) => groups,
     onRead: ({ lag, name }: Group) => history.add(`lag ${name}`, lag),
     orders: { lag: ({ lag }: Group) => lag ?? -1 },
@@ -23,9 +24,20 @@ export function GroupsPage({ canDescribeAll }: { canDescribeAll: boolean }): JSX
     <ListView
       source={source}
       one="group"
+      badges={({ lag, memberCount, type }) =>
+        memberCount === 0 && type !== "simple" && lag !== 0 && (
+          <span class="badge">
+            no members
+          </span>
+        )}
       columns={[
         ["Lag", ({ lag }) => count(lag), "number"],
-        ["Trend", ({ name }) => <Sparkline samples={history.samplesOf(`lag ${name}`)} />],
+        [
+          "Trend",
+          ({ name, trend }) => (
+            <Sparkline samples={history.withTrend(`lag ${name}`, trendSamples(trend))} />
+          ),
+        ],
         ["Members", ({ memberCount }) => memberCount, "number"],
         ["State", ({ state }) => state],
         ["Topics", ({ topics }) => topics.join(", "), "quiet"],

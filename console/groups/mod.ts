@@ -1,5 +1,5 @@
 /**
- * Consumer group pages: committed offsets, lag, members and offset reset.
+ * Consumer group pages: lag and its causes, members, rebalances and offset reset.
  *
  * @module
  */

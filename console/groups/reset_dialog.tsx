@@ -12,10 +12,11 @@ import {
   count,
   counted,
   Field,
+  GROUP_TARGETS,
+  LongTable,
   Notice,
   RequestDialog,
   Select,
-  Table,
   useOffsetReset,
 } from "../ui/mod.ts";
 
@@ -23,16 +24,18 @@ import {
 export function ResetDialog(
   { group, onClose }: { group: GroupDetails; onClose: () => void },
 ): JSX.Element {
-  const topics = [...new Set(group.offsets.map(({ topic }) => topic))];
+  const { topics } = group;
   const [topic, setTopic] = useState(topics[0] ?? "");
+  const hasMembers = group.memberCount > 0;
   const path = ["groups", group.name, "reset"];
   const { body, fields, preview } = useOffsetReset<GroupChanges>({
     label: "Reset to",
     path,
+    targets: GROUP_TARGETS,
+    isPaused: hasMembers,
     topic,
     partitions: group.offsets.filter((position) => position.topic === topic),
   });
-  const hasMembers = group.memberCount > 0;
   return (
     <RequestDialog
       title={`Reset offsets of ${group.name}`}
@@ -65,15 +68,17 @@ function Changes({ changes }: Pick<GroupChanges, "changes">): JSX.Element {
     0,
   );
   const skipCount = changes.reduce((sum, { from, to }) => sum + Math.max(0, to - (from ?? to)), 0);
+  const newCount = changes.filter(({ from }) => from === null).length;
   return (
     <section class="changes" aria-label="Offset changes">
       <p>
-        {replayCount === 0 && skipCount === 0 &&
+        {replayCount === 0 && skipCount === 0 && newCount === 0 &&
           "No change: the group is already at these offsets."}
         {replayCount > 0 && `The group will replay ${counted(replayCount, "message")}. `}
-        {skipCount > 0 && `The group will skip ${counted(skipCount, "message")}.`}
+        {skipCount > 0 && `The group will skip ${counted(skipCount, "message")}. `}
+        {newCount > 0 && `This commits the first offset in ${counted(newCount, "partition")}.`}
       </p>
-      <Table columns={CHANGE_COLUMNS} rows={changes} />
+      <LongTable columns={CHANGE_COLUMNS} rows={changes} />
     </section>
   );
 }

@@ -5,7 +5,7 @@
  */
 
 import type { JSX } from "preact";
-import { useState } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
 import {
   messageCountText,
   purgedCountOf,
@@ -29,7 +29,7 @@ import {
   useOffsetReset,
 } from "../ui/mod.ts";
 import { linkToMessage } from "../messages/mod.ts";
-import { pathOf } from "./queues_page.tsx";
+import { pathOf, RedriveAllDialog, RedriveOneDialog } from "../dead_letters/mod.ts";
 
 const REFRESH_MS = 10_000;
 
@@ -39,15 +39,18 @@ interface Props {
   readonly onChange: () => void;
 }
 
-/** The purge and seek buttons, with their dialogs. */
+/** The redrive, seek and purge buttons, with their dialogs. */
 export function QueueActions({ onChange, queue }: Props): JSX.Element {
-  const [open, setOpen] = useState<"purge" | "seek" | null>(null);
+  const [open, setOpen] = useState<"purge" | "redrive" | "seek" | null>(null);
   const close = () => {
     setOpen(null);
     onChange();
   };
   return (
-    <div class="queue-actions">
+    <>
+      {queue.deadLetters > 0 && (
+        <button type="button" onClick={() => setOpen("redrive")}>Redrive all…</button>
+      )}
       <button type="button" onClick={() => setOpen("seek")}>Seek…</button>
       <button type="button" onClick={() => setOpen("purge")}>Purge…</button>
       {open === "seek" && <SeekDialog queue={queue} onClose={close} />}
@@ -66,7 +69,8 @@ export function QueueActions({ onChange, queue }: Props): JSX.Element {
           </p>
         </RequestDialog>
       )}
-    </div>
+      {open === "redrive" && <RedriveAllDialog queue={queue} onClose={close} />}
+    </>
   );
 }
 
@@ -114,6 +118,7 @@ export function DeadLetters({ onChange, queue }: Props): JSX.Element {
     apiPath(pathOf(queue, "dead-letters"), { after }),
     REFRESH_MS,
   );
+  useEffect(page.refresh, [queue.deadLetters]);
   const [selected, choose] = useState<DeadLetter | null>(null);
   const close = () => {
     choose(null);
@@ -133,14 +138,11 @@ export function DeadLetters({ onChange, queue }: Props): JSX.Element {
         {next !== null && <button type="button" onClick={() => setAfter(next)}>Newer</button>}
       </div>
       {selected !== null && (
-        <RequestDialog
-          title={`Redrive message ${selected.partition}/${selected.offset}?`}
-          action="Redrive message"
+        <RedriveOneDialog
+          queue={queue}
+          deadLetter={selected}
           onClose={close}
-          path={pathOf(queue, "dead-letters", `${selected.deadLetterOffset}`, "redrive")}
-        >
-          <p>Only this queue redelivers the message. Its delivery count is reset.</p>
-        </RequestDialog>
+        />
       )}
     </>
   );

@@ -5,20 +5,44 @@
  */
 
 import type { JSX } from "preact";
-import { useState } from "preact/hooks";
+import { useContext, useMemo, useState } from "preact/hooks";
 import {
   apiPath,
+  HistoryContext,
   type PendingMessage,
   type PendingMessages,
   type QueueDetails,
+  type QueueHistory,
+  trendSamples,
   usePolled,
 } from "../api/mod.ts";
-import { ago, type Column, count, ItemPage, Notice, RequestDialog, Table } from "../ui/mod.ts";
+import {
+  ago,
+  Chart,
+  type Column,
+  count,
+  ItemPage,
+  linkTo,
+  Notice,
+  RequestDialog,
+  shortCount,
+  Table,
+  useRoute,
+} from "../ui/mod.ts";
 import { DeadLetters, QueueActions } from "./queue_operations.tsx";
-import { COUNT_COLUMNS, pathOf, warningsOf } from "./queues_page.tsx";
+import { pathOf } from "../dead_letters/mod.ts";
+import { QueueSettings } from "./queue_settings.tsx";
+import { COUNT_COLUMNS, warningsOf } from "./queues_page.tsx";
 import { linkToMessage } from "../messages/mod.ts";
 
-const REFRESH_MS = 3000;
+const REFRESH_MS = 3000, HISTORY_REFRESH_MS = 30_000;
+const TABS = [["", "Overview"], ["settings", "Settings"]] as const;
+const LINES = [
+  ["available", "Available", "--accent"],
+  ["acquired", "In flight", "--good"],
+  ["delayed", "Delayed", "--quiet"],
+  ["deadLetters", "Dead letters", "--bad"],
+] as const;
 
 /** The message and action of the open dialog. */
 interface Choice {
@@ -37,30 +61,79 @@ export function QueuePage({ name, topic }: { name: string; topic: string }): JSX
     polled.refresh();
     pendingMessages.refresh();
   };
+  const tab = useRoute().query.get("tab") ?? "", jobs = pendingMessages.value?.jobs;
+  const actions = polled.value && <QueueActions queue={polled.value} onChange={close} />;
   return (
-    <ItemPage name={name} polled={polled} list="queues" summary={() => `of ${topic}`}>
+    <ItemPage
+      name={name}
+      polled={polled}
+      list="queues"
+      summary={() => `of ${topic}`}
+      actions={actions}
+    >
       {(queue) => (
-        <div class="scroll queue">
-          {warningsOf(queue).map((text) => <Notice key={text} isWarning>{text}</Notice>)}
-          <Table columns={COUNT_COLUMNS} rows={[queue]} />
-          <QueueActions queue={queue} onChange={close} />
-          {queue.workers.length > 0 && <h2>Workers</h2>}
-          {queue.workers.length > 0 && <Table columns={WORKER_COLUMNS} rows={queue.workers} />}
-          <h2>Oldest pending messages</h2>
-          {pendingMessages.error !== null && (
-            <Notice isWarning>{pendingMessages.error.message}</Notice>
-          )}
-          <Table
-            kind="jobs"
-            columns={jobColumns(topic, choose)}
-            rows={pendingMessages.value?.jobs ?? []}
-          />
-          {queue.deadLetters > 0 && <DeadLetters queue={queue} onChange={close} />}
-          {selected !== null && <JobDialog selected={selected} queue={queue} onClose={close} />}
-        </div>
+        <>
+          <nav class="tabs" aria-label="Queue tabs">
+            {TABS.map(([each, label]) => (
+              <a
+                key={each}
+                href={linkTo(["queues", topic, name], { tab: each })}
+                aria-current={each === tab ? "page" : undefined}
+              >
+                {label}
+              </a>
+            ))}
+          </nav>
+          {tab === "settings"
+            ? <QueueSettings queue={queue} onChange={close} />
+            : (
+              <div class="scroll queue">
+                {warningsOf(queue).map((text) => <Notice key={text} isWarning>{text}</Notice>)}
+                <Table columns={COUNT_COLUMNS} rows={[queue]} />
+                <QueueChart queue={queue} />
+                {queue.workers.length > 0 && <h2>Workers</h2>}
+                {queue.workers.length > 0 && (
+                  <Table
+                    columns={WORKER_COLUMNS}
+                    rows={queue.workers}
+                  />
+                )}
+                {queue.deadLetters > 0 && <DeadLetters queue={queue} onChange={close} />}
+                <h2>Oldest pending messages</h2>
+                {pendingMessages.error !== null && (
+                  <Notice isWarning>{pendingMessages.error.message}</Notice>
+                )}
+                {jobs && (jobs.length === 0
+                  ? <p class="quiet">No pending messages to show.</p>
+                  : <Table kind="jobs" columns={jobColumns(topic, choose)} rows={jobs} />)}
+                {selected !== null && (
+                  <JobDialog selected={selected} queue={queue} onClose={close} />
+                )}
+              </div>
+            )}
+        </>
       )}
     </ItemPage>
   );
+}
+
+function QueueChart({ queue }: { queue: QueueDetails }): JSX.Element {
+  const history = useContext(HistoryContext);
+  const trends =
+    usePolled<QueueHistory>(apiPath(pathOf(queue, "history")), HISTORY_REFRESH_MS).value;
+  const receivedMs = useMemo(Date.now, [trends]);
+  const nameOf = (key: string) => `queue ${key} ${queue.topic} ${queue.name}`;
+  useMemo(() => {
+    if (queue.unavailablePartitions > 0) return;
+    const atMs = Date.now();
+    for (const [key] of LINES) history.add(nameOf(key), queue[key], atMs);
+  }, [queue]);
+  const lines = LINES.map(([key, label, colour]) => ({
+    label,
+    colour,
+    samples: history.withTrend(nameOf(key), trendSamples(trends?.[key], receivedMs)),
+  }));
+  return <Chart label="Messages" format={shortCount} lines={lines} />;
 }
 
 const WORKER_COLUMNS: readonly Column<QueueDetails["workers"][number]>[] = [

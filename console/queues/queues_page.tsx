@@ -6,28 +6,25 @@
 
 import "./queues.css";
 import type { JSX } from "preact";
-import { useState } from "preact/hooks";
+import { useRef, useState } from "preact/hooks";
 import { messageCountText, unacknowledgedCountOf } from "../../server/common/message_count.ts";
-import {
-  apiPath,
-  type Queue,
-  type QueuePage,
-  type RedriveResult,
-  request,
-  usePolled,
-} from "../api/mod.ts";
+import { apiPath, type Queue, type QueuePage, usePolled } from "../api/mod.ts";
 import {
   type Column,
   count,
   counted,
-  Dialog,
   durationText,
   Empty,
+  go,
   ItemPage,
   linkTo,
   RequestDialog,
+  SearchField,
   Table,
+  useRoute,
 } from "../ui/mod.ts";
+import { pathOf, RedriveAllDialog } from "../dead_letters/mod.ts";
+import { NewQueueDialog } from "./queue_settings.tsx";
 
 const REFRESH_MS = 3000;
 
@@ -39,7 +36,14 @@ interface Choice {
 
 /** Lists the queues, ordered by topic and name. */
 export function QueuesPage(): JSX.Element {
-  const polled = usePolled<QueuePage>(apiPath(["queues"], { limit: 1000 }), REFRESH_MS);
+  const { query } = useRoute();
+  const search = query.get("search") ?? "", after = query.get("after") ?? "";
+  const latest = usePolled<QueuePage>(apiPath(["queues"], { search, after }), REFRESH_MS);
+  // Keep the last page while a search loads. Otherwise the search field would disappear.
+  const shown = useRef<QueuePage | null>(null);
+  shown.current = latest.value ?? (latest.error === null ? shown.current : null);
+  const polled = { ...latest, value: shown.current };
+  const [isCreating, setCreating] = useState(false);
   const [selected, choose] = useState<Choice | null>(null);
   const close = () => {
     choose(null);
@@ -49,24 +53,43 @@ export function QueuesPage(): JSX.Element {
     <ItemPage
       name="Queues"
       polled={polled}
-      summary={({ next, queues, total }) =>
-        next === null ? count(total) : `the first ${count(queues.length)} of ${count(total)}`}
+      summary={({ total }) => count(total)}
+      actions={
+        <>
+          <SearchField
+            label="Find a queue"
+            value={search}
+            onChange={(search) => go(linkTo(["queues"], { search }), { replaceHistory: true })}
+          />
+          <button type="button" class="primary" onClick={() => setCreating(true)}>New queue</button>
+        </>
+      }
     >
-      {({ queues }) => (
+      {({ next, queues }) => (
         <>
           {queues.length === 0
             ? (
-              <Empty title="No queues yet">
-                <p>A queue appears when a worker or a share group first consumes from a topic.</p>
+              <Empty title={search === "" ? "No queues yet" : `No queues match “${search}”`}>
+                <p>
+                  Create a queue here. One also appears when a worker or a share group first
+                  consumes from a topic.
+                </p>
               </Empty>
             )
             : (
               <div class="scroll">
                 <Table kind="queues" columns={columnsOf(choose)} rows={queues} />
+                <p class="queue-actions">
+                  {after !== "" && <a href={linkTo(["queues"], { search })}>First page</a>}
+                  {next !== null && (
+                    <a href={linkTo(["queues"], { search, after: next })}>Next page</a>
+                  )}
+                </p>
               </div>
             )}
+          {isCreating && <NewQueueDialog onClose={() => setCreating(false)} />}
           {selected?.action === "redrive" && (
-            <RedriveDialog queue={selected.queue} onClose={close} />
+            <RedriveAllDialog queue={selected.queue} onClose={close} />
           )}
           {selected?.action === "delete" && <DeleteDialog queue={selected.queue} onClose={close} />}
         </>
@@ -87,11 +110,6 @@ export const COUNT_COLUMNS: readonly Column<Queue>[] = [
     "number",
   ],
 ];
-
-/** Returns the segments of an API path below a queue. */
-export function pathOf({ name, topic }: Queue, ...more: string[]): string[] {
-  return ["topics", topic, "queues", name, ...more];
-}
 
 function columnsOf(choose: (choice: Choice) => void): Column<Queue>[] {
   const actions = (queue: Queue) => (
@@ -143,36 +161,6 @@ interface DialogProps {
   onClose: () => void;
 }
 
-function RedriveDialog({ onClose, queue }: DialogProps): JSX.Element {
-  const [lastResult, setLastResult] = useState<RedriveResult | null>(null);
-  const send = async () => {
-    const result = await request<RedriveResult>(apiPath(pathOf(queue, "redrive")), {
-      method: "POST",
-    });
-    if (result.remaining + result.deleted === 0) onClose();
-    else setLastResult(result);
-  };
-  return (
-    <Dialog
-      title={`Redrive ${counted(queue.deadLetters, "dead letter")} to ${queue.name}?`}
-      action="Redrive all"
-      isDone={lastResult !== null}
-      isDisabled={lastResult?.remaining === 0}
-      onClose={onClose}
-      onSubmit={send}
-    >
-      <p>Only this queue redelivers the messages. Their delivery count is reset.</p>
-      {lastResult !== null && (
-        <p role="status">
-          {count(lastResult.redriven)} redriven, {count(lastResult.deleted)} already deleted.
-          {lastResult.remaining > 0 &&
-            ` ${count(lastResult.remaining)} remaining: retry when the queue has capacity.`}
-        </p>
-      )}
-    </Dialog>
-  );
-}
-
 function DeleteDialog({ onClose, queue }: DialogProps): JSX.Element {
   return (
     <RequestDialog
@@ -186,9 +174,7 @@ function DeleteDialog({ onClose, queue }: DialogProps): JSX.Element {
         The queue has {messageCountText(unacknowledgedCountOf(queue), "unacknowledged message")}.
       </p>
       <p>
-        The topic retains its messages. Workers receive errors until you recreate the queue with
-        {" "}
-        <code>walrus cli queues set</code>.
+        The topic retains its messages. Workers receive errors until you create the queue again.
       </p>
     </RequestDialog>
   );

@@ -11,30 +11,37 @@ import { Choice, Input, Select } from "./controls.tsx";
 import { Field } from "./dialog.tsx";
 
 const TARGETS = { earliest: "Earliest", latest: "Latest", time: "Timestamp", offset: "Offset" };
-type Target = keyof typeof TARGETS;
+/** The positions of a group, which can also move relative to its offsets. */
+export const GROUP_TARGETS = { ...TARGETS, shift: "Shift by" } as const;
+type Target = keyof typeof GROUP_TARGETS;
 
 /** Options of {@link useOffsetReset}. */
 export interface OffsetResetOptions {
   /** Label of the target position. */
   label: string;
-  /** The positions to offer, with their labels. The first one is selected. Default: all. */
-  targets?: Partial<typeof TARGETS>;
+  /** The positions to offer, with their labels. The first one is selected. Default: all absolute ones. */
+  targets?: Partial<Record<Target, string>>;
   path: readonly string[];
   /** The topic, if the path doesn't specify it. */
   topic?: string;
+  /** Postpones the dry run while the server would reject it. */
+  isPaused?: boolean;
   partitions: readonly { partition: number }[];
 }
 
 /** Returns the form fields, the request body (`null` while a value is missing), and the result of its dry run. */
 export function useOffsetReset<Changes>(
-  { label, partitions, path, targets = TARGETS, topic }: OffsetResetOptions,
+  { isPaused, label, partitions, path, targets = TARGETS, topic }: OffsetResetOptions,
 ): { fields: JSX.Element; body: object | null; preview: DryRun<Changes> } {
-  const [partition, setPartition] = useState("");
+  const [selected, setPartition] = useState("");
+  // The selected partition may not exist in a newly chosen topic.
+  const partition = partitions.some((each) => `${each.partition}` === selected) ? selected : "";
   const labels = Object.values(targets);
   const [chosen, setChosen] = useState(labels[0]!);
   const target = Object.keys(targets)[labels.indexOf(chosen)] as Target;
   const [time, setTime] = useState("");
   const [offset, setOffset] = useState("");
+  const [shift, setShift] = useState("");
   const fields = (
     <>
       {partitions.length > 1 && (
@@ -69,6 +76,14 @@ export function useOffsetReset<Changes>(
           <Input type="number" min={0} value={offset} onText={setOffset} />
         </Field>
       )}
+      {target === "shift" && (
+        <Field
+          label="Messages"
+          hint="1 skips a message, and -100 replays 100, in each selected partition."
+        >
+          <Input type="number" value={shift} onText={setShift} />
+        </Field>
+      )}
     </>
   );
   const positions = {
@@ -76,10 +91,11 @@ export function useOffsetReset<Changes>(
     latest: { to: "latest" },
     time: time === "" ? null : { time: new Date(time).toISOString() },
     offset: /^\d+$/.test(offset) ? { offset: Number(offset) } : null,
+    shift: /^[+-]?\d+$/.test(shift) ? { shiftBy: Number(shift) } : null,
   };
   const scope = { topic, partition: partition === "" ? undefined : Number(partition) };
   const body = positions[target] && { ...scope, ...positions[target] };
-  return { fields, body, preview: useDryRun(apiPath(path), body) };
+  return { fields, body, preview: useDryRun(apiPath(path), isPaused ? null : body) };
 }
 
 /** The result of a dry run. Both fields are `null` until the response arrives. */

@@ -5,6 +5,11 @@
  */
 
 import type { ComponentChildren, JSX } from "preact";
+import { useState } from "preact/hooks";
+import { count } from "./format.ts";
+
+/** Number of rows that a {@link LongTable} shows at first, and adds with each click. */
+const FIRST_ROWS = 25, MORE_ROWS = 200;
 
 /** A table column. `kind` selects the style of its cells: `number`, `quiet` or `mono`. */
 export type Column<Row> = readonly [
@@ -39,5 +44,24 @@ export function Table<Row>(
         ))}
       </tbody>
     </table>
+  );
+}
+
+/** A table that renders its first rows, and more on request. Unlike `VirtualTable`, it can share a page. */
+export function LongTable<Row>({ rows, ...props }: Parameters<typeof Table<Row>>[0]): JSX.Element {
+  const [shown, setShown] = useState(FIRST_ROWS);
+  return (
+    <div>
+      <Table {...props} rows={rows.slice(0, shown)} />
+      {rows.length > shown && (
+        <button
+          type="button"
+          class="plain"
+          onClick={() => setShown(shown + MORE_ROWS)}
+        >
+          Show more ({count(rows.length - shown)} left)
+        </button>
+      )}
+    </div>
   );
 }

@@ -83,6 +83,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
   ]),
   console: filePart("tasks in the web console, with a real browser", [
     "tests/console/topics_test.ts",
+    "tests/console/consumers_test.ts",
     "tests/console/proxy_test.ts",
     "tests/console/worker_test.ts",
     "tests/console/messages_test.ts",

@@ -1,0 +1,140 @@
+/**
+ * The dialogs that redrive one dead letter or all, and the buttons of a message in a dead-letter topic.
+ *
+ * @module
+ */
+
+import type { JSX } from "preact";
+import { useState } from "preact/hooks";
+import {
+  apiPath,
+  type DeadLetter,
+  type DeadLetterPage,
+  type Message,
+  type Queue,
+  type RedriveResult,
+  request,
+  usePolled,
+} from "../api/mod.ts";
+import { count, counted, Dialog, linkTo, Notice, RequestDialog } from "../ui/mod.ts";
+
+const REFRESH_MS = 10_000;
+
+type QueueName = Pick<Queue, "name" | "topic">;
+
+/** Returns the segments of an API path below a queue. */
+export function pathOf({ name, topic }: QueueName, ...more: string[]): string[] {
+  return ["topics", topic, "queues", name, ...more];
+}
+
+/** Returns the queue that wrote a message as a dead letter, or `null` if it is an ordinary message. */
+export function sourceQueueOf(
+  deadLetterTopic: string,
+  { headers, partition }: Message,
+): QueueName | null {
+  if (!deadLetterTopic.startsWith("dlq.") || partition !== 0) return null;
+  const [name, topic] = ["group", "topic"].map((key) =>
+    headers.find(({ name }) => name === `__dlq.errors.${key}`)?.value
+  );
+  return typeof name === "string" && typeof topic === "string" ? { name, topic } : null;
+}
+
+/** Offers to redrive the message at `offset` of the dead-letter topic `topic`, or says why that is impossible. */
+export function RedriveButtons(
+  { offset, queue, topic }: { queue: QueueName; topic: string; offset: number },
+): JSX.Element | null {
+  const after = offset === 0 ? undefined : offset - 1;
+  const page = usePolled<DeadLetterPage>(
+    apiPath(pathOf(queue, "dead-letters"), { after }),
+    REFRESH_MS,
+  );
+  const details = usePolled<Queue>(apiPath(pathOf(queue)), REFRESH_MS);
+  const [dialog, setDialog] = useState<"one" | "all" | null>(null);
+  const close = () => {
+    setDialog(null);
+    page.refresh();
+    details.refresh();
+  };
+  if (page.error !== null) return <Notice isWarning>Cannot redrive: {page.error.message}</Notice>;
+  if (page.value === null) return null;
+  // ⛔ The route takes an offset in the queue's current dead-letter topic. In another topic, it means another message.
+  const isCurrent = page.value.topic === topic;
+  const deadLetter = isCurrent &&
+    page.value.deadLetters.find((each) => each.deadLetterOffset === offset);
+  return (
+    <>
+      {deadLetter && <button type="button" onClick={() => setDialog("one")}>Redrive…</button>}
+      {Boolean(details.value?.deadLetters) && (
+        <button
+          type="button"
+          onClick={() => setDialog("all")}
+        >
+          Redrive all…
+        </button>
+      )}
+      <Notice>
+        {deadLetter
+          ? "A dead letter of queue "
+          : isCurrent
+          ? "Already redriven, or no longer tracked by queue "
+          : "This is no longer the dead-letter topic of queue "}
+        <a href={linkTo(["queues", queue.topic, queue.name])}>{queue.name}</a>.
+      </Notice>
+      {dialog === "one" && deadLetter && (
+        <RedriveOneDialog queue={queue} deadLetter={deadLetter} onClose={close} />
+      )}
+      {dialog === "all" && details.value && (
+        <RedriveAllDialog queue={details.value} onClose={close} />
+      )}
+    </>
+  );
+}
+
+/** Confirms and redrives one dead letter. */
+export function RedriveOneDialog(
+  { deadLetter, onClose, queue }: { queue: QueueName; deadLetter: DeadLetter; onClose: () => void },
+): JSX.Element {
+  return (
+    <RequestDialog
+      title={`Redrive message ${deadLetter.partition}/${deadLetter.offset} of ${queue.topic}?`}
+      action="Redrive message"
+      onClose={onClose}
+      path={pathOf(queue, "dead-letters", `${deadLetter.deadLetterOffset}`, "redrive")}
+    >
+      <p>Only queue {queue.name} redelivers the message. Its delivery count is reset.</p>
+    </RequestDialog>
+  );
+}
+
+/** Confirms and redrives all dead letters of a queue. It stays open if some could not be redriven. */
+export function RedriveAllDialog(
+  { onClose, queue }: { queue: Queue; onClose: () => void },
+): JSX.Element {
+  const [lastResult, setLastResult] = useState<RedriveResult | null>(null);
+  const send = async () => {
+    const result = await request<RedriveResult>(apiPath(pathOf(queue, "redrive")), {
+      method: "POST",
+    });
+    if (result.remaining + result.deleted === 0) onClose();
+    else setLastResult(result);
+  };
+  return (
+    <Dialog
+      title={`Redrive ${counted(queue.deadLetters, "dead letter")} to ${queue.name}?`}
+      action="Redrive all"
+      isDone={lastResult !== null}
+      isDisabled={lastResult?.remaining === 0}
+      onClose={onClose}
+      onSubmit={send}
+    >
+      <p>Only this queue redelivers the messages. Their delivery count is reset.</p>
+      {lastResult !== null && (
+        <p role="status">
+          {count(lastResult.redriven)} redriven, {count(lastResult.deleted)} already deleted.
+          {lastResult.remaining > 0 &&
+            ` ${count(lastResult.remaining)} remaining: retry when the queue has capacity.`}
+        </p>
+      )}
+    </Dialog>
+  );
+}
