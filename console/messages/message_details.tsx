@@ -7,6 +7,7 @@
 import type { JSX } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import type { Bytes, Message } from "../api/mod.ts";
+import { RedriveButtons, sourceQueueOf } from "../dead_letters/mod.ts";
 import {
   ago,
   bytesText,
@@ -59,6 +60,7 @@ export function MessageDetails(props: MessageDetailsProps): JSX.Element {
     { topic } = view;
   const { headers, key, offset, partition, timestamp, value } = message;
   const [isSharing, setSharing] = useState(false);
+  const queue = sourceQueueOf(topic, message);
   const fileName = `${topic}-${partition}-${offset}`;
   return (
     <aside class="message-details" aria-label="Message">
@@ -83,9 +85,13 @@ export function MessageDetails(props: MessageDetailsProps): JSX.Element {
           >
             <Icon name="download" />Download
           </button>
-          <button type="button" onClick={onSend}>
-            <Icon name="send" />Resend
-          </button>
+          {queue !== null
+            ? <RedriveButtons key={offset} queue={queue} topic={topic} offset={offset} />
+            : (
+              <button type="button" onClick={onSend}>
+                <Icon name="send" />Resend
+              </button>
+            )}
         </div>
         <dl class="facts">
           <dt>Timestamp</dt>
