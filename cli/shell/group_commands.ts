@@ -49,7 +49,9 @@ export function groupsCommand(deps: ShellDeps): Command {
       }
       const details = await client.http<GroupDetails>(`GET ${pathOf(group)}`);
       printTable(deps, details, { json, table: offsetsTable });
-      if (!json) { for (const { text } of details.causes) deps.warn(printableText(text)); }
+      if (json) return;
+      // A node of 0.1.0 sends no causes.
+      for (const { text } of details.causes ?? []) deps.warn(printableText(text));
     })
     .addCommand(resetCommand(deps))
     .addCommand(deleteCommand(deps));
@@ -82,7 +84,7 @@ export function offsetsTable(
       return [
         `${topicPartition.topic}/${topicPartition.partition}`,
         ...[committedOffset, endOffset, lag].map(countText),
-        lag && lagMs !== null ? durationText(lagMs) : NONE,
+        lag && typeof lagMs === "number" ? durationText(lagMs) : NONE,
         isoTimeText(committedTime),
         member === undefined ? NONE : `${member.clientId} at ${member.host}`,
       ];

@@ -60,7 +60,8 @@ export function GroupPage({ name }: { name: string }): JSX.Element {
     >
       {(group) => (
         <div class="scroll group">
-          {group.causes.map((cause, i) => <Cause key={i} cause={cause} />)}
+          {/* Behind a load balancer, a node of 0.1.0 may respond, without causes and rebalances. */}
+          {group.causes?.map((cause, i) => <Cause key={i} cause={cause} />)}
           <Chart
             label="Consumer lag (messages)"
             format={shortCount}

@@ -82,7 +82,7 @@ function assignmentText(assigned: readonly GroupOffset[]): string {
   const topics = [...Map.groupBy(assigned, ({ topic }) => topic)];
   return listOf(
     topics.map(([topic, rows]) =>
-      `${topic}: ${listOf(rows.map(({ partition }) => partition), ", ")}`
+      `${topic}/${listOf(rows.map(({ partition }) => partition), ", ")}`
     ),
     "; ",
   );
@@ -107,7 +107,7 @@ const REBALANCE_COLUMNS: readonly Column<GroupRebalance>[] = [
 ];
 
 /** Lists the events that caused a group's last rebalances. */
-export function Rebalances({ group: { rebalances } }: { group: GroupDetails }): JSX.Element {
+export function Rebalances({ group: { rebalances = [] } }: { group: GroupDetails }): JSX.Element {
   if (rebalances.length === 0) {
     return <p class="quiet">None recorded. A node forgets them when it restarts.</p>;
   }

@@ -39,7 +39,7 @@ const REFRESH_MS = 3000, HISTORY_REFRESH_MS = 30_000;
 const TABS = [["", "Overview"], ["settings", "Settings"]] as const;
 const LINES = [
   ["available", "Available", "--accent"],
-  ["acquired", "In flight", "--good"],
+  ["acquired", "In flight", "--warning"],
   ["delayed", "Delayed", "--quiet"],
   ["deadLetters", "Dead letters", "--bad"],
 ] as const;
@@ -98,7 +98,6 @@ export function QueuePage({ name, topic }: { name: string; topic: string }): JSX
                     rows={queue.workers}
                   />
                 )}
-                {queue.deadLetters > 0 && <DeadLetters queue={queue} onChange={close} />}
                 <h2>Oldest pending messages</h2>
                 {pendingMessages.error !== null && (
                   <Notice isWarning>{pendingMessages.error.message}</Notice>
@@ -106,6 +105,7 @@ export function QueuePage({ name, topic }: { name: string; topic: string }): JSX
                 {jobs && (jobs.length === 0
                   ? <p class="quiet">No pending messages to show.</p>
                   : <Table kind="jobs" columns={jobColumns(topic, choose)} rows={jobs} />)}
+                {queue.deadLetters > 0 && <DeadLetters queue={queue} onChange={close} />}
                 {selected !== null && (
                   <JobDialog selected={selected} queue={queue} onClose={close} />
                 )}

@@ -98,9 +98,9 @@ export class ConsumerHistory {
     this.#deps = deps;
     this.#job = deps.jobs.register({
       name: "consumer-history",
-      severity: "note",
       impact: "the charts of groups and queues have gaps",
       advice: "Check that a majority of the nodes is reachable",
+      severity: "note",
     });
   }
 

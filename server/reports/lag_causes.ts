@@ -48,8 +48,10 @@ export function lagCausesOf(group: InspectedGroup): LagCause[] {
 }
 
 function stuckConsumers({ members, positions }: InspectedGroup): LagCause[] {
-  const stuck = positions.filter(({ blockedMs, nextOffset, stalledMs }) =>
-    nextOffset !== null && blockedMs === null && (stalledMs ?? 0) >= STUCK_MS
+  // The message must be old, too. An idle consumer can lag by a transaction marker for hours before it arrives.
+  const stuck = positions.filter(({ blockedMs, lagMs, nextOffset, stalledMs }) =>
+    nextOffset !== null && blockedMs === null &&
+    Math.min(stalledMs ?? 0, lagMs ?? Infinity) >= STUCK_MS
   );
   const textOf = (row: InspectedOffset) => {
     const { clientId, host } = members.find(({ id }) => id === row.member)!;

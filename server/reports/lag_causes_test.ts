@@ -13,7 +13,7 @@ const STUCK: InspectedOffset = {
   lag: 2,
   member: "m",
   nextOffset: 1,
-  lagMs: 0,
+  lagMs: STUCK_MS,
   stalledMs: STUCK_MS,
   blockedMs: null,
 };
@@ -34,6 +34,7 @@ function kindsOf(change: Partial<InspectedOffset>, reasons: RebalanceReason[] = 
 
 Deno.test("lagCausesOf() blames a consumer only if nothing else explains the stall", () => {
   assert.deepEqual(kindsOf({}), ["stuckConsumer"]);
+  assert.deepEqual(kindsOf({ lagMs: 100 }), []);
   assert.deepEqual(kindsOf({ nextOffset: null }), []);
   assert.deepEqual(kindsOf({ blockedMs: 100 }), []);
   assert.deepEqual(kindsOf({ blockedMs: 60_000 }), ["openTransaction"]);

@@ -84,7 +84,7 @@ const TASKS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     consume(scene, "support-1", { topic: "refunds" });
     for (const id of ["billing-1", "billing-2"]) consume(scene, id);
     await open(scene, "groups/billing");
-    await row(page, /^billing-2 \S+ orders: 1 0/).waitFor();
+    await row(page, /^billing-2 \S+ orders\/1 0/).waitFor();
     const timestamp = new Date(Date.now() - 3 * 3_600_000).toISOString();
     const orders = Array.from(
       { length: 2000 },
