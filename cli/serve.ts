@@ -220,6 +220,7 @@ async function serveFrom(
       memoryBytes,
       loadConsole,
       certificateExpiryMs: () => endMs,
+      residentBytes: () => Deno.memoryUsage().rss,
       passwords,
       ...(plan.proxies && { isProxy: (host: string) => plan.proxies!.has(host) }),
       ...createOwnerToken(dataDir, logger),

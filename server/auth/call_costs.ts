@@ -89,7 +89,7 @@ export const BROKER_COSTS: Costs<Broker> = {
   ...free("isOffsetVisible", "storedBytes", "settingValues", "describeCluster", "notReadyReason"),
   ...free("nodes", "metrics", "raftReport", "status", "allStatuses", "overview", "nodeSettings"),
   ...free("inspectGroup", "lagHistory", "queueHistory"),
-  ...free("groupReports", "describeGroup", "reassignments", "previewSettings"),
+  ...free("groupReports", "describeGroup", "reassignments", "previewSettings", "restorePoints"),
   // The text protocol's GET persists its read position: at most one small record per message, and never twice.
   consume: FREE,
   // Kafka's Metadata request auto-creates topics with this call, and heartbeats may queue behind it.

@@ -288,6 +288,7 @@ export const BROKER_RULES: Rules<Broker> = {
   finalizeUpgrade: { needs: cluster("alter"), audit: () => audited("finalize upgrade", "nodes") },
   rotateSecret: { needs: cluster("alter"), audit: () => audited("rotate secret", "nodes") },
   moveBackup: { needs: cluster("alter"), audit: () => audited("move backup", "new prefix") },
+  restorePoints: { needs: cluster("describe") },
   removeNode: {
     needs: cluster("alter"),
     audit: ([id, { acceptLoss }]) =>

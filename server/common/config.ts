@@ -79,6 +79,8 @@ export interface NodeConfig
   passwords?: Passwords;
   /** Returns the expiry time of the current TLS certificate in Unix milliseconds, or `null` without TLS. */
   certificateExpiryMs?: () => number | null;
+  /** Returns the resident memory of the process, in bytes. */
+  residentBytes?: () => number;
   /** Whether a host is a trusted proxy that may report its clients' addresses. Default: no host is trusted. */
   isProxy?: (host: string) => boolean;
   /** Lets a node with an empty disk join a cluster that has users (membership/cluster_keys.ts). Default: none. */

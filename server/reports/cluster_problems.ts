@@ -14,7 +14,13 @@ import { limitProblems } from "./limit_problems.ts";
 import type { AffectedSegments, UnhealthyPartitions } from "./unhealthy_partitions.ts";
 import type { NodeStatus } from "./node_status.ts";
 import type { ClusterOverview } from "./overview_report.ts";
-import { type ClusterProblem, listNames, NAMED_MAX, storageFailureOf } from "./problem.ts";
+import {
+  type ClusterProblem,
+  listNames,
+  NAMED_MAX,
+  storageFailureOf,
+  withRunbook,
+} from "./problem.ts";
 import { settingProblem } from "./setting_problems.ts";
 import { upgradeProblems } from "./upgrade_problems.ts";
 
@@ -40,32 +46,42 @@ export interface ClusterView extends
 export function problemsOf(view: ClusterView): ClusterProblem[] {
   const { queriedNode, statuses, nodes, unhealthy } = view;
   const failure = storageFailureOf(queriedNode);
-  if (failure !== null) return [failure];
+  if (failure !== null) return withRunbook("runbooks/storage-failed.md", [failure]);
   const others = statuses.filter(({ id }) => id !== queriedNode.id);
   const all = [queriedNode, ...others];
-  return [
-    ...diskProblems([queriedNode]),
-    ...nodeProblems(nodes, queriedNode.id),
-    ...diskProblems(others),
-    ...replicaProblems(view),
-    ...misplacementProblems(view.misplaced.zone, "spread over too few zones"),
-    ...misplacementProblems(view.misplaced.machine, "spread over too few hosts"),
-    ...partitionProblems(unhealthy),
-    ...backupProblems(all),
+  const sources: [runbook: string, problems: ClusterProblem[]][] = [
+    ["runbooks/disk-full.md", diskProblems([queriedNode])],
+    ["runbooks/node-down.md", nodeProblems(nodes, queriedNode.id)],
+    ["runbooks/disk-full.md", diskProblems(others)],
+    ["runbooks/under-replicated-segments.md", replicaProblems(view)],
+    [
+      "runbooks/misplaced-replicas.md",
+      misplacementProblems(view.misplaced.zone, "spread over too few zones"),
+    ],
+    [
+      "runbooks/misplaced-replicas.md",
+      misplacementProblems(view.misplaced.machine, "spread over too few hosts"),
+    ],
+    ["runbooks/offline-partitions.md", partitionProblems(unhealthy)],
+    ["runbooks/backup-lag.md", backupProblems(all)],
     // Without a majority most background jobs fail, and their errors would obscure the cause.
-    ...queriedNode.raftLeader === null ? [] : all.flatMap(jobProblems),
-    ...queriedNode.bucket ? exclusionProblems(view.notBackedUp) : [],
-    ...lossProblems(unhealthy),
-    ...view.settingConflicts.map(settingProblem),
-    ...limitProblems(all),
-    ...all.flatMap(rebalanceProblems),
-    ...all.flatMap(compactionProblems),
-    ...all.flatMap(tieredStorageProblems),
-    ...all.flatMap(queueProblems),
-    ...all.flatMap(certificateProblems),
-    ...accessProblems(queriedNode.access),
-    ...upgradeProblems(view),
+    [
+      "runbooks/background-job-failing.md",
+      queriedNode.raftLeader === null ? [] : all.flatMap(jobProblems),
+    ],
+    ["backup.md", queriedNode.bucket ? exclusionProblems(view.notBackedUp) : []],
+    ["runbooks/possible-data-loss.md", lossProblems(unhealthy)],
+    ["retention.md", view.settingConflicts.map(settingProblem)],
+    ["runbooks/near-limit.md", limitProblems(all)],
+    ["scaling.md", all.flatMap(rebalanceProblems)],
+    ["compaction.md", all.flatMap(compactionProblems)],
+    ["tiered-storage.md", all.flatMap(tieredStorageProblems)],
+    ["runbooks/queue-blocked.md", all.flatMap(queueProblems)],
+    ["runbooks/certificate-expiring.md", all.flatMap(certificateProblems)],
+    ["authorization.md", accessProblems(queriedNode.access)],
+    ["upgrade.md", upgradeProblems(view)],
   ];
+  return sources.flatMap((source) => withRunbook(...source));
 }
 
 /** Reports full disks. Metadata counts their replicas as present, so they don't show as under-replicated. */
@@ -85,6 +101,7 @@ export function nodeProblems(nodes: readonly NodeReport[], queriedId: number): C
       severity: "error",
       text: `node ${queriedId} has no Raft leader: ` +
         `it is isolated, or no majority of the nodes is running`,
+      runbook: "runbooks/no-raft-leader.md",
       advice: "Start the nodes that are down, and check the network between them",
     });
   }
@@ -106,6 +123,7 @@ export function nodeProblems(nodes: readonly NodeReport[], queriedId: number): C
         severity: "warning",
         text:
           `node ${id} is ${state}: it still leads ${leaderCount} partitions and has ${replicaCount} replicas`,
+        runbook: "scaling.md",
         advice: "Wait while they move to other nodes. The node leaves the cluster when it is empty",
       });
     }
@@ -113,6 +131,7 @@ export function nodeProblems(nodes: readonly NodeReport[], queriedId: number): C
       problems.push({
         severity: "warning",
         text: `node ${id} is still catching up with the metadata log`,
+        runbook: "scaling.md",
         advice: "Wait until it is a voter before you stop another node",
       });
     }
@@ -209,6 +228,7 @@ export function partitionProblems({ holes, offline }: UnhealthyPartitions): Clus
     problems.push({
       severity: "note",
       text: `${names}: the restored backup lacked ${count}, so reads of that range fail`,
+      runbook: "restore.md",
       advice: "Reset consumers past the range, or trim the partition. " +
         `walrus cli state ${
           holes.names[0]
@@ -234,6 +254,7 @@ export function lossProblems({ lossy }: UnhealthyPartitions): ClusterProblem[] {
 export const RESTORED_NOTE: ClusterProblem = {
   severity: "note",
   text: "the cluster was restored, and lacks the messages acknowledged after the restore point",
+  runbook: "restore.md",
   advice: "No repair is needed. If producers still have those messages, resend them",
 };
 

@@ -32,6 +32,7 @@ import type { QueueRow } from "../features/queues/mod.ts";
 import type { RebalanceReport } from "../cluster/repair/mod.ts";
 import type { AppendMeter, AppendReport, Segments } from "../replication/mod.ts";
 import { defineService, type Endpoints, type Peers, rpc, serve } from "../rpc/mod.ts";
+import type { PlacementView } from "./misplaced_segments.ts";
 import { type AccessReport, accessReport } from "./security_problems.ts";
 import { type TieredStorageReport, tieredStorageReport } from "./tiered_storage_report.ts";
 import type { WaitingPartition } from "./transactions_report.ts";
@@ -53,6 +54,10 @@ export interface NodeStatus {
   /** The storage error, or `null`. After a storage failure, the node's view of its peers is stale. */
   readonly storageFailure: string | null;
   readonly storedBytes: number;
+  /** Absent if it is unknown, and in version 0.1.0. */
+  readonly disk?: { readonly totalBytes: number; readonly freeBytes: number } | undefined;
+  /** Absent if it is unknown, and in version 0.1.0. */
+  readonly memory?: { readonly residentBytes: number; readonly budgetBytes: number } | undefined;
   readonly appends: AppendReport;
   /** The largest follower lag, in records, among the segments that this node leads. */
   readonly replicationLag: number;
@@ -73,7 +78,7 @@ export interface NodeStatus {
 }
 
 /** The sources of a node's status. */
-export interface StatusDeps {
+export interface StatusDeps extends Pick<PlacementView, "topology"> {
   config: NodeConfig;
   identity: Identity;
   backend: string;
@@ -101,6 +106,8 @@ export async function nodeStatus(
 ): Promise<NodeStatus> {
   const { identity, store } = deps, state = deps.metadata(), nowMs = deps.clock.nowMs();
   const bucket = deps.bucket(), expiryMs = deps.config.certificateExpiryMs?.() ?? null;
+  const volume = deps.topology().volumeOf(deps.config.nodeId);
+  const residentBytes = deps.config.residentBytes?.(), budgetBytes = deps.config.memoryBytes;
   const status = {
     ...nodeInfo(deps),
     uptimeMs: Math.round(nowMs - deps.startedMs),
@@ -109,6 +116,8 @@ export async function nodeStatus(
     isDiskFull: deps.isDiskFull(),
     storageFailure: store.failure?.message ?? null,
     storedBytes: store.stats.fileBytes,
+    disk: volume && { totalBytes: volume.sizeBytes, freeBytes: volume.freeBytes },
+    memory: residentBytes && budgetBytes ? { residentBytes, budgetBytes } : undefined,
     appends: deps.meter.report(nowMs),
     replicationLag: Math.max(0, ...Object.values(deps.segments.replicationLag)),
     awaitsBucket: identity.awaitsBucket === true,

@@ -10,6 +10,8 @@ export interface ClusterProblem {
   readonly severity: "error" | "warning" | "note";
   readonly text: string;
   readonly advice: string;
+  /** The page below docs/operating/ that helps, with an optional `#section`. */
+  readonly runbook?: string | undefined;
   /** Whether the cluster is still determining this state. `check` waits briefly for the result. */
   readonly isPending?: boolean | undefined;
 }
@@ -24,6 +26,17 @@ export function listNames(
 ): string {
   const listed = names.slice(0, max).join(", ");
   return total > max ? `${listed} and ${total - max} more ${noun}`.trimEnd() : listed;
+}
+
+/** Gives each problem a runbook: its own, the page that its advice cites, or else `fallback`. */
+export function withRunbook(
+  fallback: string,
+  problems: readonly ClusterProblem[],
+): ClusterProblem[] {
+  return problems.map((problem) => {
+    const cited = /docs\/operating\/([\w/-]+\.md(#[\w-]+)?)/.exec(problem.advice)?.[1];
+    return { runbook: cited ?? fallback, ...problem };
+  });
 }
 
 /** Formats a problem and its advice as one line. */

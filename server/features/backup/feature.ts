@@ -5,13 +5,16 @@
  * @module
  */
 
-import type { ObjectStore } from "../../../world/mod.ts";
-import { RejectedError } from "../../common/mod.ts";
+import { errorMessage, type ObjectStore } from "../../../world/mod.ts";
+import { RejectedError, UnavailableError } from "../../common/mod.ts";
 import { isOffloaded } from "../../metadata/mod.ts";
 import type { BaseContext, Feature, NodeContext } from "../contract/mod.ts";
 import { rejectBackupCalls } from "./backup_calls.ts";
 import type * as Code from "./mod.ts";
 import { moveBackup, type MovedBackup } from "./move_backup.ts";
+
+/** Time for which all callers share one listing of the restore points. Bucket requests cost money. */
+const LISTING_MS = 60_000;
 
 /** The lazily loaded code of this feature. */
 export type BucketCode = typeof Code;
@@ -37,8 +40,15 @@ export interface Bucket {
   readonly reads: ReturnType<BucketCode["bucketReadsOf"]>;
 }
 
+/** The broker calls of this feature. Without a bucket, they fail with `RejectedError`. */
+export interface BackupCalls {
+  moveBackup(): Promise<MovedBackup>;
+  /** Lists the restore points under the current prefix, oldest first. */
+  restorePoints(): Promise<readonly Code.RestorePointName[]>;
+}
+
 /** The backup feature. Without a bucket, `report` returns `null`, and `forCompaction` is `null`. */
-export interface BackupFeature extends Feature<{ moveBackup(): Promise<MovedBackup> }> {
+export interface BackupFeature extends Feature<BackupCalls> {
   readonly report: () => (Code.BucketHealth & Code.BackupStatus) | null;
   readonly forCompaction: { everyMs: number; upload: Code.Backup["uploadNewLog"] } | null;
   /** Whether a log must be retained because a backup cycle may still upload it. */
@@ -90,8 +100,16 @@ export function backupFeature(context: NodeContext, bucket: Bucket | undefined):
     sharingProblem: () => guard.notSharedReason,
   });
   const tiers = new code.Tiers(backup.context);
+  let listing: ReturnType<BackupCalls["restorePoints"]>, expiryMs = -Infinity;
+  const restorePoints = () => {
+    if (context.clock.nowMs() < expiryMs) return listing;
+    expiryMs = Infinity;
+    return listing = code.listRestorePoints(objects.store, backup.status.prefix).catch((error) => {
+      throw new UnavailableError(`failed to list the restore points: ${errorMessage(error)}`);
+    }).finally(() => expiryMs = context.clock.nowMs() + LISTING_MS);
+  };
   return {
-    calls: { moveBackup: () => moveBackup(context) },
+    calls: { moveBackup: () => moveBackup(context), restorePoints },
     endpoints: [backup.endpoints],
     metrics: [...guard.metrics, ...backup.metrics],
     start: () => [guard, backup, tiers].forEach((component) => component.start()),
@@ -113,8 +131,9 @@ export function backupFeature(context: NodeContext, bucket: Bucket | undefined):
 
 function withoutBucket(context: NodeContext): BackupFeature {
   const reason = "backup is not configured on this node: start the nodes with --bucket";
+  const reject = () => Promise.reject(new RejectedError(reason));
   return {
-    calls: { moveBackup: () => Promise.reject(new RejectedError(reason)) },
+    calls: { moveBackup: reject, restorePoints: reject },
     endpoints: [rejectBackupCalls(context.nodeId)],
     metrics: [],
     onRegistered() {

@@ -17,6 +17,7 @@ export type * from "./queue_operations.ts";
 export type * from "./queues.ts";
 export type * from "./replication.ts";
 export type { Trend } from "./schemas.ts";
+export type * from "./restore_points.ts";
 export type * from "./session_routes.ts";
 export type * from "./settings.ts";
 export type * from "./topics.ts";

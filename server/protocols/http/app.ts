@@ -30,6 +30,7 @@ import { admitMemory } from "./request_memory.ts";
 import { type App, type AppEnv, newApp, parametersOf, type Route } from "./routes.ts";
 import { SESSION_ROUTES, sessionBodyLimit } from "./session_routes.ts";
 import { REPLICATION_ROUTES } from "./replication.ts";
+import { RESTORE_POINTS_ROUTE } from "./restore_points.ts";
 import { TOPIC_ROUTES } from "./topics.ts";
 import { TRANSACTION_ROUTES } from "./transactions.ts";
 import { TRIM_ROUTE } from "./trim.ts";
@@ -53,7 +54,7 @@ const ROUTES: Readonly<Record<string, readonly Route[]>> = {
   Session: SESSION_ROUTES,
   Transactions: TRANSACTION_ROUTES,
   Queues: [...QUEUE_ROUTES, ...QUEUE_OPERATION_ROUTES],
-  Cluster: NODE_ROUTES,
+  Cluster: [...NODE_ROUTES, RESTORE_POINTS_ROUTE],
   Users: USER_ROUTES,
 };
 

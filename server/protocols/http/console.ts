@@ -13,6 +13,7 @@ const TYPES: Readonly<Record<string, string>> = {
   css: "text/css; charset=utf-8",
   html: "text/html; charset=utf-8",
   js: "text/javascript; charset=utf-8",
+  json: "application/json",
   svg: "image/svg+xml",
 };
 
@@ -64,6 +65,7 @@ export function consoleRoutes(load: () => Promise<ConsoleFiles>): App {
     return responseWith(file, request, name);
   };
   app.get("/", ({ req }) => respond(req.raw, "index.html"));
+  app.get("/docs.json", ({ req }) => respond(req.raw, "docs.json"));
   app.get("/:name{[a-z]+\\.(css|js|svg)}", ({ req }) => respond(req.raw, req.param("name")));
   return app;
 }

@@ -17,6 +17,7 @@ import {
   tieredStorageLines,
   transactionProblems,
   verificationLines,
+  withRunbook,
 } from "../../reports/mod.ts";
 import { HttpError, problemOf } from "./problems.ts";
 import { jsonOf, noContent, type Route, route, type RouteCall } from "./routes.ts";
@@ -46,6 +47,10 @@ export const Node = z.object({
   maxMetadataVersion: count.describe("The newest metadata version that the release supports"),
   isDiskFull: z.boolean().nullable(),
   storageFailure: z.string().nullable().describe("The storage error, if storage has failed"),
+  uptimeMs: count.nullable(),
+  disk: z.object({ totalBytes: count, freeBytes: count }).nullable()
+    .describe("The data volume. Reusable space in data files counts as free"),
+  memory: z.object({ residentBytes: count, budgetBytes: count }).nullable(),
   storedBytes: count.nullable().describe("Size of the node's data files"),
   appended: z.object({ messageCount: count, bytes: count }).nullable()
     .describe("Counters of the data committed as leader since the node started"),
@@ -83,6 +88,9 @@ export const ClusterProblem = z.object({
   text: z.string().describe("Description of the problem"),
   advice: z.string().describe("Recommended action"),
   severity: z.enum(["error", "warning", "note"]),
+  runbook: z.string().optional().describe("The page below `docs/operating/` that helps").openapi(
+    UNSTABLE,
+  ),
   isPending: z.boolean().optional().describe("Whether the state is still being determined"),
 }).openapi("ClusterProblem");
 export type ClusterProblem = z.infer<typeof ClusterProblem>;
@@ -112,6 +120,13 @@ export const Cluster = z.object({
   segmentCount: count,
   problems: z.array(ClusterProblem),
   backgroundJobs: z.array(BackgroundJob).describe("Background jobs of all reachable nodes"),
+  repairs: z.object({
+    segments: count.describe("Under-replicated segments"),
+    partitionCount: count,
+    partitions: z.array(z.string()).describe("The first of their partitions"),
+  }).openapi(UNSTABLE),
+  moves: z.object({ running: count, planned: count })
+    .describe("Sealed segments that are moving between nodes").openapi(UNSTABLE),
   backup: z.string().nullable().describe("Backup location and lag, if a bucket is configured")
     .openapi(UNSTABLE),
   tieredStorage: z.array(z.string()).describe(
@@ -276,9 +291,11 @@ async function describeCluster(call: RouteCall): Promise<Cluster> {
     broker.overview(),
     describeNodes(call),
   ]);
-  const { partitions, recent, segments, topics } = overview;
+  const { partitions, recent, segments, topics, unhealthy: { underReplicated } } = overview;
   const problems = problemsOf({ ...overview, queriedNode: local, statuses, nodes });
-  problems.push(...await oldTransactions(broker, statuses));
+  problems.push(
+    ...withRunbook("runbooks/long-running-transaction.md", await oldTransactions(broker, statuses)),
+  );
   if (overview.isRestored) problems.push(RESTORED_NOTE);
   return {
     id: local.clusterId,
@@ -291,6 +308,15 @@ async function describeCluster(call: RouteCall): Promise<Cluster> {
     partitionCount: partitions,
     segmentCount: segments,
     problems,
+    repairs: {
+      segments: underReplicated.segments,
+      partitionCount: underReplicated.partitions,
+      partitions: underReplicated.names,
+    },
+    moves: {
+      running: statuses.reduce((sum, { rebalance }) => sum + rebalance.running, 0),
+      planned: statuses.reduce((sum, { rebalance }) => sum + rebalance.planned, 0),
+    },
     backup: backupLine(statuses),
     backgroundJobs: statuses.toSorted((a, b) => a.id - b.id).flatMap(jobsOf),
     tieredStorage: [
@@ -336,6 +362,9 @@ function nodeOf(node: NodeReport, status: NodeStatus | undefined): Node {
     ...node,
     isDiskFull: status?.isDiskFull ?? null,
     storageFailure: status?.storageFailure ?? null,
+    uptimeMs: status?.uptimeMs ?? null,
+    disk: status?.disk ?? null,
+    memory: status?.memory ?? null,
     storedBytes: status?.storedBytes ?? null,
     appended: appends ? { messageCount: appends.entries, bytes: appends.bytes } : null,
     lastHour: appends?.history ?? null,
