@@ -1,5 +1,5 @@
 /**
- * Builds the console's static files: an HTML page, a script and a style sheet.
+ * Builds the console's static files: an HTML page, a script, a style sheet and the runbooks.
  *
  * `deno task console` runs the build during console development. A node that runs from source builds the files on the
  * first browser request if they are older than the sources.
@@ -10,19 +10,22 @@
 import { fileURLToPath } from "node:url";
 import { constants, gzipSync } from "node:zlib";
 import type { ConsoleFiles } from "../server/mod.ts";
+import { renderDocs } from "./docs_pages.ts";
 
 const CONSOLE = fileURLToPath(new URL(".", import.meta.url));
+const DOCS = fileURLToPath(new URL("../docs/operating", import.meta.url));
 const ENTRY = fileURLToPath(new URL("main.tsx", import.meta.url));
 const OUTPUT = fileURLToPath(new URL("../dist/console", import.meta.url));
 /** Files that are copied unchanged. */
 const STATIC_FILES = ["icon.svg", "index.html"] as const;
 /** Moved into place last, so its presence means that the build is complete. */
 const SCRIPT = "main.js";
-const NAMES = [...STATIC_FILES, "main.css", SCRIPT] as const;
+const NAMES = [...STATIC_FILES, "docs.json", "main.css", SCRIPT] as const;
 
 /** Returns the console's files, after rebuilding them if they are stale. Requires the `deno` command. */
 export async function loadConsole(): Promise<ConsoleFiles> {
-  if (await latestModifiedMs(CONSOLE) > await lastBuildMs()) await build();
+  const modifiedMs = Math.max(await latestModifiedMs(CONSOLE), await latestModifiedMs(DOCS));
+  if (modifiedMs > await lastBuildMs()) await build();
   const files = await Promise.all(NAMES.map(async (name) => {
     const bytes = gzipSync(await Deno.readFile(`${OUTPUT}/${name}`), {
       level: constants.Z_BEST_COMPRESSION,
@@ -80,6 +83,7 @@ async function build(): Promise<void> {
     for (const name of STATIC_FILES) {
       await Deno.copyFile(`${CONSOLE}/${name}`, `${directory}/${name}`);
     }
+    await Deno.writeTextFile(`${directory}/docs.json`, JSON.stringify(renderDocs(DOCS)));
     await Deno.mkdir(OUTPUT, { recursive: true });
     for (const name of NAMES) await Deno.rename(`${directory}/${name}`, `${OUTPUT}/${name}`);
   } finally {

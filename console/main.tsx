@@ -10,15 +10,24 @@
 import "./style.css";
 import { type JSX, render } from "preact";
 import { useState } from "preact/hooks";
-import { apiPath, type Cluster, type Polled, request, type Session, usePolled } from "./api/mod.ts";
-import { ClusterPage, useClusterHistory } from "./cluster/mod.ts";
+import {
+  AclContext,
+  apiPath,
+  type Cluster,
+  mayOf,
+  type Polled,
+  request,
+  type Session,
+  usePolled,
+} from "./api/mod.ts";
+import { ClusterPage, DocsPage, NodePage, useClusterHistory } from "./cluster/mod.ts";
 import { GroupPage, GroupsPage } from "./groups/mod.ts";
 import { LoginPage, Shell } from "./shell/mod.ts";
 import { TopicPage, TopicsPage } from "./topics/mod.ts";
 import { QueuePage, QueuesPage } from "./queues/mod.ts";
 import { TransactionsPage } from "./transactions/mod.ts";
 import { UserPage, UsersPage } from "./users/mod.ts";
-import { Empty, linkTo, useRoute } from "./ui/mod.ts";
+import { Empty, linkTo, Loading, useRoute } from "./ui/mod.ts";
 
 const CLUSTER_REFRESH_MS = 5000;
 /** The session is polled because a superuser may change the user's ACLs or close the session. */
@@ -38,32 +47,34 @@ function Console(): JSX.Element {
   if (isLoggingIn || session.value?.mustLogIn || cluster.error?.status === 401) {
     return <LoginPage onLoggedIn={refresh} />;
   }
+  // Pages depend on the ACLs.
+  if (session.value === null && session.error === null) return <Loading what="the console" />;
   const logOut = () =>
     void request(apiPath(["session"]), { method: "DELETE" }).catch(() => {}).then(refresh);
   const { acls = [], user = null } = session.value ?? {};
-  const isSuperuser = acls.some(({ operation, resource }) =>
-    operation === "alter" && resource === "cluster"
-  );
+  const isSuperuser = mayOf(acls)("alter", "cluster");
   // Offer a login to anonymous users with limited access, because the node doesn't ask them to log in. A cluster
   // without users has no login.
   const canLogIn = session.value !== null && user === null && !isSuperuser;
   return (
-    <Shell
-      cluster={cluster}
-      section={section}
-      user={user}
-      title={name ?? section}
-      onLogIn={canLogIn ? () => setLoggingIn(true) : null}
-      onLogOut={logOut}
-    >
-      <Page
+    <AclContext.Provider value={acls}>
+      <Shell
         cluster={cluster}
-        name={name}
-        subpath={subpath}
         section={section}
-        canDescribeAll={session.value === null || isSuperuser}
-      />
-    </Shell>
+        user={user}
+        title={name ?? section}
+        onLogIn={canLogIn ? () => setLoggingIn(true) : null}
+        onLogOut={logOut}
+      >
+        <Page
+          cluster={cluster}
+          name={name}
+          subpath={subpath}
+          section={section}
+          canDescribeAll={session.value === null || isSuperuser}
+        />
+      </Shell>
+    </AclContext.Provider>
   );
 }
 
@@ -99,7 +110,11 @@ function Page(
     case "transactions":
       return <TransactionsPage />;
     case "cluster":
-      return <ClusterPage cluster={cluster} />;
+      return name === undefined
+        ? <ClusterPage cluster={cluster} />
+        : <NodePage cluster={cluster} id={name} />;
+    case "docs":
+      return <DocsPage />;
     case "users":
       return name === undefined ? <UsersPage /> : <UserPage key={name} name={name} />;
     default:

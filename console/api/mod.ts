@@ -10,3 +10,4 @@ export * from "./paged_list.ts";
 export * from "./polling.ts";
 export * from "./request.ts";
 export type * from "../../server/protocols/http/api.ts";
+export * from "./rights.ts";

@@ -7,19 +7,12 @@
 import "./cluster.css";
 import type { JSX } from "preact";
 import { useContext } from "preact/hooks";
-import { type Cluster, type ClusterProblem, HistoryContext, type Polled } from "../api/mod.ts";
-import {
-  bytesText,
-  Chart,
-  count,
-  counted,
-  Icon,
-  ItemPage,
-  problemText,
-  shortCount,
-} from "../ui/mod.ts";
+import { type Cluster, HistoryContext, type Polled } from "../api/mod.ts";
+import { bytesText, Chart, count, counted, ItemPage, shortCount } from "../ui/mod.ts";
+import { Backup } from "./backup.tsx";
 import { nodeLines } from "./cluster_history.ts";
 import { Nodes } from "./nodes.tsx";
+import { Problems } from "./problems.tsx";
 import { SegmentMap } from "./segment_map.tsx";
 
 /** Shows the cluster's problems, backup status, nodes, charts and segment map. */
@@ -41,11 +34,10 @@ function summaryOf({ partitionCount, segmentCount, topicCount }: Cluster): strin
 
 function Overview({ cluster }: { cluster: Cluster }): JSX.Element {
   const history = useContext(HistoryContext);
-  const { backup, nodes, tieredStorage, problems, segments } = cluster;
+  const { nodes, segments } = cluster;
   return (
     <div class="scroll cluster">
-      <Problems problems={problems} />
-      {backup !== null && <Backup backup={backup} tieredStorage={tieredStorage} />}
+      <Problems cluster={cluster} />
       <Nodes nodes={nodes} />
       <div class="charts">
         <Chart
@@ -64,47 +56,30 @@ function Overview({ cluster }: { cluster: Cluster }): JSX.Element {
           lines={nodeLines(history, nodes, { of: "latency", as: "values" })}
         />
       </div>
+      <Backup cluster={cluster} />
+      <Repairs cluster={cluster} />
       <SegmentMap nodes={nodes} partitions={segments} />
     </div>
   );
 }
 
-function Backup({ backup, tieredStorage }: Pick<Cluster, "backup" | "tieredStorage">): JSX.Element {
+function Repairs({ cluster: { moves, repairs } }: { cluster: Cluster }): JSX.Element {
+  const { partitionCount, partitions, segments } = repairs,
+    more = partitionCount - partitions.length;
+  const isMoving = moves.running + moves.planned > 0;
   return (
-    <details class="backup">
-      <summary>Backup in {backup}</summary>
-      <ul>{tieredStorage.map((line) => <li key={line}>{line}</li>)}</ul>
-    </details>
-  );
-}
-
-function Problems({ problems }: { problems: readonly ClusterProblem[] }): JSX.Element {
-  if (problems.length === 0) {
-    return (
-      <p class="all-well">
-        <Icon name="check" />No problems found.
-      </p>
-    );
-  }
-  // Group similar problems, because one failed node affects many partitions.
-  const similarProblems = Map.groupBy(problems, ({ advice, severity }) => `${severity} ${advice}`);
-  return (
-    <ul class="problems">
-      {[...similarProblems.values()].map(([first, ...others]) => (
-        <li key={first!.advice} class={first!.severity}>
-          <Icon name="warning" />
-          <div>
-            <strong>{problemText(first!)}</strong>
-            <p>{first!.advice}</p>
-            {others.length > 0 && (
-              <details>
-                <summary>{count(others.length)} similar</summary>
-                <ul>{others.map((other) => <li key={other.text}>{problemText(other)}</li>)}</ul>
-              </details>
-            )}
-          </div>
-        </li>
-      ))}
-    </ul>
+    <section>
+      <h2>Moves and repairs</h2>
+      {segments === 0 && !isMoving && <p class="quiet">No moves or repairs are pending.</p>}
+      {isMoving && (
+        <p>Moving {counted(moves.running, "segment")}, with {count(moves.planned)} more planned.</p>
+      )}
+      {segments > 0 && (
+        <p>
+          {`${counted(segments, "segment")} to replicate, in ${partitions.join(", ")}`}
+          {more > 0 && ` and ${counted(more, "other partition")}`}.
+        </p>
+      )}
+    </section>
   );
 }

@@ -6,3 +6,6 @@
 
 export * from "./cluster_history.ts";
 export * from "./cluster_page.tsx";
+export * from "./docs_page.tsx";
+export * from "./node_page.tsx";
+export * from "./problems.tsx";

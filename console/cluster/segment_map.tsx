@@ -20,13 +20,14 @@ const CELL_WIDTH_RATIO = 0.9;
 
 type Partition = Cluster["segments"][number];
 
-/** Shows the segment map. Renders nothing if there are no partitions. */
+/** Shows the segment map. Renders nothing until a segment has rolled over. */
 export function SegmentMap(
   { nodes, partitions }: { nodes: readonly Node[]; partitions: readonly Partition[] },
 ): JSX.Element | null {
-  if (partitions.length === 0) return null;
+  const rolled = partitions.filter(({ segments }) => segments.length > 1);
+  if (rolled.length === 0) return null;
   // Partitions with the most segment rolls come first. This order is stable between refreshes.
-  const sorted = [...partitions].sort((a, b) => newestOf(b) - newestOf(a));
+  const sorted = rolled.sort((a, b) => newestOf(b) - newestOf(a));
   const columns = Math.max(COLUMNS_MIN, ...partitions.map(({ segments }) => segments.length));
   return (
     <section class="segment-map" aria-label="Segments">

@@ -7,17 +7,21 @@
 import "./shell.css";
 import type { ComponentChildren, JSX } from "preact";
 import { useEffect, useRef } from "preact/hooks";
-import type { Cluster, Polled } from "../api/mod.ts";
+import { type Cluster, type Polled, useMay } from "../api/mod.ts";
+import { allProblems } from "../cluster/mod.ts";
 import { count, Icon, type IconName, linkTo, Notice, problemText, timeOfDay } from "../ui/mod.ts";
 import { Logo } from "./logo.tsx";
 
-const SECTIONS: readonly (readonly [path: string, label: string, icon: IconName])[] = [
+/** `needs` is an ACL on the cluster. */
+type Section = readonly [path: string, label: string, icon: IconName, needs?: "alter" | "describe"];
+
+const SECTIONS: readonly Section[] = [
   ["topics", "Topics", "topics"],
   ["groups", "Groups", "groups"],
   ["queues", "Queues", "queues"],
-  ["transactions", "Transactions", "transactions"],
-  ["cluster", "Cluster", "cluster"],
-  ["users", "Users", "users"],
+  ["transactions", "Transactions", "transactions", "describe"],
+  ["cluster", "Cluster", "cluster", "describe"],
+  ["users", "Users", "users", "alter"],
 ];
 
 /** Renders the sidebar with navigation and cluster health, and the current page. */
@@ -36,6 +40,8 @@ export function Shell(
     title: string;
   },
 ): JSX.Element {
+  const may = useMay();
+  const sections = SECTIONS.filter(([, , , needs]) => !needs || may(needs, "cluster"));
   const main = useRef<HTMLElement>(null);
   // The URL fragment holds the route, so the skip link must move the focus without navigating.
   const skip = (event: Event) => {
@@ -53,7 +59,7 @@ export function Shell(
           <Logo />Walrus
         </a>
         <ul>
-          {SECTIONS.map(([path, label, icon]) => (
+          {sections.map(([path, label, icon]) => (
             <li key={path}>
               <a href={linkTo([path])} aria-current={path === section ? "page" : undefined}>
                 <Icon name={icon} />
@@ -91,11 +97,11 @@ function Health({ cluster: { error, value } }: { cluster: Polled<Cluster> }): JS
   }
   if (value === null) return <p class="health" />;
   if (error !== null) return <p class="health bad" role="alert">Status is out of date</p>;
-  const problems = value.problems.filter(({ severity }) => severity !== "note");
-  const isBad = problems.some(({ severity }) => severity === "error");
+  const problems = allProblems(value);
+  const style = { error: "bad", warning: "warning", note: "note", none: "good" };
   return (
     <a
-      class={`health ${problems.length === 0 ? "good" : isBad ? "bad" : "warning"}`}
+      class={`health ${style[problems[0]?.severity ?? "none"]}`}
       href={linkTo(["cluster"])}
     >
       <span>{problems.length === 0 ? "Healthy" : problemText(problems[0]!)}</span>

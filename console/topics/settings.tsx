@@ -12,6 +12,7 @@ import {
   request,
   type TopicChangePreview,
   type TopicDetails,
+  useMay,
   usePolled,
 } from "../api/mod.ts";
 import {
@@ -46,6 +47,7 @@ export function Settings({ nodeCount, onChanged, topic }: {
   onChanged: () => void;
 }): JSX.Element {
   const [update, setUpdate] = useState<Update>({ settings: {} });
+  const may = useMay(), mayAlter = may("alter", "topic", topic.name);
   const [isSaved, setSaved] = useState(false);
   /** The update that awaits confirmation. The form may have been edited since its dry run. */
   const [pending, setPending] = useState<{ body: Update; warnings: string[] } | null>(null);
@@ -72,22 +74,26 @@ export function Settings({ nodeCount, onChanged, topic }: {
   const edit = (field: "partitions" | "replicationFactor", current: number) => (text: string) =>
     setUpdate({ ...update, [field]: Number(text) === current ? undefined : Number(text) });
   return (
-    <div class="scroll">
+    <div class="scroll" tabIndex={mayAlter ? undefined : 0}>
       <form class="settings" onSubmit={save}>
-        <p class="quiet">Durations and sizes accept units, such as 12h, 7d and 10GiB.</p>
+        {mayAlter && (
+          <p class="quiet">Durations and sizes accept units, such as 12h, 7d and 10GiB.</p>
+        )}
         <SettingRow
           name="partitions"
           description="Can be increased, but not decreased."
           mark={update.partitions === undefined ? null : "unsaved"}
         >
-          <Input
-            type="number"
-            aria-label="partitions"
-            min={topic.partitionCount}
-            max={10_000}
-            value={update.partitions ?? topic.partitionCount}
-            onText={edit("partitions", topic.partitionCount)}
-          />
+          {!mayAlter ? <span class="fixed">{topic.partitionCount}</span> : (
+            <Input
+              type="number"
+              aria-label="partitions"
+              min={topic.partitionCount}
+              max={10_000}
+              value={update.partitions ?? topic.partitionCount}
+              onText={edit("partitions", topic.partitionCount)}
+            />
+          )}
         </SettingRow>
         <SettingRow
           name={REPLICATION_FACTOR}
@@ -96,23 +102,28 @@ export function Settings({ nodeCount, onChanged, topic }: {
             : "Number of replicas. New replicas are copied in the background."}
           mark={update.replicationFactor === undefined ? null : "unsaved"}
         >
-          <Select
-            label={REPLICATION_FACTOR}
-            options={replicaCounts(nodeCount && Math.max(nodeCount, topic.replicationFactor))}
-            value={`${update.replicationFactor ?? topic.replicationFactor}`}
-            onChange={edit("replicationFactor", topic.replicationFactor)}
-          />
+          {!may("alter", "cluster") ? <span class="fixed">{topic.replicationFactor}</span> : (
+            <Select
+              label={REPLICATION_FACTOR}
+              options={replicaCounts(nodeCount && Math.max(nodeCount, topic.replicationFactor))}
+              value={`${update.replicationFactor ?? topic.replicationFactor}`}
+              onChange={edit("replicationFactor", topic.replicationFactor)}
+            />
+          )}
         </SettingRow>
         <SettingRows
           settings={topic.settings.filter(({ name }) => name !== REPLICATION_FACTOR)}
+          isReadOnly={!mayAlter}
           edits={update.settings}
           onEdits={(settings) => setUpdate({ ...update, settings })}
         />
-        <footer>
-          <button type="submit" class="primary" disabled={!isChanged}>Save changes</button>
-          {problem !== null && <Notice isWarning>{problem}</Notice>}
-          {isSaved && !isChanged && <Notice>Saved. The changes apply to all nodes.</Notice>}
-        </footer>
+        {mayAlter && (
+          <footer>
+            <button type="submit" class="primary" disabled={!isChanged}>Save changes</button>
+            {problem !== null && <Notice isWarning>{problem}</Notice>}
+            {isSaved && !isChanged && <Notice>Saved. The changes apply to all nodes.</Notice>}
+          </footer>
+        )}
       </form>
       {pending !== null && (
         <ChangeDialog

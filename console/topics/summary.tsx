@@ -11,6 +11,7 @@ import {
   type Topic,
   type TopicDetails,
   type TopicOffsets,
+  useMay,
   usePolled,
 } from "../api/mod.ts";
 import { bytesText, count, counted, durationText, linkTo, Notice, rate } from "../ui/mod.ts";
@@ -61,7 +62,7 @@ export function Summary(
       {topic.isRecovering && (
         <Notice isWarning>
           A partition has no leader, so its newest messages are unavailable.{" "}
-          <a href={linkTo(["cluster"])}>Show the cluster's problems</a>
+          <OperatorLink page="cluster" text="Show the cluster's problems" />
         </Notice>
       )}
       <OpenTransactions topic={topic} />
@@ -110,7 +111,12 @@ function OpenTransactions({ topic }: { topic: TopicDetails }): JSX.Element | nul
       {`An open transaction hides ${
         counted(hidden, "message")
       } from this page and from read_committed consumers. `}
-      <a href={linkTo(["transactions"])}>Show open transactions</a>
+      <OperatorLink page="transactions" text="Show open transactions" />
     </Notice>
   );
+}
+
+/** Links to a page that needs `describe` on the cluster. */
+function OperatorLink({ page, text }: { page: string; text: string }): JSX.Element | null {
+  return useMay()("describe", "cluster") ? <a href={linkTo([page])}>{text}</a> : null;
 }

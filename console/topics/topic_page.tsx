@@ -12,6 +12,7 @@ import {
   HistoryContext,
   type Partition,
   type TopicDetails,
+  useMay,
   usePolled,
 } from "../api/mod.ts";
 import { MessagesPage } from "../messages/mod.ts";
@@ -36,9 +37,14 @@ const TABS = {
 
 /** Shows a topic's tabs. @param tab The route segment after the topic name. */
 export function TopicPage(
-  { cluster, name, tab }: { cluster: Cluster | null; name: string; tab: string },
+  { cluster, name, tab: requested }: { cluster: Cluster | null; name: string; tab: string },
 ): JSX.Element {
   const polled = usePolled<TopicDetails>(apiPath(["topics", name]), REFRESH_MS);
+  const may = useMay(), mayRead = may("read", "topic", name);
+  const tabs = Object.entries(TABS).filter(([tab]) =>
+    tab === "keys" ? mayRead && polled.value?.isCompacted : tab !== "" || mayRead
+  );
+  const [tab] = tabs.find(([tab]) => tab === requested) ?? tabs[0]!;
   const history = useContext(HistoryContext);
   const perSecond = useMemo(() => {
     history.add(`topic ${name}`, polled.value?.appended ?? null);
@@ -56,7 +62,7 @@ export function TopicPage(
     polled.refresh();
   };
   const deletion = { hasBackup: Boolean(cluster?.backup), onClose: () => setDialog(null) };
-  const actions = (
+  const actions = may("delete", "topic", name) && (
     <>
       <button type="button" onClick={() => setDialog("trim")}>Trim or empty…</button>
       <button type="button" onClick={() => setDialog("delete")}>Delete…</button>
@@ -68,18 +74,15 @@ export function TopicPage(
         <>
           <Summary topic={topic} perSecond={perSecond} />
           <nav class="tabs" aria-label="Topic tabs">
-            {Object.entries(TABS).filter(([segment]) => segment !== "keys" || topic.isCompacted)
-              .map((
-                [segment, label],
-              ) => (
-                <a
-                  key={segment}
-                  href={linkTo(["topics", name, ...(segment === "" ? [] : [segment])])}
-                  aria-current={segment === tab ? "page" : undefined}
-                >
-                  {label}
-                </a>
-              ))}
+            {tabs.map(([segment, label]) => (
+              <a
+                key={segment}
+                href={linkTo(["topics", name, ...(segment === "" ? [] : [segment])])}
+                aria-current={segment === tab ? "page" : undefined}
+              >
+                {label}
+              </a>
+            ))}
           </nav>
           {tab === "partitions"
             ? <Partitions topic={topic} />

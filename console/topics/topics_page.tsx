@@ -7,7 +7,7 @@
 import "./topics.css";
 import type { JSX } from "preact";
 import { useContext, useMemo, useState } from "preact/hooks";
-import { HistoryContext, type Topic, type TopicPage } from "../api/mod.ts";
+import { HistoryContext, type Topic, type TopicPage, useMay } from "../api/mod.ts";
 import {
   bytesText,
   count,
@@ -29,6 +29,7 @@ export function TopicsPage(
   { canDescribeAll, nodeCount }: { canDescribeAll: boolean; nodeCount: number | null },
 ): JSX.Element {
   const [isCreating, setCreating] = useState(false);
+  const may = useMay();
   const history = useContext(HistoryContext);
   const source = useMemo(() => ({
     path: "topics",
@@ -58,15 +59,16 @@ export function TopicsPage(
           {underReplicatedSegments > 0 && <span class="badge">under-replicated</span>}
         </>
       )}
-      button={
-        <button
-          type="button"
-          class="primary"
-          onClick={() => setCreating(true)}
-        >
-          <Icon name="plus" />New topic
-        </button>
-      }
+      button={may("create", "topic") &&
+        (
+          <button
+            type="button"
+            class="primary"
+            onClick={() => setCreating(true)}
+          >
+            <Icon name="plus" />New topic
+          </button>
+        )}
       whenEmpty={canDescribeAll
         ? (
           <Empty title="No topics yet">

@@ -7,7 +7,14 @@
 import "./transactions.css";
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import { apiPath, type Transaction, type TransactionList, usePolled } from "../api/mod.ts";
+import {
+  apiPath,
+  type May,
+  type Transaction,
+  type TransactionList,
+  useMay,
+  usePolled,
+} from "../api/mod.ts";
 import {
   type Column,
   counted,
@@ -27,6 +34,7 @@ const SHOWN_MAX = 5;
 export function TransactionsPage(): JSX.Element {
   const polled = usePolled<TransactionList>(apiPath(["transactions"]), REFRESH_MS);
   const [selected, choose] = useState<Transaction | null>(null);
+  const may = useMay();
   const close = () => {
     choose(null);
     polled.refresh();
@@ -47,7 +55,7 @@ export function TransactionsPage(): JSX.Element {
             )
             : (
               <div class="scroll">
-                <Table kind="transactions" columns={columnsOf(choose)} rows={transactions} />
+                <Table kind="transactions" columns={columnsOf(may, choose)} rows={transactions} />
               </div>
             )}
           {selected !== null && <AbortDialog transaction={selected} onClose={close} />}
@@ -61,9 +69,11 @@ function nameOf({ transactionalId, producerId }: Transaction): string {
   return transactionalId ?? `producer ${producerId}`;
 }
 
-function columnsOf(onAbort: (transaction: Transaction) => void): Column<Transaction>[] {
+function columnsOf(may: May, onAbort: (transaction: Transaction) => void): Column<Transaction>[] {
+  const mayAbort = ({ transactionalId: id }: Transaction) =>
+    id === null ? may("alter", "cluster") : may("write", "transactionalId", id);
   const abort = (row: Transaction) =>
-    ["open", "hanging"].includes(row.state) &&
+    ["open", "hanging"].includes(row.state) && mayAbort(row) &&
     <button type="button" onClick={() => onAbort(row)}>Abort…</button>;
   return [
     ["Transactional ID", nameOf],

@@ -27,7 +27,7 @@ export interface ListViewProps<Page extends ListPage, Item> {
   /** Renders badges after an item's name. */
   badges?: (item: Item) => ComponentChildren;
   /** The button that creates an item. */
-  button?: JSX.Element;
+  button?: JSX.Element | false;
   /** Whether the first item must be created outside the console. If so, an empty list has no search field or button. */
   isCreatedExternally?: boolean;
   /** Content for an empty list. */

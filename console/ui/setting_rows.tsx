@@ -15,13 +15,15 @@ import { bytesText, durationText } from "./format.ts";
 export type SettingEdits = Readonly<Record<string, string | null>>;
 
 /** Renders one editor for each setting. Overridden and unsaved values are marked. */
-export function SettingRows({ edits, onEdits, settings }: {
+export function SettingRows({ edits, isReadOnly: isFormReadOnly = false, onEdits, settings }: {
+  isReadOnly?: boolean;
   settings: readonly Setting[];
   edits: SettingEdits;
   onEdits: (edits: SettingEdits) => void;
 }): JSX.Element {
   const rows = settings.map((setting) => {
-    const { description, isOverridden, isReadOnly, name } = setting;
+    const { description, isOverridden, name } = setting;
+    const isReadOnly = isFormReadOnly || setting.isReadOnly;
     const { [name]: edit, ...others } = edits;
     const change = (text: string | null) =>
       onEdits(text === setting.value ? others : { ...others, [name]: text });
@@ -38,7 +40,7 @@ export function SettingRows({ edits, onEdits, settings }: {
     return (
       <SettingRow key={name} name={name} description={description} mark={mark}>
         <Editor
-          setting={setting}
+          setting={{ ...setting, isReadOnly }}
           value={edit === undefined ? setting.value : edit ?? setting.default}
           onChange={change}
         />
@@ -76,7 +78,7 @@ function Editor(
   },
 ): JSX.Element {
   const { choices, isReadOnly, name } = setting;
-  if (isReadOnly) return <span class="fixed" title="Read-only after creation">{value}</span>;
+  if (isReadOnly) return <span class="fixed">{settingText(setting, value)}</span>;
   if (choices !== null) {
     const options = [...new Set([...choices, value])].map((text) =>
       [text, text || "none"] as const

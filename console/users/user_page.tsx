@@ -9,6 +9,8 @@ import { useState } from "preact/hooks";
 import { OPERATIONS, RESOURCES } from "../../server/common/acls.ts";
 import { type AclBinding, apiPath, request, usePolled, type User } from "../api/mod.ts";
 import {
+  bytesText,
+  count,
   DeleteDialog,
   Field,
   IconButton,
@@ -47,11 +49,12 @@ export function UserPage({ name }: { name: string }): JSX.Element {
         </>
       }
     >
-      {({ acls }) => (
+      {({ acls, quota }) => (
         <div class="scroll">
           {problem !== null && <Notice isWarning>{problem}</Notice>}
           <AclTable acls={acls} onRemove={(acl) => alterAcls({ remove: [acl] })} />
           <NewAcl acls={acls} onAdd={(acl) => alterAcls({ add: [acl] })} />
+          <Quotas quota={quota} />
           {dialog === "password" && <PasswordDialog name={name} onClose={close} />}
           {dialog === "remove" && (
             <DeleteDialog
@@ -66,6 +69,32 @@ export function UserPage({ name }: { name: string }): JSX.Element {
         </div>
       )}
     </ItemPage>
+  );
+}
+
+function Quotas({ quota }: Pick<User, "quota">): JSX.Element {
+  const byteRate = (bytes: number) => `${bytesText(bytes)}/s`;
+  const rows = [
+    ["Produce rate per node", quota.producerByteRate, byteRate],
+    ["Consume rate per node", quota.consumerByteRate, byteRate],
+    ["Connections per node", quota.connections, count],
+    ["Partitions", quota.partitions, count],
+    ["Memory for groups", quota.groupBytes, bytesText],
+  ] as const;
+  return (
+    <section class="quotas">
+      <h2>Quotas</h2>
+      <Table
+        rows={rows}
+        columns={[
+          ["Quota", ([name]) => name],
+          ["Limit", ([, limit, textOf]) => limit === null ? "not set" : textOf(limit), "number"],
+        ]}
+      />
+      <p class="quiet">
+        To change them, run <code>walrus cli users quota</code>.
+      </p>
+    </section>
   );
 }
 

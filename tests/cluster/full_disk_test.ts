@@ -16,8 +16,8 @@ import {
   untilAcknowledged,
   withCluster,
 } from "./mod.ts";
-import { inFolder } from "../helpers/world/mod.ts";
 import { valueOf } from "./reports.ts";
+import { mountSmallDisk, whyNoMount } from "./small_disk.ts";
 
 const ACKNOWLEDGED = 300;
 const ENVIRONMENT = {
@@ -27,17 +27,6 @@ const ENVIRONMENT = {
 };
 
 const MIB = 1024 * 1024;
-const SMALL_DISK_MIB = 96;
-
-const mountSmallDisk = (at: string) =>
-  mustRun("mount", "-t", "tmpfs", "-o", `size=${SMALL_DISK_MIB}m`, "tmpfs", at);
-
-const whyNoMount = () =>
-  inFolder(async (folder) => {
-    await mountSmallDisk(folder);
-    await mustRun("umount", folder);
-    return null;
-  }).catch(() => "a tmpfs can't be mounted here");
 
 const reason = await whyNoMount();
 

@@ -56,8 +56,10 @@ Deno.test({
           )
             .waitFor();
           await Deno.mkdir(`${folder}/nas`);
-          await page.getByText("No problems found.").waitFor();
-          await page.getByText(/^Backup in file:.*nas: \d+ s behind$/).click();
+          await page.locator(".problems", { hasText: /bucket|backup/ }).waitFor({
+            state: "detached",
+          });
+          await page.getByText(/^Backup in file:.*nas: \d+ s behind$/).waitFor();
           await page.getByText("all segments have local replicas").waitFor();
         }), { nodes: 1 });
     }),
@@ -363,7 +365,8 @@ async function useConsole(
     await nodes[2]!.kill();
     await page.getByRole("navigation").getByText("Node 3").waitFor();
     await nodes[2]!.start();
-    await page.getByRole("navigation").getByText("Healthy", { exact: true }).waitFor();
+    // The test host itself may be short of disk space.
+    await page.getByRole("navigation").getByText(/^Healthy$|of free disk space$/).waitFor();
     await nodes[0]!.kill();
     await page.getByRole("alert").getByRole("link", { name: "node 2" }).click();
     await page.getByRole("navigation").getByText("Node 1").waitFor();
@@ -382,7 +385,7 @@ async function useConsole(
     await page.getByLabel("Password", { exact: true }).fill("sesame");
     await page.getByRole("button", { name: "Log in" }).click();
     await page.getByRole("button", { name: "carol" }).waitFor();
-    await page.getByRole("link", { name: "Users" }).click();
+    await page.evaluate(() => location.hash = "#/users");
     await page.getByText("You are not authorized to view this page").waitFor();
     await page.getByRole("link", { name: "Groups" }).click();
     await page.getByText("You don't have access to any groups").waitFor();

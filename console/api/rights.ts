@@ -1,0 +1,40 @@
+/**
+ * Decides which actions the console offers. The node still authorizes each request.
+ *
+ * @module
+ */
+
+import { createContext } from "preact";
+import { useContext } from "preact/hooks";
+import type { AclBinding } from "../../server/protocols/http/api.ts";
+
+/** Checks the user's ACLs. Without a name, it checks whether any resource of the type allows the operation. */
+export type May = (
+  operation: AclBinding["operation"],
+  resource: AclBinding["resource"],
+  name?: string,
+) => boolean;
+
+/** Evaluates ACLs. A test compares the results with the node's `UserAcls`. */
+export function mayOf(acls: readonly AclBinding[]): May {
+  return (operation, resource, name) =>
+    acls.some((acl) => {
+      if (acl.resource === "cluster") {
+        if (acl.operation === "alter") return true;
+        if (acl.operation === "write") return false;
+        if (resource === "topic") return operation === "create" && acl.operation === "create";
+      }
+      const isMatch = name === undefined || name === acl.name ||
+        (acl.name.endsWith("*") && name.startsWith(acl.name.slice(0, -1)));
+      const isImplied = operation === "describe" && acl.operation !== "create";
+      return acl.resource === resource && isMatch && (acl.operation === operation || isImplied);
+    });
+}
+
+/** The ACLs of the current user. */
+export const AclContext = createContext<readonly AclBinding[]>([]);
+
+/** Returns the check for the current user. */
+export function useMay(): May {
+  return mayOf(useContext(AclContext));
+}
