@@ -3,7 +3,7 @@
 Each partition holds consecutive numbers, so a consumer detects a lost, repeated or aborted message at once. On SIGTERM
 the producers stop, and the consumers read to the end. The only output is "passed COUNTS" or "failed REASON"."""
 import os, random, signal, sys, threading, time
-from confluent_kafka import Consumer, KafkaException, Producer
+from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
 PARTITIONS = 6
 PAYLOAD_BYTES = 500
@@ -66,10 +66,13 @@ def produce_ledger():
         repeated(producer.abort_transaction)
 
 
-def consume(group, topic, lag_s, settings):
+def consume(group, topic, lag_s, settings, only=None):
     consumer = Consumer({**COMMON, "group.id": group, "auto.offset.reset": "earliest", **settings})
-    consumer.subscribe([topic])
-    numbers = read[group, topic] = [0] * PARTITIONS
+    if only is None:
+        consumer.subscribe([topic])
+    else:
+        consumer.assign([TopicPartition(topic, only, 0)])
+    numbers = read.setdefault((group, topic), [0] * PARTITIONS)
     offsets = [-1] * PARTITIONS
     while True:
         for message in consumer.consume(100, TICK_S):
@@ -91,7 +94,11 @@ def start(target, *args):
 threading.excepthook = lambda thrown: end("failed", thrown.thread.name, repr(thrown.exc_value))
 signal.signal(signal.SIGTERM, lambda *_: stopping.set())
 start(consume, "live", "events", 0, {"group.protocol": "consumer"})
-start(consume, "late", "events", LAG_S, {"queued.min.messages": 500, "max.partition.fetch.bytes": 200_000, "fetch.queue.backoff.ms": 50})
+# One late consumer for each partition. A shared one is paced by its newest partition, so the others never catch up
+# after a short fetch, and fall behind the retention.
+LATE = {"queued.min.messages": 500, "max.partition.fetch.bytes": 200_000, "fetch.queue.backoff.ms": 50, "auto.offset.reset": "error"}
+for index in range(PARTITIONS):
+    start(consume, "late", "events", LAG_S, LATE, index)
 start(consume, "audit", "ledger", 0, {"isolation.level": "read_committed"})
 producers = [start(produce_events), start(produce_ledger)]
 while not stopping.is_set():
