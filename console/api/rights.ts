@@ -31,6 +31,11 @@ export function mayOf(acls: readonly AclBinding[]): May {
     });
 }
 
+/** Whether the user may see and change a queue's messages, as a worker does. */
+export function mayWork(may: May, { name, topic }: { name: string; topic: string }): boolean {
+  return may("read", "group", name) && may("read", "topic", topic);
+}
+
 /** The ACLs of the current user. */
 export const AclContext = createContext<readonly AclBinding[]>([]);
 

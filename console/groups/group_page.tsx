@@ -14,6 +14,7 @@ import {
   type TransactionList,
   type Trend,
   trendSamples,
+  useMay,
   usePolled,
 } from "../api/mod.ts";
 import { linkToMessage } from "../messages/mod.ts";
@@ -41,6 +42,9 @@ export function GroupPage({ name }: { name: string }): JSX.Element {
   const lastHour = useMemo(() => trendSamples(trend), [trend]);
   useMemo(() => history.add(`lag ${name}`, polled.value?.lag ?? null), [polled.value]);
   const [dialog, setDialog] = useState<"reset" | "delete" | null>(null);
+  const may = useMay();
+  const mayReset = may("read", "group", name) &&
+    polled.value?.topics.some((topic) => may("read", "topic", topic));
   const close = () => {
     setDialog(null);
     polled.refresh();
@@ -53,8 +57,17 @@ export function GroupPage({ name }: { name: string }): JSX.Element {
       summary={summaryOf}
       actions={
         <>
-          <button type="button" onClick={() => setDialog("delete")}>Delete…</button>
-          <button type="button" class="primary" onClick={() => setDialog("reset")}>Reset…</button>
+          {may("delete", "group", name) && (
+            <button
+              type="button"
+              onClick={() => setDialog("delete")}
+            >
+              Delete…
+            </button>
+          )}
+          {mayReset && (
+            <button type="button" class="primary" onClick={() => setDialog("reset")}>Reset…</button>
+          )}
         </>
       }
     >

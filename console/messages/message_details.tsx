@@ -6,7 +6,7 @@
 
 import type { JSX } from "preact";
 import { useMemo, useState } from "preact/hooks";
-import type { Bytes, Message } from "../api/mod.ts";
+import { type Bytes, mayWork, type Message, useMay } from "../api/mod.ts";
 import { RedriveButtons, sourceQueueOf } from "../dead_letters/mod.ts";
 import {
   ago,
@@ -59,6 +59,7 @@ export function MessageDetails(props: MessageDetailsProps): JSX.Element {
   const { display, hasPartitions, message, onClose, onFilter, onSend, view } = props,
     { topic } = view;
   const { headers, key, offset, partition, timestamp, value } = message;
+  const may = useMay();
   const [isSharing, setSharing] = useState(false);
   const queue = sourceQueueOf(topic, message);
   const fileName = `${topic}-${partition}-${offset}`;
@@ -86,8 +87,10 @@ export function MessageDetails(props: MessageDetailsProps): JSX.Element {
             <Icon name="download" />Download
           </button>
           {queue !== null
-            ? <RedriveButtons key={offset} queue={queue} topic={topic} offset={offset} />
-            : (
+            ? mayWork(may, queue) && (
+              <RedriveButtons key={offset} queue={queue} topic={topic} offset={offset} />
+            )
+            : may("write", "topic", topic) && (
               <button type="button" onClick={onSend}>
                 <Icon name="send" />Resend
               </button>

@@ -7,7 +7,7 @@
 import "./messages.css";
 import type { JSX } from "preact";
 import { useEffect, useMemo, useReducer, useState } from "preact/hooks";
-import type { Message, TopicDetails } from "../api/mod.ts";
+import { type Message, type TopicDetails, useMay } from "../api/mod.ts";
 import {
   count,
   counted,
@@ -53,6 +53,7 @@ export function MessagesPage({ topic }: { topic: TopicDetails }): JSX.Element {
   const { isHidden, resumeCount } = useTabVisibility(isLive);
   const window = useMessageWindow(view, topic, { isLive, resumeCount });
   const [selected, setSelected] = useState<Message | null>(null);
+  const may = useMay();
   const [sending, setSending] = useState<{ original: Message | null } | null>(null);
   const [isAtEnd, setAtEnd] = useState(true);
   useEffect(() => {
@@ -130,9 +131,15 @@ export function MessagesPage({ topic }: { topic: TopicDetails }): JSX.Element {
             <Icon name={isLive ? "pause" : "play"} />
             {isLive ? "Pause" : "Live"}
           </button>
-          <button type="button" class="primary" onClick={() => setSending({ original: null })}>
-            Send a message
-          </button>
+          {may("write", "topic", topic.name) && (
+            <button
+              type="button"
+              class="primary"
+              onClick={() => setSending({ original: null })}
+            >
+              Send a message
+            </button>
+          )}
         </span>
         <div class="filter-bar">
           <FilterButtons view={view} messages={window.messages} onChange={search} />

@@ -9,11 +9,13 @@ import { useContext, useMemo, useState } from "preact/hooks";
 import {
   apiPath,
   HistoryContext,
+  mayWork,
   type PendingMessage,
   type PendingMessages,
   type QueueDetails,
   type QueueHistory,
   trendSamples,
+  useMay,
   usePolled,
 } from "../api/mod.ts";
 import {
@@ -52,9 +54,13 @@ interface Choice {
 
 /** Shows a queue's counts, workers, oldest pending messages and dead letters. */
 export function QueuePage({ name, topic }: { name: string; topic: string }): JSX.Element {
+  const isWorker = mayWork(useMay(), { name, topic });
   const path = ["topics", topic, "queues", name];
   const polled = usePolled<QueueDetails>(apiPath(path), REFRESH_MS);
-  const pendingMessages = usePolled<PendingMessages>(apiPath([...path, "jobs"]), REFRESH_MS);
+  const pendingMessages = usePolled<PendingMessages>(
+    isWorker ? apiPath([...path, "jobs"]) : null,
+    REFRESH_MS,
+  );
   const [selected, choose] = useState<Choice | null>(null);
   const close = () => {
     choose(null);
@@ -62,7 +68,12 @@ export function QueuePage({ name, topic }: { name: string; topic: string }): JSX
     pendingMessages.refresh();
   };
   const tab = useRoute().query.get("tab") ?? "", jobs = pendingMessages.value?.jobs;
-  const actions = polled.value && <QueueActions queue={polled.value} onChange={close} />;
+  const actions = isWorker && polled.value && (
+    <QueueActions
+      queue={polled.value}
+      onChange={close}
+    />
+  );
   return (
     <ItemPage
       name={name}
@@ -98,14 +109,19 @@ export function QueuePage({ name, topic }: { name: string; topic: string }): JSX
                     rows={queue.workers}
                   />
                 )}
-                <h2>Oldest pending messages</h2>
+                {isWorker && <h2>Oldest pending messages</h2>}
                 {pendingMessages.error !== null && (
                   <Notice isWarning>{pendingMessages.error.message}</Notice>
                 )}
                 {jobs && (jobs.length === 0
                   ? <p class="quiet">No pending messages to show.</p>
                   : <Table kind="jobs" columns={jobColumns(topic, choose)} rows={jobs} />)}
-                {queue.deadLetters > 0 && <DeadLetters queue={queue} onChange={close} />}
+                {isWorker && queue.deadLetters > 0 && (
+                  <DeadLetters
+                    queue={queue}
+                    onChange={close}
+                  />
+                )}
                 {selected !== null && (
                   <JobDialog selected={selected} queue={queue} onClose={close} />
                 )}

@@ -9,10 +9,12 @@ import { useState } from "preact/hooks";
 import {
   apiPath,
   asRequestError,
+  mayWork,
   type QueueDetails,
   type QueuePage,
   request,
   type TopicPage,
+  useMay,
   usePolled,
 } from "../api/mod.ts";
 import { pathOf } from "../dead_letters/mod.ts";
@@ -39,6 +41,7 @@ export function QueueSettings(
 ): JSX.Element {
   const [edits, setEdits] = useState<SettingEdits>({});
   const [isSaved, setSaved] = useState(false);
+  const may = useMay(), mayAlter = mayWork(may, queue) && may("alter", "group", queue.name);
   const isChanged = Object.keys(edits).length > 0;
   const { problem, run: save } = useAction(async (event: Event) => {
     event.preventDefault();
@@ -50,16 +53,18 @@ export function QueueSettings(
   // These apply only to consumer groups.
   const settings = queue.settings.filter(({ name }) => !name.startsWith("consumer."));
   return (
-    <div class="scroll">
+    <div class="scroll" tabIndex={mayAlter ? undefined : 0}>
       <form class="settings" onSubmit={save}>
-        <p class="quiet">Durations accept units, such as 30s and 5m.</p>
+        {mayAlter && <p class="quiet">Durations accept units, such as 30s and 5m.</p>}
         <SharedSettings name={queue.name} topic={queue.topic} />
-        <SettingRows settings={settings} edits={edits} onEdits={setEdits} />
-        <footer>
-          <button type="submit" class="primary" disabled={!isChanged}>Save changes</button>
-          {problem !== null && <Notice isWarning>{problem}</Notice>}
-          {isSaved && !isChanged && <Notice>Saved. The changes apply to all nodes.</Notice>}
-        </footer>
+        <SettingRows isReadOnly={!mayAlter} settings={settings} edits={edits} onEdits={setEdits} />
+        {mayAlter && (
+          <footer>
+            <button type="submit" class="primary" disabled={!isChanged}>Save changes</button>
+            {problem !== null && <Notice isWarning>{problem}</Notice>}
+            {isSaved && !isChanged && <Notice>Saved. The changes apply to all nodes.</Notice>}
+          </footer>
+        )}
       </form>
     </div>
   );

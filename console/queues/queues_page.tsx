@@ -8,7 +8,15 @@ import "./queues.css";
 import type { JSX } from "preact";
 import { useRef, useState } from "preact/hooks";
 import { messageCountText, unacknowledgedCountOf } from "../../server/common/message_count.ts";
-import { apiPath, type Queue, type QueuePage, usePolled } from "../api/mod.ts";
+import {
+  apiPath,
+  type May,
+  mayWork,
+  type Queue,
+  type QueuePage,
+  useMay,
+  usePolled,
+} from "../api/mod.ts";
 import {
   type Column,
   count,
@@ -45,6 +53,7 @@ export function QueuesPage(): JSX.Element {
   const polled = { ...latest, value: shown.current };
   const [isCreating, setCreating] = useState(false);
   const [selected, choose] = useState<Choice | null>(null);
+  const may = useMay();
   const close = () => {
     choose(null);
     polled.refresh();
@@ -61,7 +70,15 @@ export function QueuesPage(): JSX.Element {
             value={search}
             onChange={(search) => go(linkTo(["queues"], { search }), { replaceHistory: true })}
           />
-          <button type="button" class="primary" onClick={() => setCreating(true)}>New queue</button>
+          {may("read", "group") && may("read", "topic") && (
+            <button
+              type="button"
+              class="primary"
+              onClick={() => setCreating(true)}
+            >
+              New queue
+            </button>
+          )}
         </>
       }
     >
@@ -78,7 +95,7 @@ export function QueuesPage(): JSX.Element {
             )
             : (
               <div class="scroll">
-                <Table kind="queues" columns={columnsOf(choose)} rows={queues} />
+                <Table kind="queues" columns={columnsOf(may, choose)} rows={queues} />
                 <p class="queue-actions">
                   {after !== "" && <a href={linkTo(["queues"], { search })}>First page</a>}
                   {next !== null && (
@@ -111,10 +128,10 @@ export const COUNT_COLUMNS: readonly Column<Queue>[] = [
   ],
 ];
 
-function columnsOf(choose: (choice: Choice) => void): Column<Queue>[] {
+function columnsOf(may: May, choose: (choice: Choice) => void): Column<Queue>[] {
   const actions = (queue: Queue) => (
     <>
-      {queue.deadLetters > 0 && (
+      {queue.deadLetters > 0 && mayWork(may, queue) && (
         <button
           type="button"
           onClick={() => choose({ queue, action: "redrive" })}
@@ -122,7 +139,14 @@ function columnsOf(choose: (choice: Choice) => void): Column<Queue>[] {
           Redrive…
         </button>
       )}
-      <button type="button" onClick={() => choose({ queue, action: "delete" })}>Delete…</button>
+      {may("delete", "group", queue.name) && may("read", "topic", queue.topic) && (
+        <button
+          type="button"
+          onClick={() => choose({ queue, action: "delete" })}
+        >
+          Delete…
+        </button>
+      )}
     </>
   );
   return [
