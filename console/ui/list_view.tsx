@@ -48,6 +48,28 @@ export function ListView<Page extends ListPage, Item extends { name: string }>(
   const { list, refresh } = usePagedList(source, { search, sort });
   const select = (selection: Partial<ListSelection>) =>
     go(linkTo([path], { search, sort, ...selection }), { replaceHistory: true });
+  /** A column is sortable if an order has its name. The menu also offers the columns that a phone hides. */
+  const heading = (head: string, kind?: string) => {
+    const order = head === "Name" ? "" : head.toLowerCase(), isActive = order === sort;
+    const isSortable = source.orders !== undefined && (order === "" || order in source.orders);
+    const direction = order === "" ? "ascending" : "descending";
+    return (
+      <span
+        key={head}
+        role="columnheader"
+        class={kind}
+        aria-sort={isActive ? direction : undefined}
+      >
+        {isSortable
+          ? (
+            <button type="button" class="sort" onClick={() => select({ sort: order })}>
+              {head}
+            </button>
+          )
+          : head}
+      </span>
+    );
+  };
   const title = titleOf(path);
   const hasItems = list.total !== null && (list.total > 0 || search !== "");
   return (
@@ -89,10 +111,8 @@ export function ListView<Page extends ListPage, Item extends { name: string }>(
             total={list.total}
             head={
               <div class={`list-row ${one}-row head`} role="row">
-                <span role="columnheader">Name</span>
-                {columns.map(([head, _, kind]) => (
-                  <span key={head} role="columnheader" class={kind}>{head}</span>
-                ))}
+                {heading("Name")}
+                {columns.map(([head, _, kind]) => heading(head, kind))}
               </div>
             }
             count={list.items.length}

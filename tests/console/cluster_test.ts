@@ -87,6 +87,9 @@ const TASKS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await page.goBack();
     await follow(page, "Show the largest topics");
     await page.getByRole("row").nth(1).getByText("orders").waitFor();
+    await assertUsable(page, "largest");
+    await page.getByRole("button", { name: "Name" }).click();
+    await page.getByRole("row").nth(1).getByText("audit").waitFor();
     await Deno.remove(ballast);
     await follow(page, "Healthy");
   },
