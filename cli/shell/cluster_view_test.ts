@@ -13,6 +13,9 @@ const paint = painterFor(false);
 
 function node(id: number, more: Partial<Node> = {}): Node {
   return {
+    uptimeMs: null,
+    disk: null,
+    memory: null,
     id,
     address: `10.0.0.${id}:8080`,
     raftAddress: `10.0.0.${id}:6000`,
