@@ -22,7 +22,7 @@ export interface DeletionProps {
 export function TrimDialog(props: DeletionProps & { onTrimmed: () => void }): JSX.Element {
   const { onClose, onTrimmed, topic: { id, isCompacted, name, partitions } } = props;
   const path = ["topics", name, "trim"];
-  const { body, fields, preview } = useOffsetReset<TrimChanges>({
+  const { fields, preview } = useOffsetReset<TrimChanges>({
     label: "Delete",
     targets: { latest: "All", time: "Before a time", offset: "Before an offset" },
     path,
@@ -39,7 +39,12 @@ export function TrimDialog(props: DeletionProps & { onTrimmed: () => void }): JS
       isDisabled={!count || !isConfirmed}
       onClose={onClose}
       onSubmit={async () => {
-        await request(apiPath(path), { method: "POST", body: { ...body, topicId } });
+        // ⛔ Send the previewed offsets. "All" or a time would also delete messages that have arrived since.
+        const offsets = preview.value!.changes.map(({ partition, to }) => ({
+          partition,
+          offset: to,
+        }));
+        await request(apiPath(path), { method: "POST", body: { offsets, topicId } });
         onTrimmed();
         onClose();
       }}
@@ -49,7 +54,7 @@ export function TrimDialog(props: DeletionProps & { onTrimmed: () => void }): JS
       {count !== undefined && (
         <Notice>
           {`This deletes ${messageCountText({ count, isUpperBound: isCompacted })}. `}
-          {count > 0 && "Groups and queues skip those that they haven't read."}
+          {count > 0 && "Groups and queues skip those that they haven't read. New messages remain."}
         </Notice>
       )}
       {confirmation}

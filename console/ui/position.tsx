@@ -103,19 +103,21 @@ type DryRun<T> = { value: T | null; problem: string | null };
 
 /** Posts the body with `dryRun` whenever it changes. */
 function useDryRun<T>(path: string, body: object | null): DryRun<T> {
-  const [state, setState] = useState<DryRun<T>>({ value: null, problem: null });
+  const [state, setState] = useState<DryRun<T> & { key: string } | null>(null);
+  const key = JSON.stringify([path, body]);
   useEffect(() => {
-    setState({ value: null, problem: null });
+    setState(null);
     if (body === null) return;
     const aborted = new AbortController();
     const { signal } = aborted;
     request<T>(path, { method: "POST", body: { ...body, dryRun: true }, signal }).then(
-      (value) => setState({ value, problem: null }),
+      (value) => setState({ key, value, problem: null }),
       (error) => {
-        if (!signal.aborted) setState({ value: null, problem: asRequestError(error).message });
+        if (!signal.aborted) setState({ key, value: null, problem: asRequestError(error).message });
       },
     );
     return () => aborted.abort();
-  }, [path, JSON.stringify(body)]);
-  return state;
+  }, [key]);
+  // ⛔ The effect runs after the paint. Until then, the state belongs to the previous body.
+  return state?.key === key ? state : { value: null, problem: null };
 }

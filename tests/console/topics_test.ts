@@ -112,6 +112,19 @@ const TASKS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await page.getByRole("row", { name: /total/ }).first().waitFor({ state: "detached" });
   },
 
+  "keeps the messages that arrive after the preview of a trim": async (scene) => {
+    const { client, page } = scene;
+    await createOrders(scene, "busy");
+    await open(scene, "busy");
+    await fact(page, /Messages\s*200$/);
+    await page.getByRole("button", { name: "Trim or empty" }).click();
+    await page.getByText("This deletes 200 messages.").waitFor();
+    await client.http("POST /v1/topics/busy/messages", [{ partition: 1, value: "late" }]);
+    await page.keyboard.type("busy\n");
+    await page.getByRole("dialog").waitFor({ state: "detached" });
+    await fact(page, /Messages\s*1$/);
+  },
+
   "doesn't empty a topic that was recreated while the dialog was open": async (scene) => {
     const { client, page } = scene;
     await createOrders(scene, "again");

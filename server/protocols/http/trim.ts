@@ -12,9 +12,9 @@ import {
   OffsetOutOfRangeError,
   TopicRecreatedError,
 } from "../../common/mod.ts";
-import { parsePartitionName } from "../../metadata/mod.ts";
+import { parsePartitionName, partitionName } from "../../metadata/mod.ts";
 import { jsonOf, type Route, route } from "./routes.ts";
-import { count, only, PARTITION_MAX, partitionIn, TopicPath } from "./schemas.ts";
+import { count, listOf, only, PARTITION_MAX, partitionIn, TopicPath } from "./schemas.ts";
 
 const PARTITION_LIMIT = { concurrency: 64 };
 
@@ -33,7 +33,14 @@ const TopicTrim = z.union([
     time: z.iso.datetime({ offset: true, error: "expected a time such as 2026-12-20T22:50:00Z" }),
   }).describe("Delete up to the first message at or after this time"),
   only({ ...scope, to: z.literal("latest") }).describe("Delete all messages"),
+  only({
+    topicId: scope.topicId,
+    dryRun: scope.dryRun,
+    offsets: listOf(only({ partition: count.max(PARTITION_MAX), offset: count })),
+  }).describe("Delete the messages before these offsets, such as those of a dry run"),
 ]).openapi("TopicTrim");
+type TopicTrim = z.infer<typeof TopicTrim>;
+type PartitionTrim = Exclude<TopicTrim, { offsets: unknown }>;
 
 /** The log start offsets that a trim changes. */
 export const TrimChanges = z.object({
@@ -51,14 +58,10 @@ export const TRIM_ROUTE: Route = route("POST /v1/topics/{topic}/trim", {
   response: jsonOf(TrimChanges, "The old and new log start offsets"),
 }, async ({ access, broker, json, params: { topic } }) => {
   access.must("delete", "topic", topic);
-  const selection = partitionIn(topic, json.partition);
-  const names = "offset" in json
-    ? [await broker.partitions.onlyOf(selection)]
-    : await broker.partitions.allOf(selection);
   // Look up all offsets first, so that an unavailable partition fails the request before it deletes anything.
   const ranges = await mapConcurrently(
-    names,
-    (name) => rangeOf(broker, name, json),
+    [...await byPartition(broker, topic, json)],
+    ([name, trim]) => rangeOf(broker, name, trim),
     PARTITION_LIMIT,
   );
   await forEachConcurrently(
@@ -73,8 +76,29 @@ export const TRIM_ROUTE: Route = route("POST /v1/topics/{topic}/trim", {
   };
 });
 
+/** Splits a request by partition name. */
+async function byPartition(
+  broker: Broker,
+  topic: string,
+  trim: TopicTrim,
+): Promise<Map<string, PartitionTrim>> {
+  if ("offsets" in trim) {
+    const { offsets, ...shared } = trim;
+    return new Map(
+      offsets.map((
+        { offset, partition },
+      ) => [partitionName(topic, partition), { ...shared, offset }]),
+    );
+  }
+  const selection = partitionIn(topic, trim.partition);
+  const names = "offset" in trim
+    ? [await broker.partitions.onlyOf(selection)]
+    : await broker.partitions.allOf(selection);
+  return new Map(names.map((name) => [name, trim]));
+}
+
 /** Returns the offsets to delete from one partition. */
-async function rangeOf(broker: Broker, name: string, trim: z.infer<typeof TopicTrim>) {
+async function rangeOf(broker: Broker, name: string, trim: PartitionTrim) {
   // ⛔ Read the end before the time lookup. Otherwise a message that arrives in between would be deleted.
   const { first, next, topicId } = await broker.offsets(name);
   if (topicId !== (trim.topicId ?? topicId)) throw new TopicRecreatedError(name);

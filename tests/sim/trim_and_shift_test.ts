@@ -1,0 +1,37 @@
+import assert from "node:assert/strict";
+import { producedBatch } from "../helpers/records/mod.ts";
+import { startedCluster } from "./directed_cluster.ts";
+import { sendHttp } from "./http_client.ts";
+
+async function setUp(seed: string) {
+  const cluster = await startedCluster(seed);
+  assert.equal(await cluster.ask("REGISTER t partitions=2 retention.ms=-1"), "OK");
+  const post = (path: string) => async (body: object) => {
+    const { json } = await cluster.clock.settle(sendHttp(cluster, { line: `POST ${path}`, body }));
+    return json.changes?.map(({ to }: { to: number }) => to) ?? json.detail;
+  };
+  return {
+    ...cluster,
+    /** Both return the new offsets, or the error message. */
+    trim: post("/v1/topics/t/trim"),
+    reset: post("/v1/groups/g/reset"),
+    write: async (partition: string, timesMs: readonly number[]) => {
+      for (const timestampMs of timesMs) {
+        const batch = producedBatch({ values: ["v"], timestampMs });
+        await cluster.administer((broker) => broker.openAppends().append(partition, batch));
+      }
+    },
+  };
+}
+
+Deno.test("A trim checks all listed offsets before it deletes up to them", async () => {
+  const { administer, finish, trim, write } = await setUp("listed offsets");
+  for (const name of ["t", "t/1"]) await write(name, [1, 2, 3]);
+  const trimTo = (...all: number[]) =>
+    trim({ offsets: all.map((offset, partition) => ({ partition, offset })) });
+  assert.match(await trimTo(3, 4), /exceeds the high watermark/);
+  assert.match(await trimTo(3, 3, 0), /unknown topic t\/2/);
+  assert.deepEqual(await trimTo(1, 2), [1, 2]);
+  assert.equal(await administer((broker) => broker.firstOffset("t/1")), 2);
+  finish();
+});
