@@ -35,3 +35,12 @@ Deno.test("A trim checks all listed offsets before it deletes up to them", async
   assert.equal(await administer((broker) => broker.firstOffset("t/1")), 2);
   finish();
 });
+
+Deno.test("A trim by time keeps newer messages, and partitions without timestamps", async () => {
+  const { finish, trim, write } = await setUp("by time");
+  await write("t", [1000, 9000, 2000, 3000, 1000]);
+  await write("t/1", [-1, -1]);
+  assert.deepEqual(await trim({ time: new Date(5000) }), [1, 0]);
+  assert.deepEqual(await trim({ time: new Date(9001) }), [5, 0]);
+  finish();
+});

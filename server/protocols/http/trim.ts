@@ -31,7 +31,7 @@ const TopicTrim = z.union([
   only({
     ...scope,
     time: z.iso.datetime({ offset: true, error: "expected a time such as 2026-12-20T22:50:00Z" }),
-  }).describe("Delete up to the first message at or after this time"),
+  }).describe("Delete up to the first message at or after this time, if an older one precedes it"),
   only({ ...scope, to: z.literal("latest") }).describe("Delete all messages"),
   only({
     topicId: scope.topicId,
@@ -104,7 +104,11 @@ async function rangeOf(broker: Broker, name: string, trim: PartitionTrim) {
   if (topicId !== (trim.topicId ?? topicId)) throw new TopicRecreatedError(name);
   let to = next;
   if ("time" in trim) {
-    to = Math.min(next, (await broker.offsetAt(name, Date.parse(trim.time)))?.offset ?? next);
+    const offsetAt = async (timeMs: number) =>
+      Math.min(next, (await broker.offsetAt(name, timeMs))?.offset ?? next);
+    to = await offsetAt(Date.parse(trim.time));
+    // ⛔ A lookup skips messages without a timestamp. Delete nothing unless some message is known to be older.
+    if (to > first && await offsetAt(0) >= to) to = first;
   } else if ("offset" in trim) to = trim.offset;
   if (to > next) {
     throw new OffsetOutOfRangeError(`offset ${to} exceeds the high watermark ${next} of ${name}`);
