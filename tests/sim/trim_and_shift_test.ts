@@ -44,3 +44,13 @@ Deno.test("A trim by time keeps newer messages, and partitions without timestamp
   assert.deepEqual(await trim({ time: new Date(9001) }), [5, 0]);
   finish();
 });
+
+Deno.test("A shift of all partitions omits those without a committed offset", async () => {
+  const { finish, reset, write } = await setUp("shift");
+  for (const name of ["t", "t/1"]) await write(name, [1, 2, 3]);
+  assert.match(`${await reset({ topic: "t", shiftBy: -1 })}`, /partition required/);
+  await reset({ topic: "t", partition: 0, to: "latest" });
+  assert.deepEqual(await reset({ topic: "t", shiftBy: -1 }), [2]);
+  assert.deepEqual(await reset({ topic: "t", partition: 1, shiftBy: 1 }), [1]);
+  finish();
+});

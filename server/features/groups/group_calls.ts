@@ -154,7 +154,7 @@ export class GroupCalls {
     const { clock, committedOffsets, routes } = this.#deps;
     const { isDryRun, partition: index = null, to, topic } = target;
     const info = await routes.mustFindPartition(partitionName(topic, index ?? 0));
-    const requested = index === null ? info.topic.partitions : [info];
+    let requested = index === null ? info.topic.partitions : [info];
     if (typeof to === "object" && "offset" in to && requested.length > 1) {
       throw new PartitionRequiredError(topic, requested.length);
     }
@@ -164,6 +164,13 @@ export class GroupCalls {
       throw new GroupError("groupNotEmpty", notEmptyMessage(members));
     }
     const previousOffsets = await committedOffsets.fetchOffsets(group, null);
+    if (typeof to === "object" && "shiftBy" in to && requested.length > 1) {
+      // ⛔ A first commit near the log start would make a consumer with `auto.offset.reset=latest` replay everything.
+      requested = requested.filter(({ name }) => previousOffsets.has(name));
+      if (requested.length === 0) {
+        throw new PartitionRequiredError(topic, info.topic.partitions.length);
+      }
+    }
     const found = await mapConcurrently(
       requested,
       (each) => this.#findOffset(each, { to, from: previousOffsets.get(each.name)?.offset ?? 0 }),

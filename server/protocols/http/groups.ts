@@ -127,7 +127,8 @@ export const GroupReset = z.union([
   }).describe("Reset to the first message at or after this time"),
   only({ ...reset, to: z.enum(["earliest", "latest"]) }),
   only({ ...reset, shiftBy: z.int() }).describe(
-    "Move by this many offsets, at most to the start or the end. A negative number moves back",
+    "Move by this many offsets, at most to the start or the end. A negative number moves back. " +
+      "Of several partitions, only those with a committed offset move",
   ),
 ]).openapi("GroupReset");
 export type GroupReset = z.input<typeof GroupReset>;
