@@ -13,7 +13,7 @@ import {
 } from "../common/mod.ts";
 import type { NodeContext } from "../features/mod.ts";
 import type { RebalanceEvent } from "../features/groups/mod.ts";
-import { partitionName } from "../metadata/mod.ts";
+import { logStartOffsetOf, partitionName } from "../metadata/mod.ts";
 import { fetchPartition, TransactionRouter } from "../partitions/mod.ts";
 import { MessageReader } from "../records/mod.ts";
 import { type ConsumerHistory, stallStarts } from "./consumer_history.ts";
@@ -117,10 +117,12 @@ export class GroupInspector {
       a.openFrom! - b.openFrom!
     );
     if (oldest === undefined) return null;
-    const offset = Math.max(from, oldest.openFrom!);
+    // A trim may have deleted the start of the transaction.
+    const first = logStartOffsetOf(await this.#deps.routes.mustFindPartition(name));
+    const stable = Math.max(first, oldest.openFrom!), offset = Math.max(from, stable);
     const message = await this.#read(name, { offset, isUncommitted: true });
     // A group past the last stable offset uses `read_uncommitted`, and isn't blocked.
-    if (message === null || from > oldest.openFrom!) return message;
+    if (message === null || from > stable) return message;
     return { ...message, blockedMs: Math.round(oldest.openMs) };
   }
 

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import type { ClusterBroker } from "../../server/broker/mod.ts";
 import { producedBatch } from "../helpers/records/mod.ts";
 import { startedCluster } from "./directed_cluster.ts";
 import { sendHttp } from "./http_client.ts";
@@ -52,5 +53,27 @@ Deno.test("A shift of all partitions omits those without a committed offset", as
   await reset({ topic: "t", partition: 0, to: "latest" });
   assert.deepEqual(await reset({ topic: "t", shiftBy: -1 }), [2]);
   assert.deepEqual(await reset({ topic: "t", partition: 1, shiftBy: 1 }), [1]);
+  finish();
+});
+
+Deno.test("A group's report finds an open transaction whose start was trimmed", async () => {
+  const { administer, finish, reset, trim } = await setUp("open transaction");
+  await reset({ topic: "t", to: "earliest" });
+  await administer(async (broker) => {
+    const producer = await (broker as ClusterBroker).transactionCalls.init("a", {
+      timeoutMs: 60_000,
+      owner: "",
+    });
+    const batch = producedBatch({
+      ...producer,
+      sequence: 0,
+      values: ["a", "b"],
+      isTransactional: true,
+    });
+    await broker.openAppends().append("t", batch, { transactionalId: "a", mayAdd: true });
+  });
+  assert.deepEqual(await trim({ partition: 0, offset: 1 }), [1]);
+  const group = await administer((broker) => broker.inspectGroup("g"));
+  assert.notEqual(group!.positions[0]!.blockedMs, null);
   finish();
 });
