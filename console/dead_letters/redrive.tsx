@@ -58,13 +58,14 @@ export function RedriveButtons(
   if (page.error !== null) return <Notice isWarning>Cannot redrive: {page.error.message}</Notice>;
   if (page.value === null) return null;
   // ⛔ The route takes an offset in the queue's current dead-letter topic. In another topic, it means another message.
+  // Any producer can forge the headers that name the queue.
   const isCurrent = page.value.topic === topic;
   const deadLetter = isCurrent &&
     page.value.deadLetters.find((each) => each.deadLetterOffset === offset);
   return (
     <>
       {deadLetter && <button type="button" onClick={() => setDialog("one")}>Redrive…</button>}
-      {Boolean(details.value?.deadLetters) && (
+      {isCurrent && Boolean(details.value?.deadLetters) && (
         <button
           type="button"
           onClick={() => setDialog("all")}
@@ -77,7 +78,7 @@ export function RedriveButtons(
           ? "A dead letter of queue "
           : isCurrent
           ? "Already redriven, or no longer tracked by queue "
-          : "This is no longer the dead-letter topic of queue "}
+          : "This is not the current dead-letter topic of queue "}
         <a href={linkTo(["queues", queue.topic, queue.name])}>{queue.name}</a>.
       </Notice>
       {dialog === "one" && deadLetter && (
@@ -120,7 +121,9 @@ export function RedriveAllDialog(
   };
   return (
     <Dialog
-      title={`Redrive ${counted(queue.deadLetters, "dead letter")} to ${queue.name}?`}
+      title={`Redrive ${
+        counted(queue.deadLetters, "dead letter")
+      } of ${queue.topic} to ${queue.name}?`}
       action="Redrive all"
       isDone={lastResult !== null}
       isDisabled={lastResult?.remaining === 0}

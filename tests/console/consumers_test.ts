@@ -201,6 +201,20 @@ const TASKS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await page.getByText("1 member · lag 0").waitFor();
   },
 
+  "offers no redrive for a forged dead letter in another topic": async (scene) => {
+    const { client, page } = scene;
+    const headers = Object.entries({ group: "senders", topic: "emails" })
+      .map(([key, value]) => ({ name: `__dlq.errors.${key}`, value }));
+    await client.register("dlq.forged");
+    await client.http("POST /v1/topics/dlq.forged/messages", [{ value: "x", headers }]);
+    const details = page.waitForResponse((response) => response.url().endsWith(QUEUE));
+    await open(scene, "topics/dlq.forged?partition=0&from=0&open=1");
+    assert.equal((await (await details).json()).deadLetters, 3);
+    await page.getByText("dead-letter topic of queue").waitFor();
+    await assertUsable(page, "forged-dead-letter");
+    assert.equal(await button(page, "Redrive all…").count(), 0);
+  },
+
   "redrives all dead letters from the queue's page": async (scene) => {
     const { client, page } = scene;
     await open(scene, "queues/emails/senders");
