@@ -250,7 +250,7 @@ export class RaftNode {
    * Reports that the process of node `id` appears to be down. If it is the leader, an election starts without waiting
    * for the timeout. A false report is safe, and has no effect while a majority has contact with the leader.
    *
-   * ⛔ Voters campaign one after another, highest id first, because they all detect the failure at the same time.
+   * Voters campaign one after another, highest id first, because they all detect the failure at the same time.
    * Otherwise two could win their pre-votes and split the vote, leaving no leader for a full timeout.
    */
   onLeaderDown(id: number): void {

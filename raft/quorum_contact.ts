@@ -82,7 +82,7 @@ export class QuorumContact {
   }
 
   /**
-   * ⛔ A new term counts as lost contact. An election can start without a timeout (`RaftNode.onLeaderDown`), so a
+   * A new term counts as lost contact. An election can start without a timeout (`RaftNode.onLeaderDown`), so a
    * network partition of 100 ms is enough for this node's segments to fail over.
    */
   #recordContact(atMs: number, term: number): void {

@@ -589,7 +589,7 @@ export class WalStore implements LogStore {
       if (failure === null) {
         await this.#moveAllToExtents().catch(() => {});
       }
-      // ⛔ Wait even after a failure. A move in progress may still create a file, and the disk may be closed next.
+      // Wait even after a failure. A move in progress may still create a file, and the disk may be closed next.
       await this.#commit.idle();
       this.#commit.stop();
       await this.#checkpoints.idle();

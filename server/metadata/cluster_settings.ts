@@ -68,7 +68,7 @@ export const CLUSTER_SETTINGS = defineSettings("cluster", {
   ...TOPIC_DEFAULTS,
 });
 
-/** The cluster's values that follow from the nodes' startup values. ⛔ Copy on write. */
+/** The cluster's values that follow from the nodes' startup values. Copy on write. */
 export interface StartupSettings {
   /** The values that apply unless there is a dynamic one. */
   readonly resolved: SettingValues;

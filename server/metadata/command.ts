@@ -267,7 +267,7 @@ const NEW_TOPIC = {
   owner: string,
 };
 
-/** The fields of each command. ⛔ Add new commands at the end, because a command is encoded by its index. */
+/** The fields of each command. Add new commands at the end, because a command is encoded by its index. */
 const COMMANDS = {
   /** Registers a node, or updates its addresses and node epoch. Rejected if the id has a different incarnation. */
   registerNode: nodeInfo,
@@ -361,7 +361,7 @@ const COMMANDS = {
     topicEpoch: u32,
     settings: topicSettings,
     /**
-     * ⛔ The settings that the client read. Only the difference is applied, which preserves concurrent changes.
+     * The settings that the client read. Only the difference is applied, which preserves concurrent changes.
      */
     before: topicSettings,
   }),
@@ -618,7 +618,7 @@ export class UnsupportedFormatError extends MalformedError {
  * Three-way merge: applies a client's change from `before` to `wanted` to the `current` settings. A setting that
  * has changed since `before` keeps its current value.
  *
- * ⛔ The current value wins even if the client changes the same setting. The command may be a retry after a lost
+ * The current value wins even if the client changes the same setting. The command may be a retry after a lost
  * response, and a retry must not undo another client's acknowledged change.
  */
 export function mergeSettings(

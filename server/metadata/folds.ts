@@ -81,7 +81,7 @@ export function foldableIn(
   const listsFrom = queues.of(partition.topic.name).size > 0 ? partition.listsFrom : null;
   return (segment) =>
     isOffloaded(segment) && segment.stored === prefix && !isNeeded(segment) &&
-    // ⛔ F4: a new leader must be able to locate producer state, queue state and the index of delayed messages (the
+    // F4: a new leader must be able to locate producer state, queue state and the index of delayed messages (the
     // delay lists) from metadata alone.
     !isPinned(partition, segment) && lastNumberOf(segment) < (listsFrom ?? Infinity) &&
     // A folded range can't record possible data loss. A manifest also needs the seal time of every segment, because it
@@ -219,7 +219,7 @@ export function applyFold(
   }
   const range = foldedRangeOf(partition, command.lastNumber);
   if (range?.sha256 !== command.sha256) return changed(partition);
-  // ⛔ Earlier segments may contain producer or queue state, which the leader must copy forward before deleting them.
+  // Earlier segments may contain producer or queue state, which the leader must copy forward before deleting them.
   if (command.kind === "trimFolded" && range !== partition.segments[0]) return changed(partition);
   changes.push({ kind: "partition", partition: name, segment: null });
   if (command.kind === "unfoldSegments") {
@@ -250,7 +250,7 @@ function fold(
   if (old[0]?.manifest?.sequence === sequence && old[0].sha256 === sha256) return null; // duplicate
   // ⛔ F3: with any other sequence number, garbage collection may have deleted the manifest.
   if (sequence !== (partition.foldCount ?? 0) + 1) return changed(partition);
-  // ⛔ F1: a stale manifest would resurrect data that has since been deleted or compacted.
+  // F1: a stale manifest would resurrect data that has since been deleted or compacted.
   const areSame = replaced.every(({ generation, number, sha256 }, i) =>
     old[i]?.number === number && old[i].generation === generation && old[i].sha256 === sha256
   );

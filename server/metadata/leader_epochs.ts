@@ -3,7 +3,7 @@
  * offsets may be reused for other messages: after a restore, a seal with possible data loss, or the re-creation of the
  * topic. Its value is the number of the history's first segment.
  *
- * ⛔ A rollover or a failover doesn't change the epoch. Neither revokes a message that a consumer has read, and clients
+ * A rollover or a failover doesn't change the epoch. Neither revokes a message that a consumer has read, and clients
  * handle each new epoch as a possible truncation (docs/internals/partitions.md).
  *
  * @module

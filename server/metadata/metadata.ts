@@ -209,7 +209,7 @@ export class Metadata {
    */
   async proposeAsLeader(command: Uint8Array, timeoutMs: number): Promise<ProposeResponse> {
     if (!this.#raft.isLeader) return null;
-    // ⛔ Validate first. A malformed command can't be removed from the Raft log, and would block the state machine on
+    // Validate first. A malformed command can't be removed from the Raft log, and would block the state machine on
     // every node.
     decodeCommand(command);
     return await this.#appendToLog(command, timeoutMs);
@@ -267,7 +267,7 @@ export class Metadata {
 }
 
 /**
- * ⛔ Checks that a command can be decoded. Its fields come from clients and may exceed the decoder's limits. Such a
+ * Checks that a command can be decoded. Its fields come from clients and may exceed the decoder's limits. Such a
  * command in the Raft log would crash every node on every start.
  *
  * @throws {RejectedError}

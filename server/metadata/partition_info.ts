@@ -87,7 +87,7 @@ export interface TopicInfo {
   readonly owner: string;
   /** Indexed by partition number. */
   readonly partitions: PartitionInfo[];
-  /** The last partition counts before the current one, newest first. ⛔ Copy on write. */
+  /** The last partition counts before the current one, newest first. Copy on write. */
   earlierCounts: readonly EarlierCount[];
   /** Number of the topic's partitions that each node leads. */
   readonly leads: LeaderCounts;
@@ -118,10 +118,10 @@ export interface PartitionInfo {
   cursor: number;
   /** First offset of the oldest transaction that was open at the end of the last sealed segment, or `null`. */
   firstUnstableOffset: number | null;
-  /** Sealed segments with aborted transactions, in order. ⛔ Copy on write, because reads hold references to it. */
+  /** Sealed segments with aborted transactions, in order. Copy on write, because reads hold references to it. */
   aborted: readonly AbortedIn[];
   compaction: CompactionInfo;
-  /** The leader epochs after the first, oldest first (`leader_epochs.ts`). ⛔ Copy on write. Absent if there are none. */
+  /** The leader epochs after the first, oldest first (`leader_epochs.ts`). Copy on write. Absent if there are none. */
   epochStarts?: readonly EpochStart[];
   /** Number of `foldSegments` commands applied to the partition. Default: 0. */
   foldCount?: number;

@@ -109,7 +109,7 @@ export class QueueTable {
 
   /**
    * Returns the reason why a take request can't create this queue automatically, or `null` if it can or the queue
-   * exists. ⛔ O4: a deleted queue stays deleted. Otherwise a running worker would receive all acknowledged messages
+   * exists. O4: a deleted queue stays deleted. Otherwise a running worker would receive all acknowledged messages
    * again.
    */
   rejectionOf(

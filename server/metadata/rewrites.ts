@@ -110,7 +110,7 @@ function replace(
   if (command.object?.prefix.endsWith(state.backup.suffix) === false) {
     return "the backup has moved to a new prefix";
   }
-  // ⛔ A stale log would resurrect data that has since been deleted.
+  // A stale log would resurrect data that has since been deleted.
   const areSame = old.length > 0 &&
     command.segments.every(({ generation, number }, i) =>
       old[i]?.number === number && old[i].generation === generation && old[i].count !== null
@@ -132,7 +132,7 @@ function replace(
     return `segment ${queuesSegment} has the only copy of the queue state of ${name}`;
   }
   if (old.some(({ number }) => number === producersSegment)) {
-    // ⛔ The compacted log has no control records, so the producer state must have been copied to a later segment.
+    // The compacted log has no control records, so the producer state must have been copied to a later segment.
     if (command.carriedOver < producersSegment!) {
       return `segment ${producersSegment} has the only copy of the producer state of ${name}`;
     }
@@ -196,7 +196,7 @@ function end(partition: PartitionInfo, command: CommandOf<"endCompaction">): str
 }
 
 /**
- * Returns the index of the entry to drop: the one whose time is closest to that of its successor. ⛔ Its tombstones
+ * Returns the index of the entry to drop: the one whose time is closest to that of its successor. Its tombstones
  * inherit the successor's later time, so they never expire early.
  */
 function indexToDrop(times: readonly TombstoneTime[]): number {

@@ -8,7 +8,7 @@
 import { INT32_MAX } from "../../world/mod.ts";
 import { RejectedError } from "../common/mod.ts";
 
-/** ⛔ A segment with this number is never sealed, because the next leader epoch would overflow. */
+/** A segment with this number is never sealed, because the next leader epoch would overflow. */
 export const SEGMENT_NUMBER_MAX: number = INT32_MAX;
 /**
  * Segments with a higher number reject writes. The remaining numbers are reserved for failovers and restores, so that

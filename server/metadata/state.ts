@@ -458,7 +458,7 @@ export class MetadataState {
   #evictOldest(): void {
     for (const [name, next] of this.deleted) {
       if (this.deleted.size <= DELETED_NAMES_MAX) return;
-      // ⛔ Evicting this entry would make all new topics start near the segment number limit.
+      // Evicting this entry would make all new topics start near the segment number limit.
       if (next > SEGMENT_NUMBER_MAX / 2) continue;
       this.deleted.delete(name);
       this.firstSegmentMin = Math.max(this.firstSegmentMin, next);
@@ -473,7 +473,7 @@ export class MetadataState {
     const end = firstOffset > 0 ? endOfSegment(partition, firstSegment) : undefined;
     const advancesLogStart = end !== undefined && firstOffset > logStartOffsetOf(partition);
     if (advancesLogStart) partition.deleteRecordsOffset = Math.min(firstOffset, end);
-    // ⛔ A client's request must not delete the producer state, or a retried batch would be stored twice. It must not
+    // A client's request must not delete the producer state, or a retried batch would be stored twice. It must not
     // delete queue state either. The leader's own command (`firstOffset` 0) may delete both, because the leader first
     // copies them to the open segment.
     const { producersSegment, queuesSegment } = partition;
@@ -736,7 +736,7 @@ export function retentionOf({ settings }: Pick<TopicInfo, "settings">): Retentio
 }
 
 /**
- * Whether a sealed segment is empty and can be dropped. Leader changes often leave such segments. ⛔ It is retained if
+ * Whether a sealed segment is empty and can be dropped. Leader changes often leave such segments. It is retained if
  * it records possible data loss, or if the next leader must read producer or queue state from it.
  */
 function isUnneeded(partition: PartitionInfo, segment: SegmentInfo): boolean {

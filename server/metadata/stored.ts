@@ -60,7 +60,7 @@ export function localRetentionOf(topic: Pick<TopicInfo, "name" | "settings">): R
 }
 
 /**
- * ⛔ Whether a sealed segment must stay on local disks, so that appends never depend on the bucket. A new leader reads
+ * Whether a sealed segment must stay on local disks, so that appends never depend on the bucket. A new leader reads
  * producer state, open transactions and queue state from pinned segments. Once false, the result stays false.
  */
 export function isPinned(partition: PartitionInfo, segment: SegmentInfo): boolean {

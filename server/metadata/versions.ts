@@ -22,7 +22,7 @@ export function formatMaxOf(node: NodeInfo): number {
 }
 
 /**
- * ⛔ UP1. Rejects a feature that writes a format which the previous release cannot read.
+ * UP1. Rejects a feature that writes a format which the previous release cannot read.
  *
  * @param feature `name` is the subject of the error message. `format` is the metadata version that introduced it.
  * @throws {RejectedError} until the upgrade is finalized.
@@ -39,7 +39,7 @@ export function requireFormat(
 }
 
 /**
- * Returns why a node cannot read the cluster's metadata, or `null` if it can. ⛔ UP3. Such a node stops applying
+ * Returns why a node cannot read the cluster's metadata, or `null` if it can. UP3. Such a node stops applying
  * metadata. If it were admitted, it would appear live and be assigned segments, but accept no appends.
  */
 export function tooOldText(
@@ -54,7 +54,7 @@ export function tooOldText(
 /**
  * Applies `raiseFormat`. Returns the rejection reason, or `null`.
  *
- * ⛔ UP2. The state machine checks the nodes, because an older node may register while the command is in flight.
+ * UP2. The state machine checks the nodes, because an older node may register while the command is in flight.
  *
  * @throws {MalformedError} if the command succeeds on other nodes, and this build doesn't support the version.
  */

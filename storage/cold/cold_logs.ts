@@ -184,7 +184,7 @@ export class ColdLogs implements ColdStorage {
 
   /** Loads a cold log that is being deleted, so that its space can be freed. Never rejects. */
   async loadDeletedCold(log: LogState): Promise<void> {
-    // ⛔ Clear the bit immediately, because the next checkpoint may contain a new log with the same name.
+    // Clear the bit immediately, because the next checkpoint may contain a new log with the same name.
     this.#setLive(log.cold!, false);
     try {
       await this.withExtents(log, () => Promise.resolve(this.makeWarm(log)));
@@ -325,7 +325,7 @@ export class ColdLogs implements ColdStorage {
     if (log.extentsSyncedPosition !== log.endPosition) return false;
     // ⛔ The log must be unchanged since the checkpoint mark. Otherwise replay would add its newer extents twice.
     if (!this.#store.mark.isUnchanged(log)) return false;
-    // ⛔ The eraser skips cold logs, so it must have finished with these extents.
+    // The eraser skips cold logs, so it must have finished with these extents.
     return log.extents.every((extent) => {
       const { file, length, start } = extent.range;
       return !file.overlapsStale(start + extent.usedBytes, start + length + smallGapAfter(extent));
@@ -436,7 +436,7 @@ export class ColdLogs implements ColdStorage {
       await pause();
       batch = new ColdBatch(to);
     }
-    // ⛔ Append even an empty batch, because the append makes the file names durable.
+    // Append even an empty batch, because the append makes the file names durable.
     await this.#append(to, batch);
     return places;
   }

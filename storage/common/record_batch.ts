@@ -24,7 +24,7 @@
  * including itself. That value never decreases, which allows a binary search by time.
  *
  * **Positions and offsets count messages, not records**: a `batch` occupies one of each per message.
- * ⛔ A record is never split, so a position may fall inside a record. Use {@link splitRecords} to advance by `n`
+ * A record is never split, so a position may fall inside a record. Use {@link splitRecords} to advance by `n`
  * positions.
  *
  * @module
@@ -370,7 +370,7 @@ export function payloadBytesOf({ bytes, count, entryCount }: RecordBatch): numbe
 /**
  * Splits encoded records after the first `positions` positions. Both halves are views.
  *
- * ⛔ A record is never split. The caller must ensure that `positions` is on a record boundary.
+ * A record is never split. The caller must ensure that `positions` is on a record boundary.
  */
 export function splitRecords(
   records: RecordBatch,

@@ -79,7 +79,7 @@ export interface LocatedFrames {
  * `Promise.withResolvers()` or an object that avoids the promise. Exactly one method is called, once, and only after
  * the append call has returned.
  *
- * ⛔ A log calls `resolve` synchronously within a commit cycle, in append order. `resolve` may append again, but must
+ * A log calls `resolve` synchronously within a commit cycle, in append order. `resolve` may append again, but must
  * not throw. The log calls `reject` after it has rolled back the records.
  */
 export interface AppendWaiter {
@@ -90,7 +90,7 @@ export interface AppendWaiter {
 
 /**
  * A named log. *Positions* count messages and control records; *offsets* count only messages. Both start at 0 and are
- * contiguous. `startPosition ≤ durablePosition ≤ endPosition`. ⛔ A batch is one record with many messages, and is never
+ * contiguous. `startPosition ≤ durablePosition ≤ endPosition`. A batch is one record with many messages, and is never
  * split: a truncation or trim inside a batch is rounded down to its start.
  */
 export interface Log {

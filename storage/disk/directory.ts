@@ -430,7 +430,7 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
 
   /** Sets the file's length and allocates the new blocks. If it throws, the length is unknown. */
   async #resize(file: OpenFile, sizeBytes: number): Promise<void> {
-    // ⛔ Use the actual length, which may differ from the cached one after a failed rollback.
+    // Use the actual length, which may differ from the cached one after a failed rollback.
     const from = fs.fstatSync(file.handle).size;
     if (sizeBytes < from) await settle((done) => fs.ftruncate(file.handle, sizeBytes, done));
     if (sizeBytes <= from) return;
@@ -456,7 +456,7 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
 
 /**
  * Frees the space that a failed `allocate` added, and sets `sizeBytes` to the actual length. A truncation is not undone.
- * ⛔ Without this, a retry with a smaller size would leave the file longer than expected, with its footer in the middle.
+ * Without this, a retry with a smaller size would leave the file longer than expected, with its footer in the middle.
  */
 function rollBack(file: OpenFile, formerBytes: number): void {
   for (let attempt = 0; attempt < ROLLBACK_ATTEMPTS; attempt++) {

@@ -187,7 +187,7 @@ export class NativeDisk extends DirectoryDisk implements Disk {
   /**
    * Writes through the page cache, on another thread.
    *
-   * ⛔ Must not run concurrently with a commit to the same file, which may use direct I/O. If another reader, such as a
+   * Must not run concurrently with a commit to the same file, which may use direct I/O. If another reader, such as a
    * backup, reads the file at that time, one large folio may cover both ranges. The kernel then cannot invalidate the
    * commit's stale cached bytes, and reports that as a failed sync (EIO).
    */

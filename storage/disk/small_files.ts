@@ -95,7 +95,7 @@ export class SmallFiles {
       } else writeFully(temporaryFd, { bytes, start: 0, end: bytes.length, fileOffset: 0 });
       // A failure here loses nothing, because the old file still exists. Some file systems report ENOSPC only now.
       await settle((done) => fs.fsync(temporaryFd, done));
-      // ⛔ Open the directory before the rename. A failed sync is fatal, and EMFILE must not be mistaken for one.
+      // Open the directory before the rename. A failed sync is fatal, and EMFILE must not be mistaken for one.
       const parent = directory = await openDescriptor(this.#directory, O_RDONLY);
       await fs.promises.rename(temporary, path);
       this.#setDescriptor(name, temporaryFd);

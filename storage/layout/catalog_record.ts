@@ -211,7 +211,7 @@ export class CatalogReplay {
     if (record.kind === "created") {
       image.nextLogId = Math.max(image.nextLogId, record.logId + 1);
       if (this.#logs.has(record.logId)) return;
-      // ⛔ The log was deleted before the checkpoint, which already contains a newer log with the same name.
+      // The log was deleted before the checkpoint, which already contains a newer log with the same name.
       if ((this.#ids.get(record.name) ?? 0) > record.logId) return;
       this.#logs.set(record.logId, newLogImage(record.logId, record.name, record.durability));
       return;

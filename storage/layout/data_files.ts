@@ -49,7 +49,7 @@ export class DataFile {
   readonly identity: ReturnType<typeof decodeFileFooter>;
   /** Space that belongs to no extent and is allocated in the file system. */
   readonly free: FreeSpace;
-  /** Space that belongs to no extent and may be unallocated. ⛔ Only `DataFiles.fillHole` may move it to `free`. */
+  /** Space that belongs to no extent and may be unallocated. Only `DataFiles.fillHole` may move it to `free`. */
   readonly holes: FreeSpace = new FreeSpace(0);
   /** Ranges that may contain deleted data, regardless of their current owner. The next eraser pass erases them. */
   readonly stale: FreeSpace = new FreeSpace(0);
@@ -199,7 +199,7 @@ export class DataFiles {
     for (const file of [...this.#byNumber.values()]) {
       if (!file.isUnused) continue;
       if (isOwn(file, storeId)) {
-        // ⛔ Rewrite the footer. If a process crashed while creating the file, it may be only in the page cache.
+        // Rewrite the footer. If a process crashed while creating the file, it may be only in the page cache.
         const { number, disk: opened } = file;
         const tail = encodeFileFooter({ number, storeId });
         await disk.allocate(opened!, opened!.sizeBytes, tail);

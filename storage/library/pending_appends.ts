@@ -98,7 +98,7 @@ class PendingAppend implements AppendWaiter {
   }
 
   resolve(): void {
-    // ⛔ An empty batch resolves without a commit, so the entries before it may still be in flight.
+    // An empty batch resolves without a commit, so the entries before it may still be in flight.
     if (this.#entryCount > 0) this.#topic.onCommitted(this.firstOffset + this.#entryCount);
     this.#owner.onCommitted(this);
   }

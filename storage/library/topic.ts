@@ -135,7 +135,7 @@ export class Topic {
       throw new RangeError(`Invalid maxBytes ${maxBytes}: expected a non-negative number.`);
     }
     if (offset >= this.#readableEndOffset) return [];
-    // ⛔ Pass no `window`, so that the result is in a buffer that is never reused.
+    // Pass no `window`, so that the result is in a buffer that is never reused.
     const { bytes } = await this.log.readFromOffset(offset, { maxBytes });
     // Copy a small result, so that it does not retain a much larger buffer.
     const isSmall = 2 * bytes.length < bytes.buffer.byteLength;

@@ -248,7 +248,7 @@ export class Walrus implements AsyncDisposable {
   }
 
   readonly #onAppendFailed = async (error: unknown): Promise<never> => {
-    // ⛔ Trim all topics. Otherwise consumed data below each topic's trim threshold could keep the disk full.
+    // Trim all topics. Otherwise consumed data below each topic's trim threshold could keep the disk full.
     if (error instanceof DiskFullError) {
       await Promise.all([...this.#topics.values()].map((other) => other.trim()));
     }
@@ -387,7 +387,7 @@ export class Walrus implements AsyncDisposable {
     try {
       let offset = from ?? await topic.next();
       while (!signal.aborted && this.#closing === null) {
-        // ⛔ Get the promise before reading, so that an entry appended during the read is not missed.
+        // Get the promise before reading, so that an entry appended during the read is not missed.
         const { grown } = topic;
         const entries = await this.readFrom(name, offset);
         for (const entry of entries) {

@@ -21,7 +21,7 @@ export function readCached(
   runs: readonly CachedRun[],
   { limits, log, target }: { limits: ReadLimits; log: LogState; target: LogTarget },
 ): ReadResult | null {
-  // ⛔ W4: the frames of the commit in flight are cached too, but that commit may still fail.
+  // W4: the frames of the commit in flight are cached too, but that commit may still fail.
   const validEnd = log.extentsWritten.position;
   const header = new FrameHeader(), isByOffset = target.measure === "offset";
   let out: ReadBuilder | null = null, { position } = runs[0]!;

@@ -1,7 +1,7 @@
 /**
  * Reads records from locations that `Log.locate` returned. It needs no store, so it can run on another thread.
  *
- * ⛔ The store may reassign the space to another log during the read. However, each frame's checksum covers its log id,
+ * The store may reassign the space to another log during the read. However, each frame's checksum covers its log id,
  * extent and position. A read therefore either returns records that the log once had at these positions, or fails.
  *
  * @module

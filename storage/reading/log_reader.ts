@@ -78,7 +78,7 @@ export class LogReader {
   }
 
   /**
-   * Returns the log point at a position, and its location in the extents. ⛔ A batch is never split, so a position
+   * Returns the log point at a position, and its location in the extents. A batch is never split, so a position
    * inside a batch is rounded down to its start. The caller must discard the result if the log changed during the call.
    */
   pointAt(
@@ -350,7 +350,7 @@ export class LogReader {
     if (position !== null && position >= log.extentsWritten.position) throw new StaleRead();
   }
 
-  /** ⛔ Restarts a read past the extent's end. Truncated space may belong to another log, and is not corrupt. */
+  /** Restarts a read past the extent's end. Truncated space may belong to another log, and is not corrupt. */
   #checkTruncated(log: LogState, extent: Extent, position: number): void {
     const end = log.extentEnd(log.extents.indexOf(extent));
     if (position >= end.position) throw new StaleRead();
@@ -375,7 +375,7 @@ export class LogReader {
     const next = await cursor.skipCorruptRange();
     this.#checkStale(log, extent, null);
     this.#checkTruncated(log, extent, first.position);
-    // ⛔ CL4. Make the log warm, because its cold record does not include the corrupt range.
+    // CL4. Make the log warm, because its cold record does not include the corrupt range.
     if (log.cold !== null) this.#store.makeWarm(log);
     log.addCorruptRange({ fileNumber: extent.file.number, fileOffset, first, next: { ...next } });
     if (extent.index !== null && cursor.location < cursor.endLocation) {
@@ -388,7 +388,7 @@ export class LogReader {
   async #scan(log: LogState, extent: Extent): Promise<void> {
     this.#checkStale(log, extent, null);
     const index = new FrameIndex();
-    // ⛔ The extent may end with frames that are allocated but not yet written. Do not scan those.
+    // The extent may end with frames that are allocated but not yet written. Do not scan those.
     const { position } = log.extentEnd(log.extents.indexOf(extent));
     const validEnd = Math.min(position, log.extentsWritten.position);
     await this.#visitFrames(log, extent, validEnd, (cursor, isAfterCorruptRange) => {
@@ -423,7 +423,7 @@ export class LogReader {
 /** Read size for extent scans, in bytes. */
 const SCAN_WINDOW_BYTES = 1 << 20;
 /**
- * Maximum number of concurrent extent scans. ⛔ A failover reads the ends of thousands of logs. Unbounded, these scans
+ * Maximum number of concurrent extent scans. A failover reads the ends of thousands of logs. Unbounded, these scans
  * would use gigabytes of memory, and none would finish before the requesting nodes time out.
  */
 const SCANS_MAX = 16;

@@ -211,7 +211,7 @@ export class Cycle {
   }
 }
 
-/** ⛔ Rejects asynchronously, so that the log has rolled back its records before the waiter reads the log's end. */
+/** Rejects asynchronously, so that the log has rolled back its records before the waiter reads the log's end. */
 export function rejectLater(waiter: AppendWaiter, error: Error): void {
   queueMicrotask(() => waiter.reject(error));
 }

@@ -88,7 +88,7 @@ export class Eraser {
     this.#store = store;
     this.#options = options;
     this.#isNeeded = !options.isNew;
-    // ⛔ On a full disk, startup begins no new epoch, so the old journal may still contain records of deleted logs.
+    // On a full disk, startup begins no new epoch, so the old journal may still contain records of deleted logs.
     this.#deletedAtSerial = options.isNew ? -1 : 0;
   }
 
@@ -249,7 +249,7 @@ export class Eraser {
       try {
         isPunched = await disk.punchHole(location);
       } finally {
-        // ⛔ Record the hole even after a failure, because any part of the range may have been punched.
+        // Record the hole even after a failure, because any part of the range may have been punched.
         file.holes.add(range.start, range.start + range.length);
       }
       this.#canPunch &&= isPunched;

@@ -127,7 +127,7 @@ export class Journal {
   /**
    * Lays out a cycle's catalog records and then its data. Returns the in-memory frame numbers (journaled_records.ts).
    *
-   * @param options `hasAppends` includes appends to log extents. ⛔ The catalog records of appends must not use the
+   * @param options `hasAppends` includes appends to log extents. The catalog records of appends must not use the
    * {@link RECORDS_RESERVE_BYTES} at the end of the extent.
    * @throws {ExtentSpaceNeeded} Nothing is changed in that case.
    */

@@ -224,7 +224,7 @@ export class LogState {
     this.#laidOut = null;
     if (this.writtenPosition < this.laidOut.position) setWritten(this, this.laidOut);
     if (!isSynced) return;
-    // ⛔ Later frames will mark these records as synced. If they were not, recovery would report a loss as corruption.
+    // Later frames will mark these records as synced. If they were not, recovery would report a loss as corruption.
     assert(this.tail?.file.isDirty !== true, `the extents of log ${this.name} are synced`);
     this.markSynced();
   }

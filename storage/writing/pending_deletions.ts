@@ -4,7 +4,7 @@
  * On a full disk, writing the deletion record may fail. The log's name is available immediately, but the log reappears
  * after a crash until a later cycle writes the record. A retried `delete` must therefore not succeed before then.
  *
- * A new log may also reuse the name while the deletion is in progress. ⛔ The deletion record must precede the creation
+ * A new log may also reuse the name while the deletion is in progress. The deletion record must precede the creation
  * record. Otherwise a crash between the two would leave two logs with the same name.
  *
  * @module

@@ -76,7 +76,7 @@ export class RecordMover {
     { bytesMax, next }: { bytesMax: number; next: Cycle },
   ): Promise<void> {
     this.#placer.begin();
-    // ⛔ Reserve journal space for the records of the new extents. On a full disk, they would otherwise block the
+    // Reserve journal space for the records of the new extents. On a full disk, they would otherwise block the
     // deletion records behind them, which are the only way to free space.
     const logsMax = logs.size;
     const length = this.#journal.bytesToReserveFor(logsMax);
@@ -98,7 +98,7 @@ export class RecordMover {
     if (writes.length > 0) await this.#store.disk.write(writes);
   }
 
-  /** ⛔ `logsMax` bounds the loop, because the commit may add logs for which no journal space was reserved. */
+  /** `logsMax` bounds the loop, because the commit may add logs for which no journal space was reserved. */
   async #place(
     logs: ReadonlySet<LogState>,
     { bytesMax, logsMax, next }: { bytesMax: number; logsMax: number; next: Cycle },

@@ -5,7 +5,7 @@
  * The file also covers the journaled records, because a new journal epoch copies all of them (journal.ts).
  *
  * Startup writes a third checkpoint file, and Raft may write a snapshot before it accepts a deletion. Both grow with
- * the cluster. ⛔ The file therefore grows with the checkpoint and the critical logs, before the disk is full.
+ * the cluster. The file therefore grows with the checkpoint and the critical logs, before the disk is full.
  *
  * *Critical* logs, such as the Raft log, may use all of the reserved space. Part of the file is for *urgent* logs,
  * which have temporary priority, for example during a segment recovery. When an urgent log runs out of space, the file
@@ -96,7 +96,7 @@ export class Reserve {
   }
 
   /**
-   * ⛔ Call before deferrable work that uses disk space, which could otherwise consume the space needed for checkpoints.
+   * Call before deferrable work that uses disk space, which could otherwise consume the space needed for checkpoints.
    *
    * @throws {DiskFullError} if the file is missing or undersized, and cannot be restored now.
    */

@@ -29,7 +29,7 @@ export function isRehydrating(
   return info.replicas.length < partition.topic.replicationFactor && !isPinned(partition, info);
 }
 
-/** ⛔ Checks that rehydration leaves free space for appends. The bucket may hold far more data than the disks can. */
+/** Checks that rehydration leaves free space for appends. The bucket may hold far more data than the disks can. */
 export async function requireSpaceToRehydrate(deps: CopySpaceDeps, bytes: number): Promise<void> {
   const { measure, nodeId, store } = deps;
   const free = (await measure?.())?.freeBytes ?? Infinity;

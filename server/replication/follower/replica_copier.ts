@@ -184,7 +184,7 @@ export class ReplicaCopier {
   }
 
   /**
-   * Appends or throws synchronously, and resolves when the chunk is durable. ⛔ Never appends beyond a known sealed
+   * Appends or throws synchronously, and resolves when the chunk is durable. Never appends beyond a known sealed
    * length: a second recovery may request more records.
    */
   #appendChunk(replica: Replica, located: LocatedBatch, { from }: CopySource): Promise<unknown> {

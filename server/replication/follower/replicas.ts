@@ -262,7 +262,7 @@ export class Replicas {
       const isSealed = this.#infoOf(target)?.length === options.end;
       if (isSealed) return this.#copier.complete(replica, options);
       if (target.generation) {
-        // ⛔ Clients have priority over compaction, so this copy never uses the log store's reserved space.
+        // Clients have priority over compaction, so this copy never uses the log store's reserved space.
         await this.#deps.requireSpaceForRewrite?.(target.partition);
         return this.#copier.copyUpTo(replica, options);
       }

@@ -1,7 +1,7 @@
 /**
  * Appends record batches to an open segment, detects duplicates, and begins and ends transactions.
  *
- * ⛔ Producer state is derived from the log alone. A segment has a snapshot of the producer table before its first batch
+ * Producer state is derived from the log alone. A segment has a snapshot of the producer table before its first batch
  * with a sequence number, and another after every 16 MiB. Replaying the log from the last snapshot rebuilds the table
  * (`read_producers.ts`). A leader therefore has no state that its successor can't recover, and it can evict an idle
  * table (`producer_budget.ts`).
@@ -197,7 +197,7 @@ export class BatchAppender {
         if (!headers.some((header) => table.beginsTransaction(header))) {
           return await this.#appendNow(records, true);
         }
-        // ⛔ Only the producer's entry shows that the transaction has ended since. It must not have expired meanwhile.
+        // Only the producer's entry shows that the transaction has ended since. It must not have expired meanwhile.
         if (verified?.table === table && verified.removals === table.removals) {
           const begins = { producerId, producerEpoch, transaction: verified.transaction };
           table.validateBegin(begins);
@@ -216,7 +216,7 @@ export class BatchAppender {
    * Ends a transaction, and resolves when that is committed. Writes a marker if the transaction has messages in this
    * partition. A full disk accepts this append.
    *
-   * ⛔ Success requires a committed record even if there are no messages. A stale leader may be unaware of a transaction
+   * Success requires a committed record even if there are no messages. A stale leader may be unaware of a transaction
    * that is open on its successor. The record also prevents a late batch from opening the transaction.
    *
    * @throws the errors of `SegmentWriter.appendAtomically`.
@@ -395,7 +395,7 @@ export class BatchAppender {
   }
 
   /**
-   * Called by the budget to evict the table. ⛔ The table is retained while appends are in flight, because reloading it
+   * Called by the budget to evict the table. The table is retained while appends are in flight, because reloading it
    * would wait for a disk that may be stalled. It is also retained while a transaction is open, because reports and
    * alerts detect hanging transactions only in loaded tables.
    */
@@ -412,7 +412,7 @@ export class BatchAppender {
   }
 
   /**
-   * ⛔ Schedules a snapshot, because only a snapshot contains the tags. After a reload without them, all new producers
+   * Schedules a snapshot, because only a snapshot contains the tags. After a reload without them, all new producers
    * would count as belonging to a single user, so one user's producers could evict those of another.
    */
   #maybeSaveTags(): void {
@@ -572,7 +572,7 @@ function headersIn(bytes: Uint8Array): SequencedBatch[] {
 /**
  * Loads the initial producer table of a new segment.
  *
- * @throws {UnavailableError} if no replica is readable. ⛔ Without the table, a duplicate would be stored again.
+ * @throws {UnavailableError} if no replica is readable. Without the table, a duplicate would be stored again.
  */
 export async function inheritedProducers(
   deps: InheritedDeps,

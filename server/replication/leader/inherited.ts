@@ -77,7 +77,7 @@ async function readFromAnyReplica<T>(
   const target = { partition, segment: sealed.number };
   const end = { length: sealed.length!, baseOffset: sealed.baseOffset };
   const isLocal = (id: number) => Number(id === nodeId);
-  // ⛔ Never treat an offloaded segment as lost: the bucket may be misconfigured, or its directory not mounted.
+  // Never treat an offloaded segment as lost: the bucket may be misconfigured, or its directory not mounted.
   let isLost = !isOffloaded(sealed);
   for (const node of [...sealed.replicas].sort((a, b) => isLocal(b) - isLocal(a))) {
     try {

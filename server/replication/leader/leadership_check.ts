@@ -2,7 +2,7 @@
  * The leadership check that a leader runs before it reports a high watermark (docs/internals/partitions.md).
  *
  * Other nodes may have just sealed the leader's segment and acknowledged messages in the next segment. No clock can
- * rule that out. ⛔ A leader therefore reports the high watermark only after a Raft read index that started after the
+ * rule that out. A leader therefore reports the high watermark only after a Raft read index that started after the
  * client's request arrived. After the read index, local metadata includes every earlier seal, and the node checks again
  * that it is still the leader.
  *
@@ -50,7 +50,7 @@ export interface LeadershipChecksDeps {
 /** Batches the node's leadership checks. Reads that arrive while a check is in flight share the next one. */
 export class LeadershipChecks {
   readonly #deps: LeadershipChecksDeps;
-  /** ⛔ The next check, not yet sent. A check in flight could miss a seal that the client has already observed. */
+  /** The next check, not yet sent. A check in flight could miss a seal that the client has already observed. */
   #next: PendingLeadershipCheck | null = null;
   #inFlight = 0;
   /** Number of reads that wait for the next check. */

@@ -2,7 +2,7 @@
  * Leader leases, which determine whether this node may currently append (docs/internals/replication.md).
  *
  * A node may append if metadata names it as the leader, and it has had recent contact with the Raft quorum. This file
- * checks the second condition, and `segments.ts` the first. A lease stops an isolated leader early. ⛔ Safety never
+ * checks the second condition, and `segments.ts` the first. A lease stops an isolated leader early. Safety never
  * depends on it.
  *
  * @module

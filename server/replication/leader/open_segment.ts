@@ -301,7 +301,7 @@ export class OpenSegment {
   #sealedEnd(): SegmentEnd | null {
     const partition = this.#context.metadata.state.partitions.get(this.#partition);
     const sealed = partition && segmentOf(partition, this.number);
-    // ⛔ A compacted segment's length excludes control records, so a committed cursor move would appear to lie beyond
+    // A compacted segment's length excludes control records, so a committed cursor move would appear to lie beyond
     // the sealed end.
     if (sealed !== undefined && sealed.generation > 0) return null;
     const { count = null, length = null } = sealed ?? {};

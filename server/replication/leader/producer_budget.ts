@@ -2,7 +2,7 @@
  * Bounds the memory of a node's producer tables. A table is derived from its partition's log, so an idle table can be
  * evicted and reloaded on demand.
  *
- * ⛔ It evicts whole tables, never single producers, because a producer that is evicted early could store a duplicate.
+ * It evicts whole tables, never single producers, because a producer that is evicted early could store a duplicate.
  * The limit is therefore soft: active tables are retained regardless of their size.
  *
  * @module

@@ -53,7 +53,7 @@ export class QueueRecords {
       const record = queuesAt === null
         ? await this.#readInherited()
         : await this.#readOwn(queuesAt);
-      // ⛔ During the read, the record may have been carried over and its segment deleted. The result is then invalid.
+      // During the read, the record may have been carried over and its segment deleted. The result is then invalid.
       writer.ensureWritable();
       if (writer.control.queuesAt === queuesAt) return record;
     }

@@ -137,7 +137,7 @@ export interface FeedDeps {
 /**
  * Streams one open segment to one follower until it is stopped. Owned by `ReplicaStreams`.
  *
- * ⛔ Only the segment writer appends to the replicas of an open segment. The replicas of a new segment are therefore
+ * Only the segment writer appends to the replicas of an open segment. The replicas of a new segment are therefore
  * empty, and the stream needs no probe or connection before the first append. A node may have thousands of idle
  * segments.
  *
@@ -190,7 +190,7 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
 
   /**
    * Position of the next record that the feed needs from memory. `null` if it isn't streaming, since it will then read
-   * from the log. ⛔ Also `null` while it waits for the window, or thousands of segments would buffer for one slow node.
+   * from the log. Also `null` while it waits for the window, or thousands of segments would buffer for one slow node.
    */
   get next(): number | null {
     return this.#isStreaming && !this.#window.isQueued(this) ? this.#next : null;
@@ -380,7 +380,7 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
 
   #sendMessage(batch: RecordBatch): void {
     const { link, node, target: { partition, segment }, writer } = this.#deps;
-    // ⛔ The high watermark and the transaction state at that offset must be sent in the same request.
+    // The high watermark and the transaction state at that offset must be sent in the same request.
     const { control: { transactions }, offset: committed } = writer.committed;
     // The listener doesn't reference the batch, because a few records could pin a large read buffer.
     const position = this.#next, epoch = this.#epoch, lengthBytes = batch.bytes.length;

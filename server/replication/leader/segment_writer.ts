@@ -162,7 +162,7 @@ export class SegmentWriter {
   }
 
   /**
-   * The end of the committed records. ⛔ Reads must also take the transaction state from here, because an uncommitted
+   * The end of the committed records. Reads must also take the transaction state from here, because an uncommitted
    * transaction end may be lost.
    */
   get committed(): Readonly<SegmentPoint> {
@@ -237,7 +237,7 @@ export class SegmentWriter {
     const check = this.#context.leadershipChecks.request();
     const isConfirmed = check.isConfirmed ||
       await check.wait(() => this.isActiveLeader && isWanted());
-    // ⛔ The check may have applied a seal to local metadata.
+    // The check may have applied a seal to local metadata.
     return isConfirmed && !this.#isClosed;
   }
 
@@ -252,7 +252,7 @@ export class SegmentWriter {
   }
 
   /**
-   * Returns `null` if the segment and the log store can accept an append now, or else a promise. ⛔ After awaiting it,
+   * Returns `null` if the segment and the log store can accept an append now, or else a promise. After awaiting it,
    * call this again, and await nothing else before the append: another waiting append may have filled the segment.
    *
    * @throws {NotLeaderError | SegmentClosedError}
@@ -272,7 +272,7 @@ export class SegmentWriter {
    *   may have stored the records.
    * - `DiskFullError` or another storage error: no replica retains the records.
    *
-   * `caller` must ignore all outcomes after the first. ⛔ It is called inside the writer's operations, so it must not
+   * `caller` must ignore all outcomes after the first. It is called inside the writer's operations, so it must not
    * throw or call the writer.
    */
   appendAtomically(caller: AppendWaiter, batch: RecordBatch): void {
@@ -353,7 +353,7 @@ export class SegmentWriter {
   }
 
   /**
-   * Appends the record that begins or ends a transaction. Call it only when {@link mustWait} returns `null`. ⛔ The
+   * Appends the record that begins or ends a transaction. Call it only when {@link mustWait} returns `null`. The
    * record and the batches after it form one append, so no replica has one without the other.
    *
    * @param batches The transaction's first batches, its marker, or `null`.
@@ -682,7 +682,7 @@ export class SegmentWriter {
   }
 }
 
-/** ⛔ A larger append could never be replicated, so the segment could neither advance nor be sealed. */
+/** A larger append could never be replicated, so the segment could neither advance nor be sealed. */
 function validateAppendSize({ bytes: { length } }: RecordBatch): void {
   if (length <= APPEND_BYTES_MAX) return;
   throw new TooLargeError(`append of ${length} bytes exceeds the limit of ${APPEND_BYTES_MAX}`);

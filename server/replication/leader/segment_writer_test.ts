@@ -38,7 +38,7 @@ Deno.test("SegmentWriter.expire() ends a segment at the commit position if a dis
   const { clock, writer, abandoned, waiting } = await stalledWriter();
   assert.equal(writer.isSealedEarly, true);
   await clock.settle(writer.close()); // the seal may be proposed
-  // ⛔ The seal is in flight. Records that are acknowledged now aren't part of the segment.
+  // The seal is in flight. Records that are acknowledged now aren't part of the segment.
   writer.acknowledge(2, 2);
   assert.equal(writer.committed.offset, 1);
   writer.abandon("it is sealed", { offset: 1, position: 1 });

@@ -243,7 +243,7 @@ export class Segments {
   /** Reconciles all partitions with metadata. */
   metadataChanged(): void {
     const { partitions } = this.#context.metadata.state;
-    // ⛔ A snapshot doesn't list deleted partitions, so also check the partitions that this node leads.
+    // A snapshot doesn't list deleted partitions, so also check the partitions that this node leads.
     for (const name of [...this.#leaderSegments.keys()]) {
       if (!partitions.has(name)) this.partitionChanged(name, null);
     }
@@ -419,7 +419,7 @@ export class Segments {
       firstSegment = producersSegment;
     }
     if (firstSegment <= partition.segments[0]!.number) return;
-    // ⛔ Preserve the queue state. Otherwise the next leader would redeliver all messages.
+    // Preserve the queue state. Otherwise the next leader would redeliver all messages.
     if ((partition.queuesSegment ?? Infinity) < firstSegment) await segment.queues.carryOver();
     const { name } = partition;
     await metadata.propose({
@@ -441,7 +441,7 @@ export class Segments {
       await segment.batches.carryOver();
       return true;
     } catch (error) {
-      // ⛔ Never drop the state of an open transaction.
+      // Never drop the state of an open transaction.
       if (!(error instanceof DiskFullError) || partition.firstUnstableOffset !== null) throw error;
       const { sealedMs } = segmentOf(partition, partition.producersSegment!)!;
       return sealedMs > 0 && earliestWallMs(clock) - sealedMs >= PRODUCER_IDLE_MS_MIN;

@@ -89,7 +89,7 @@ export class SharedCursor {
   }
 
   /**
-   * The initial cursor of the next segment. Valid once the writer is closed and `settled` has resolved. ⛔ It is the
+   * The initial cursor of the next segment. Valid once the writer is closed and `settled` has resolved. It is the
    * last update in the log, which a recovery would also use. It is committed once the writer is drained, even if
    * its consumers got an unknown outcome.
    */
@@ -98,7 +98,7 @@ export class SharedCursor {
   }
 
   /**
-   * Resolves when the update in flight, if any, has been applied. ⛔ A seal must await this. The writer drains in the
+   * Resolves when the update in flight, if any, has been applied. A seal must await this. The writer drains in the
    * event loop turn that commits the last update, before `finalOffset` is updated. Without the wait, the next segment
    * would deliver the same messages again.
    */
@@ -146,7 +146,7 @@ export class SharedCursor {
       const lastStableOffset = this.#lastStableOffset;
       const requested = consumers.reduce((sum, { count }) => sum + count, 0);
       const count = Math.min(requested, lastStableOffset - from, CONSUME_ENTRIES_MAX);
-      // ⛔ Don't block later consumers: the leadership check may take seconds, and a message may arrive meanwhile.
+      // Don't block later consumers: the leadership check may take seconds, and a message may arrive meanwhile.
       if (count <= 0) return void this.#respondEmpty(consumers);
       reading = from;
       const entries = await this.#source.read(from, { count, maxBytes: READ_BYTES_MAX });

@@ -20,7 +20,7 @@ export interface WaitingStream {
  * window, but there may be thousands of streams. While the node is disconnected, they share one wait for the
  * connection.
  *
- * ⛔ Without this limit, other partitions and RPCs would queue behind a full connection buffer. After a follower of many
+ * Without this limit, other partitions and RPCs would queue behind a full connection buffer. After a follower of many
  * partitions reconnected, the connection would reject most of the records read for it, and they would be read again.
  */
 export class StreamWindow {
@@ -59,7 +59,7 @@ export class StreamWindow {
   }
 
   /**
-   * Reconnects the stream when `connected` resolves. ⛔ The node may never return, and new segments start every few
+   * Reconnects the stream when `connected` resolves. The node may never return, and new segments start every few
    * seconds. All streams therefore share one promise handler, so that stopped streams aren't retained.
    */
   awaitConnection(connected: Promise<void>, stream: WaitingStream): void {

@@ -172,7 +172,7 @@ export class Failover {
   /** Starts the recoveries that are due. Returns the delay until the next check, in milliseconds. */
   #check(): number {
     const { metadata: { state } } = this.#deps;
-    // ⛔ Query each node's liveness only once, because time advances during the check. A node that was first live and
+    // Query each node's liveness only once, because time advances during the check. A node that was first live and
     // then down would get neither a failover nor a timer, and its segments would stay leaderless.
     const waitsMs: Map<number, number> = new Map();
     const waitMsOf = (node: number) => {

@@ -152,7 +152,7 @@ const EMPTY_SEAL = {
 
 /**
  * Whether all nodes of the replica set were removed before the segment was opened, which a previous leader with stale
- * metadata can cause. ⛔ Metadata then names no node epoch as the writer, and never will once the seal has started.
+ * metadata can cause. Metadata then names no node epoch as the writer, and never will once the seal has started.
  */
 function hasNoReplicaLeft(info: SegmentInfo, { state }: Metadata): boolean {
   return info.leaderNodeEpoch === "" && info.replicas.every((id) => !state.nodes.has(id));
@@ -357,7 +357,7 @@ function newestCursor(responses: readonly NodeFenceResponse[]): number | null {
 }
 
 /**
- * Whether the sealed segment contains producer or queue state. ⛔ After a false positive, the next leader would search
+ * Whether the sealed segment contains producer or queue state. After a false positive, the next leader would search
  * this segment and lose the state in earlier ones. A replica that can't read its last control record only estimates the
  * flag.
  */
@@ -386,7 +386,7 @@ function listsFromAtEnd(
 }
 
 /**
- * Returns the transaction state at the sealed length. ⛔ Only a replica of exactly that length is reliable, because a
+ * Returns the transaction state at the sealed length. Only a replica of exactly that length is reliable, because a
  * shorter replica may be missing the start of a transaction. If no such replica is readable, all messages count as
  * unstable until the next leader has loaded the producer table.
  */

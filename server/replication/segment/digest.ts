@@ -58,7 +58,7 @@ interface CachedDigest {
 }
 
 /**
- * Computes and caches the digests that other nodes request. ⛔ A large segment on a slow disk takes longer than the RPC
+ * Computes and caches the digests that other nodes request. A large segment on a slow disk takes longer than the RPC
  * timeout, so retries share the read in progress. If each retry started another read, none would finish in time, and
  * the replicas of a lost node would never be replaced.
  */

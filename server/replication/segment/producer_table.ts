@@ -229,7 +229,7 @@ export class ProducerTable {
   }
 
   /**
-   * Whether a transactional batch would begin a transaction. ⛔ A batch with a higher epoch doesn't continue the open
+   * Whether a transactional batch would begin a transaction. A batch with a higher epoch doesn't continue the open
    * one: under KIP-890, a producer begins its next transaction while the previous marker is still in flight.
    */
   beginsTransaction(batch: SequencedBatch): boolean {
@@ -244,7 +244,7 @@ export class ProducerTable {
   }
 
   /**
-   * ⛔ A batch may open a transaction only if it is newer than the last one that ended in this partition. Otherwise:
+   * A batch may open a transaction only if it is newer than the last one that ended in this partition. Otherwise:
    * 1. The coordinator confirms to this leader that transaction 7 is open, and then commits or aborts it.
    * 2. This partition has no batch of transaction 7, and acknowledges its end.
    * 3. The delayed confirmation arrives, and the batch opens transaction 7, which is now a hanging transaction.
@@ -298,7 +298,7 @@ export class ProducerTable {
   }
 
   /**
-   * ⛔ Lets each producer's next batch skip sequence numbers, after a restore (M9). Otherwise a surviving producer that
+   * Lets each producer's next batch skip sequence numbers, after a restore (M9). Otherwise a surviving producer that
    * sends 501 to a log that was restored to 450 would be rejected permanently.
    */
   allowGaps(): void {
@@ -435,7 +435,7 @@ export class ProducerTable {
   }
 
   /**
-   * ⛔ Evicts per user. Otherwise one user's new producers would evict those of all other users, and retries of the
+   * Evicts per user. Otherwise one user's new producers would evict those of all other users, and retries of the
    * evicted producers would be stored as duplicates.
    */
   #evict(): void {
@@ -454,7 +454,7 @@ export class ProducerTable {
   #expireIdle(nowMs: number, idleMs: number): void {
     const isMany = this.size > FINISHED_RETAINED;
     for (const producer of this.#producers.values()) {
-      // ⛔ Never expire an open transaction: its messages would become visible, and an abort couldn't filter them.
+      // Never expire an open transaction: its messages would become visible, and an abort couldn't filter them.
       if (this.#open?.has(producer)) continue;
       const limitMs = isMany && isFinished(producer) ? Math.min(idleMs, FINISHED_MS_MAX) : idleMs;
       if (nowMs - producer.lastSeenMs >= limitMs) this.#remove(producer);

@@ -39,7 +39,7 @@ export async function readProducers(
 
 /**
  * Loads the snapshot at position `tableAt`, and replays all later records. Throws like {@link readProducers}. The
- * snapshot's ages are relative to `tableMs`, and later records get the time `nowMs`. ⛔ If either time is too early,
+ * snapshot's ages are relative to `tableMs`, and later records get the time `nowMs`. If either time is too early,
  * producers expire early.
  */
 export async function replayProducers(

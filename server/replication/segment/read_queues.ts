@@ -11,7 +11,7 @@ import { decodeControl, decodeQueues } from "./control_record.ts";
 
 /**
  * Returns the content of the record at `position`, or of the last queue state record if `position` is `null`. The
- * result is empty if there is no such record. ⛔ For a change record, the result is the last snapshot followed by all
+ * result is empty if there is no such record. For a change record, the result is the last snapshot followed by all
  * changes up to that record.
  *
  * @throws {UnavailableError} if the replica is missing the record, or isn't aligned with the seal yet.

@@ -16,7 +16,7 @@ export const BUCKET = 0;
 
 /** A segment's log in the bucket. Each call throws {@link UnavailableError} if the bucket doesn't respond in time. */
 export interface StoredLog extends LogSource {
-  /** Here `maxRecords` counts offsets. ⛔ The returned bytes are shared, so copy them before the next `await`. */
+  /** Here `maxRecords` counts offsets. The returned bytes are shared, so copy them before the next `await`. */
   readFromOffset: Log["readFromOffset"];
   /** Returns the digest from the object's index. */
   digest(): Promise<Digest>;

@@ -1,7 +1,7 @@
 /**
  * Reads a segment's log for another replica.
  *
- * ⛔ Every read ends at an append boundary, and a client's batch is one append. Replicas therefore contain only complete
+ * Every read ends at an append boundary, and a client's batch is one append. Replicas therefore contain only complete
  * batches, and so does the sealed segment, since a recovery uses one replica's length. If a batch were split across two
  * requests, the leader could fail between them, and half of the batch would be sealed.
  *
