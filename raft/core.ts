@@ -354,6 +354,10 @@ export class RaftCore {
     if (state.role === "leader") flushAppends(state);
     const persist = this.#takePersist();
     const install = state.snapshotToInstall;
+    assert(
+      install === null || persist?.snapshot?.installed,
+      "an installed snapshot also replaces the log on disk",
+    );
     state.snapshotToInstall = null;
     const committed = state.log.takeCommitted(state.limits.applyEntries);
     const { messages, messagesWhenDurable, readGrants: reads } = state;
@@ -378,6 +382,11 @@ export class RaftCore {
     // The commit index is written along with other changes. It never needs a separate sync.
     const isNew = isNewTermOrVote || log.committed !== this.#saved.committed;
     if (isNew) {
+      const { term, vote } = this.#saved;
+      assert(
+        state.term > term || vote === NO_NODE || vote === state.vote,
+        "a node votes at most once per term",
+      );
       this.#saved = { term: state.term, vote: state.vote, committed: log.committed };
     }
     return {

@@ -5,6 +5,7 @@
  * @module
  */
 
+import { hasQuorum } from "./quorum.ts";
 import { assert, type Random } from "../world/mod.ts";
 import type { Entry, EntryKind } from "./entry.ts";
 import type { CoreLimits } from "./limits.ts";
@@ -60,6 +61,13 @@ export interface IncomingSnapshot {
 
 /** Any message without the fields that `send` fills in. */
 type Unsent<M> = M extends Message ? Omit<M, "from" | "term"> & { term?: number } : never;
+
+/** Whether the receiver relies on the sender's term, vote or log to survive a crash. */
+function needsDurableState(message: Unsent<Message>): boolean {
+  if (message.type === "AppendReply") return !message.rejected;
+  if (message.type === "VoteReply") return message.granted && !message.preVote;
+  return message.type === "VoteRequest" && !message.preVote;
+}
 
 export class CoreState {
   readonly id: number;
@@ -171,6 +179,7 @@ export class CoreState {
 
   /** Queues a message for the next `Ready`. Only for messages that do not depend on durable state. */
   send(message: Unsent<Message>): void {
+    assert(!needsDurableState(message), "votes and acknowledgements are sent only after a sync");
     this.messages.push({ ...message, from: this.id, term: message.term ?? this.term } as Message);
   }
 
@@ -222,6 +231,10 @@ export class CoreState {
 
   becomeLeader(): void {
     assert(this.role === "candidate", "only a candidate becomes leader");
+    assert(
+      hasQuorum(this.config, (id) => this.votes.get(id) === true),
+      "a leader has the votes of a quorum",
+    );
     this.role = "leader";
     this.#elections = 0;
     this.#leaveRole();
@@ -264,10 +277,31 @@ export class CoreState {
 
   /** Leader only: appends one entry. */
   appendAsLeader(kind: EntryKind, data: Uint8Array): Entry {
+    if (kind === "config") {
+      const { committed } = this.log;
+      assert(this.configs.index <= committed, "at most one configuration is uncommitted");
+      assert(
+        this.log.termAt(committed) === this.term,
+        "a leader commits in its term before it changes the membership",
+      );
+    }
     const entry: Entry = { index: this.log.lastIndex + 1, term: this.term, kind, data };
     this.uncommittedBytes += entryBytes(entry);
     this.appendEntries([entry]);
     return entry;
+  }
+
+  /** Leader only: advances the commit index. */
+  commitAsLeader(index: number): void {
+    assert(
+      this.log.entryAt(index)?.term === this.term,
+      "a leader commits only up to an entry of its own term",
+    );
+    assert(
+      hasQuorum(this.config, (id) => this.matchOf(id) >= index),
+      "a committed entry is durable on a quorum",
+    );
+    this.log.commitTo(index);
   }
 
   appendEntries(entries: readonly Entry[]): void {

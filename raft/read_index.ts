@@ -12,6 +12,7 @@
  * @module
  */
 
+import { assert, hasSlowAssertions } from "../world/mod.ts";
 import type { CoreState } from "./core_state.ts";
 import { broadcastHeartbeat, sendRound } from "./heartbeat.ts";
 import type { ReadRequest } from "./messages.ts";
@@ -60,6 +61,7 @@ function hasCommittedInTerm(state: CoreState): boolean {
 }
 
 function enqueue(state: CoreState, read: { from: number; requestId: number }): void {
+  assert(hasCommittedInTerm(state), "a read index includes the commits of all earlier terms");
   const isRoundInFlight = state.pendingReads.length > 0;
   // A round in flight was sent before this read arrived, so this read needs the next one.
   state.pendingReads.push({ ...read, index: state.log.committed, round: state.round + 1 });
@@ -84,7 +86,13 @@ export function confirmReads(state: CoreState): void {
   while (
     count < state.pendingReads.length && state.pendingReads[count]!.round <= state.quorumRound
   ) {
-    const { from, requestId, index } = state.pendingReads[count]!;
+    const { from, requestId, index, round } = state.pendingReads[count]!;
+    if (hasSlowAssertions()) {
+      assert(
+        isRoundConfirmed(state, round),
+        "a quorum confirms the leader after a read has arrived",
+      );
+    }
     if (from === state.id) state.readGrants.push({ requestId, index });
     else state.send({ type: "ReadReply", to: from, requestId, index });
     count++;
@@ -95,6 +103,10 @@ export function confirmReads(state: CoreState): void {
   if (state.pendingReads.length > 0 && state.pendingReads[0]!.round > state.round) {
     startRound(state);
   }
+}
+
+function isRoundConfirmed({ config, id: own, progress }: CoreState, round: number): boolean {
+  return hasQuorum(config, (id) => id === own || (progress.get(id)?.ackedRound ?? 0) >= round);
 }
 
 function startRound(state: CoreState): void {

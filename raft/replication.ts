@@ -112,7 +112,7 @@ export function maybeCommit(state: CoreState): void {
   for (let i = state.log.committed + 1; i <= index; i++) {
     state.uncommittedBytes -= entryBytes(state.log.entryAt(i)!);
   }
-  state.log.commitTo(index);
+  state.commitAsLeader(index);
   serveEarlyReads(state);
   afterCommit(state);
 }
@@ -166,6 +166,11 @@ export function handleAppend(state: CoreState, request: AppendRequest): void {
   }
   const newEntries = dropConflicts(state, request.entries);
   state.appendEntries(newEntries);
+  const newest = request.entries.at(-1);
+  assert(
+    newest === undefined || log.termAt(newest.index) === newest.term,
+    "a follower acknowledges only entries that are in its log",
+  );
   const last = request.prevIndex + request.entries.length;
   // Entries after `last` may come from a former leader. This message does not confirm them.
   log.commitTo(Math.min(request.committed, last));

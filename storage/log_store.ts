@@ -12,7 +12,6 @@ import {
   CheckpointWriter,
   Chunk,
   ChunkPool,
-  type Cycle,
   CycleLayout,
   Eraser,
   ExtentPlacer,
@@ -457,7 +456,7 @@ export class WalStore implements LogStore {
     this.#commit.journaled.drop(state);
     filling.records.push({ kind: "deleted", logId: state.id });
     this.#deletions.markLogged(name, state.id);
-    this.#release(filling, state.extents.splice(0));
+    this.#release(state, state.extents.splice(0));
     await this.#reserve.watch("critical", this.#commit.sync());
   }
 
@@ -501,7 +500,7 @@ export class WalStore implements LogStore {
     const { filling } = this.#commit;
     // A truncation at the start of an extent removes the entire extent.
     const retainedCount = usedBytes === 0 ? extentIndex : extentIndex + 1;
-    this.#release(filling, log.extents.splice(retainedCount));
+    this.#release(log, log.extents.splice(retainedCount));
     const { tail } = log;
     if (tail !== undefined) {
       const before = tail.range;
@@ -540,7 +539,7 @@ export class WalStore implements LogStore {
     const trimsAll = point.position === log.extentsWritten.position &&
       log.laidOut.position === point.position;
     const trimCount = trimsAll && !log.isDirty ? log.extents.length : log.extentAt(point.position);
-    this.#release(filling, log.extents.splice(0, trimCount));
+    this.#release(log, log.extents.splice(0, trimCount));
     log.start = { ...point };
     log.damaged = log.damaged.filter(({ next }) => next.position > point.position);
     filling.records.push({
@@ -552,11 +551,13 @@ export class WalStore implements LogStore {
     await this.#commit.sync();
   }
 
-  #release(cycle: Cycle, extents: Extent[]): void {
+  #release(log: LogState, extents: Extent[]): void {
+    assert(log.cold === null, "CL4: a log is warm before it loses extents");
     this.#eraser.recordDeletion();
     for (const extent of extents) {
+      assert(!extent.isFreed, "a freed extent never returns to its log");
       extent.isFreed = true;
-      cycle.releases.push(extent.range);
+      this.#commit.filling.releases.push(extent.range);
     }
   }
 

@@ -1,16 +1,23 @@
 /**
- * Assertions, which are always enabled. Use them to detect bugs, never to validate input.
+ * Assertions. Use them to detect bugs, never to validate input.
  *
  * | function | checks | effect of a failure |
  * | -------- | ------ | --------- |
  * | `assert` | an invariant of storage, Raft, metadata or replication | stops the node, even if the error is caught |
  * | `assertLocal`, `unreachable` | the values of one call, or the state of one connection | fails the caller |
  *
+ * They are always enabled, except for those behind {@link hasSlowAssertions}.
+ *
  * @module
  */
 
 /** The type of the global event that a failed {@link assert} dispatches. */
 const BROKEN_INVARIANT = "walrus:broken-invariant";
+
+/** The global property that counts the running simulations. It is global because a simulation can mix two builds. */
+const SIMULATIONS = Symbol.for("walrus:simulations");
+
+type Globals = { [SIMULATIONS]?: number };
 
 /** A failed assertion, which indicates a bug. */
 export class AssertionError extends Error {
@@ -44,6 +51,21 @@ export function onBrokenInvariant(listener: (error: AssertionError) => void): ()
   const onEvent = (event: Event) => listener((event as CustomEvent<AssertionError>).detail);
   globalThis.addEventListener(BROKEN_INVARIANT, onEvent);
   return () => globalThis.removeEventListener(BROKEN_INVARIANT, onEvent);
+}
+
+/** Whether to run the assertions that only simulations enable. Code behind this condition must not change any state. */
+export function hasSlowAssertions(): boolean {
+  return ((globalThis as Globals)[SIMULATIONS] ?? 0) > 0;
+}
+
+/** Like {@link onBrokenInvariant}, and enables the slow assertions until the returned function is called. */
+export function enableSlowAssertions(listener: (error: AssertionError) => void): () => void {
+  const globals = globalThis as Globals, stopListening = onBrokenInvariant(listener);
+  globals[SIMULATIONS] = (globals[SIMULATIONS] ?? 0) + 1;
+  return () => {
+    globals[SIMULATIONS]!--;
+    stopListening();
+  };
 }
 
 /**

@@ -4,6 +4,8 @@
  * @module
  */
 
+import { hasSlowAssertions } from "../../world/mod.ts";
+import { prepareAssertions } from "./invariants.ts";
 import type { StateMachine } from "../../raft/mod.ts";
 import { type Command, decodeCommand } from "./command.ts";
 import type { Change, Outcome } from "./outcome.ts";
@@ -85,7 +87,9 @@ export class MetadataMachine implements StateMachine {
     const command = decodeCommand(bytes);
     this.#index = index;
     for (const capture of this.#captures) capture.onCommand(command);
+    const assertApplied = hasSlowAssertions() ? prepareAssertions(this.#state, command) : null;
     const outcome = this.#state.apply(command, changes);
+    assertApplied?.();
     for (const follower of this.#followers) follower({ index, bytes, command, outcome, changes });
     for (const change of changes) this.#notify(change);
     return outcome;

@@ -15,7 +15,7 @@
  * @module
  */
 
-import { ByteWriter } from "../../world/mod.ts";
+import { assert, ByteWriter } from "../../world/mod.ts";
 import { CorruptColdListError } from "../common/mod.ts";
 import {
   alignExtent,
@@ -164,6 +164,7 @@ export class ColdLogs implements ColdStorage {
 
   /** ⛔ Call before modifying a log, with its extents loaded. Otherwise checkpoints would reference a stale record. */
   makeWarm(log: LogState): void {
+    assert(!log.isUnloaded || log.isClosed, "a log becomes warm only with its extents loaded");
     if (log.cold !== null) {
       this.#setLive(log.cold, false);
       this.#liveBytes -= log.cold.lengthBytes;
@@ -355,6 +356,14 @@ export class ColdLogs implements ColdStorage {
   }
 
   #makeCold(log: LogState, location: ColdLocation): void {
+    assert(
+      location.ordinal < this.#list!.records,
+      "CL1: a cold record is durable before checkpoints omit its log",
+    );
+    assert(
+      log.isSealed && !log.hasJournaled && log.extentsSyncedPosition === log.endPosition,
+      "CL4: a cold log is sealed, and all its records are synced in its extents",
+    );
     for (const { file, range, start, usedBytes } of log.extents) {
       // The extent's frames are synced, and have overwritten any stale data in this range.
       file.markErased(start, start + usedBytes);

@@ -5,6 +5,7 @@
  * @module
  */
 
+import { assert } from "../../world/mod.ts";
 import { Extent, type LogImage } from "../layout/mod.ts";
 import { type LogState, type StoreDeps, UNLOADED_EXTENTS } from "../writing/mod.ts";
 
@@ -31,6 +32,7 @@ export class LoadedExtents {
    * ⛔ Increment `log.users` first, and decrement it only when the extents are no longer needed.
    */
   load(log: LogState): Promise<void> | undefined {
+    assert(log.users > 0, "a log is pinned before its extents are loaded");
     if (!log.isUnloaded) return void this.add(log);
     let loading = this.#loading.get(log);
     if (loading === undefined) {
@@ -68,6 +70,7 @@ export class LoadedExtents {
   }
 
   #unload(log: LogState): void {
+    assert(log.cold !== null, "only extents that a cold record lists are unloaded");
     this.remove(log);
     for (const extent of log.extents) this.#store.indexes.trackUnloaded(extent);
     log.extents = UNLOADED_EXTENTS as Extent[];

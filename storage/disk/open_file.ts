@@ -63,6 +63,11 @@ export class OpenFile implements DiskFile {
   /** Sets the descriptors. `null` makes the file idle. */
   setDescriptors(descriptors: Descriptors | null): void {
     const { directFd, handle, id, syncFd } = descriptors ?? NO_DESCRIPTORS;
+    assert(
+      this.isIdle || this.syncedChanges === this.changes,
+      "CL6: a file keeps its descriptors until its writes are synced",
+    );
+    assert(syncFd !== handle, "commits and checkpoints sync through different descriptors");
     this.handle = handle;
     this.directFd = directFd;
     this.syncFd = syncFd;

@@ -473,6 +473,10 @@ export class DataFiles {
 
   /** Deletes a file that {@link takeUnused} returned. */
   async remove(file: DataFile): Promise<void> {
+    assert(
+      file.isUnused && !this.has(file),
+      "a data file is deleted only if no log uses it or can allocate in it",
+    );
     if (file.disk !== null) await this.#disk.closeFile(file.disk);
     await this.#writableDisk.remove(file.name);
   }

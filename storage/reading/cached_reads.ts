@@ -4,6 +4,7 @@
  * @module
  */
 
+import { assert } from "../../world/mod.ts";
 import type { ReadLimits, ReadResult } from "../common/mod.ts";
 import {
   decodeFrameHeader,
@@ -37,6 +38,7 @@ export function readCached(
           isByOffset ? positionInBody(body, first, target.at) : target.at,
           limits,
         );
+        assert(position + count <= log.writtenPosition, "W4: the cache serves only written frames");
         out.take({ count, entryCount, body, isContinued }, { at: first, validEnd });
       }
       position += count;

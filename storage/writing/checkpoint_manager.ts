@@ -5,7 +5,7 @@
  */
 
 import { emptyExtent } from "./frame_allocator.ts";
-import { DIRECT_BLOCK_BYTES } from "../../world/mod.ts";
+import { assert, DIRECT_BLOCK_BYTES, hasSlowAssertions } from "../../world/mod.ts";
 import { DiskFullError } from "../common/mod.ts";
 import type { CheckpointContent, CheckpointWriter } from "./checkpoint_writer.ts";
 import type { Cycle, CycleLayout } from "./cycle.ts";
@@ -168,7 +168,13 @@ export class CheckpointManager {
    * 3. All files are synced, and then the checkpoint is written. Cycles continue concurrently.
    */
   afterCycle(cycle: Cycle): void {
-    if (cycle.releases.length > 0) this.freeReleased(cycle);
+    if (cycle.releases.length > 0) {
+      assert(
+        cycle.isDurable && cycle.mustSync,
+        "E3: space is freed only after the record that releases it is synced",
+      );
+      this.freeReleased(cycle);
+    }
     this.#maybeGrowAhead();
     const { reserve } = this.#options;
     reserve.setJournaledBytes(this.commit.journaled.bytes);
@@ -311,6 +317,12 @@ export class CheckpointManager {
 
   /** Writes the shutdown checkpoint. All records must be in their logs' extents and synced. */
   async writeClean(): Promise<void> {
+    if (hasSlowAssertions()) {
+      assert(
+        [...this.#store.files.all()].every(({ isDirty }) => !isDirty),
+        "all files are synced before a clean checkpoint",
+      );
+    }
     // Abandon any checkpoint that is waiting for space. A clean checkpoint must describe the logs' current state.
     this.#endCheckpoint();
     await this.#options.checkpointWriter.write(() => ({
@@ -473,6 +485,10 @@ export class CheckpointManager {
 
   /** Frees the held extents. Both checkpoints must be of the current epoch. */
   #freeHeldExtents(): void {
+    assert(
+      this.#options.checkpointWriter.hasBothOf(this.#store.epoch.number),
+      "the old journal is freed only when both checkpoints are of the new epoch",
+    );
     this.#release(this.#heldExtents.splice(0));
   }
 
@@ -480,7 +496,15 @@ export class CheckpointManager {
     for (const { range } of extents) this.#store.files.release(range);
   }
 
+  #assertExtentsRecorded(): void {
+    assert(
+      this.commit.filling.records.every(({ kind }) => kind !== "extent"),
+      "the journal records all new extents before a checkpoint starts or is written",
+    );
+  }
+
   #beginCheckpoint(): void {
+    this.#assertExtentsRecorded();
     const { describe, journal } = this.#options;
     const tail = journal.log.tail ?? null;
     const start = { serial: ++this.serial, extent: tail, bytes: tail?.usedBytes ?? 0 };
@@ -501,6 +525,7 @@ export class CheckpointManager {
   async #write(active: ActiveCheckpoint): Promise<void> {
     const { checkpointWriter } = this.#options;
     const { clock, logger } = this.#store;
+    this.#assertExtentsRecorded();
     active.isWriting = true;
     // ⛔ Abort if a new journal epoch has started, because its checkpoints are newer than this one.
     const throwIfSuperseded = () => {
@@ -534,7 +559,12 @@ export class CheckpointManager {
   #dropBefore(tail: Extent | null): void {
     if (tail === null) return;
     const { extents } = this.#options.journal.log;
-    this.#release(extents.splice(0, Math.max(0, extents.indexOf(tail))));
+    const dropped = extents.splice(0, Math.max(0, extents.indexOf(tail)));
+    assert(
+      dropped.every((each) => each !== this.#newerStart.extent && each !== this.#checkpointTail),
+      "E2: the journal is retained from the mark of the older checkpoint",
+    );
+    this.#release(dropped);
   }
 
   /** Returns the index of the first journal extent that the newest checkpoint on disk needs, or -1 for the last one. */
@@ -562,7 +592,7 @@ export class CheckpointManager {
     const logs = {
       *[Symbol.iterator]() {
         yield* journalImages;
-        yield* image.logs;
+        yield* hasSlowAssertions() ? withUniqueIdentities(image) : image.logs;
       },
     };
     return {
@@ -572,5 +602,18 @@ export class CheckpointManager {
       isClean: false,
       logs,
     };
+  }
+}
+
+/** Yields a checkpoint's logs, and asserts that the next process can tell them from each other and from new logs. */
+function* withUniqueIdentities(
+  { logs, nextLogId }: Pick<CheckpointContent, "logs" | "nextLogId">,
+): Generator<LogImage> {
+  const names = new Set<string>();
+  for (const log of logs) {
+    assert(log.id < nextLogId, "a checkpoint's next log id exceeds the ids of its logs");
+    assert(!names.has(log.name), "the logs of a checkpoint have different names");
+    names.add(log.name);
+    yield log;
   }
 }

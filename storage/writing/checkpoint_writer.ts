@@ -4,7 +4,7 @@
  * @module
  */
 
-import { ByteWriter } from "../../world/mod.ts";
+import { assert, ByteWriter } from "../../world/mod.ts";
 import { CHECKPOINT_NAMES, encodeInSteps, type LazyStoreImage } from "../layout/mod.ts";
 import type { ColdStorage } from "./cold_storage.ts";
 import type { Reserve } from "./reserve.ts";
@@ -45,6 +45,9 @@ export class CheckpointWriter {
   /** Sequence number of the newest checkpoint. */
   #sequence: number;
   #lastBytes = 0;
+  /** The journal epoch in each checkpoint file that this process has written, and the name of the last one. */
+  readonly #journalEpochs = new Map<string, number>();
+  #newestName: string | null = null;
   #writing: Promise<void> | null = null;
   /** The last encoding buffer. It is reused because it can be several megabytes, which only a major GC frees. */
   #buffer: WeakRef<ByteWriter> | null = null;
@@ -64,6 +67,11 @@ export class CheckpointWriter {
   get lengthBytes(): number {
     return this.#lastBytes;
   }
+  /** Whether both checkpoints on disk are of this journal epoch. */
+  hasBothOf(journalEpoch: number): boolean {
+    return CHECKPOINT_NAMES.every((name) => this.#journalEpochs.get(name) === journalEpoch);
+  }
+
   get isWriting(): boolean {
     return this.#writing !== null;
   }
@@ -127,7 +135,10 @@ export class CheckpointWriter {
     const name = CHECKPOINT_NAMES[sequence % CHECKPOINT_NAMES.length]!;
     // ⛔ Never write after a store failure. The next start would trust the checkpoint and free the last copy of records.
     this.#throwIfFailed();
+    assert(name !== this.#newestName, "a checkpoint never replaces the newest one");
     await disk.writeSmall(name, bytes);
+    this.#newestName = name;
+    this.#journalEpochs.set(name, image.journalEpoch);
     this.#sequence = sequence;
     const releasing = this.#cold.afterCheckpoint();
     if (releasing !== undefined) await releasing;

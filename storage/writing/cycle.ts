@@ -5,7 +5,7 @@
  * @module
  */
 
-import { DiskError } from "../../world/mod.ts";
+import { assert, DiskError } from "../../world/mod.ts";
 import type { ByteRange, CatalogRecord } from "../layout/mod.ts";
 import {
   type AppendWaiter,
@@ -160,9 +160,14 @@ export class Cycle {
   }
 
   #resolve(index: number): void {
-    if (this.#logs.items[index] === null) return;
+    const log = this.#logs.items[index], position = this.#positions.items[index]!;
+    if (!log) return;
+    assert(
+      position < (log.durability === "each" ? log.durablePosition : log.writtenPosition),
+      "an append meets its log's durability mode before it is acknowledged",
+    );
     try {
-      this.#waiters.items[index]!.resolve(this.#positions.items[index]!);
+      this.#waiters.items[index]!.resolve(position);
     } catch (bug) {
       // Report it as an unhandled rejection, and continue to resolve the cycle's other waiters.
       void Promise.reject(bug);

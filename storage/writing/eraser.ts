@@ -18,7 +18,7 @@
  * @module
  */
 
-import { DiskError, sleep } from "../../world/mod.ts";
+import { assert, DiskError, hasSlowAssertions, sleep } from "../../world/mod.ts";
 import { LogClosedError } from "../common/mod.ts";
 import {
   type ByteRange,
@@ -243,6 +243,14 @@ export class Eraser {
       // ⛔ Remove the range from the allocator, so that no log receives it while the punch is in flight.
       const range = await commit.runBetweenCycles(() => files.removeUnits(file, source, within));
       if (range === null) return;
+      if (hasSlowAssertions()) {
+        this.#assertNoFramesIn(range);
+        const end = range.start + range.length;
+        assert(
+          [file.cold, file.free, file.holes].every((space) => !space.overlaps(range.start, end)),
+          "E1: no log owns or can allocate a range while it is punched",
+        );
+      }
       const startMs = clock.nowMs();
       const location = { file: file.disk!, fileOffset: range.start, length: range.length };
       let isPunched = false;
@@ -342,6 +350,8 @@ export class Eraser {
   async #write({ file, start, length }: ByteRange): Promise<void> {
     const { commit, journal } = this.#options;
     const { zeroes: buffer } = this.#buffers!;
+    assert(commit.isBetweenCycles, "E1: zeroes are written only between two commit cycles");
+    if (hasSlowAssertions()) this.#assertNoFramesIn({ file, start, length });
     journal.markErased({ file, start, length });
     file.recordWrite();
     try {
@@ -358,6 +368,18 @@ export class Eraser {
     file.markErased(start, start + length);
     this.#unsyncedBytes += length;
     this.#unsyncedFiles.add(file);
+  }
+
+  #assertNoFramesIn({ file, start, length }: ByteRange): void {
+    for (const { extents } of this.#options.logs()) {
+      for (const extent of extents) {
+        const end = Math.min(start + length, extent.start + extent.laidOutBytes);
+        assert(
+          extent.file !== file || end <= Math.max(start, extent.start),
+          "E1: an erased range contains no frame of a log",
+        );
+      }
+    }
   }
 
   async #sync(): Promise<void> {

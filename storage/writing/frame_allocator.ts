@@ -4,6 +4,7 @@
  * @module
  */
 
+import { assert, hasSlowAssertions } from "../../world/mod.ts";
 import {
   alignExtent,
   type ByteRange,
@@ -189,6 +190,23 @@ export class FrameAllocator {
     const bodyEnd = body.start + FRAME_HEADER_BYTES + body.bodyBytes;
     body.chunk.bytes.fill(0, bodyEnd, body.start + bytes);
     const location = extent.laidOutBytes;
+    assert(log.cold === null, "CL4: a cold log gets no frames");
+    assert(
+      !extent.isFreed && location + bytes <= extent.sizeBytes,
+      "a frame lies within an extent that its log owns",
+    );
+    assert(
+      extent.journalEpoch === this.#store.epoch.number,
+      "a journal epoch never writes to the extents of an earlier one",
+    );
+    if (hasSlowAssertions()) {
+      const { cold, free, holes } = extent.file, start = extent.start + location;
+      assert(!holes.overlaps(start, start + bytes), "E4: no frame is written to a punched range");
+      assert(
+        !free.overlaps(start, start + bytes) && !cold.overlaps(start, start + bytes),
+        "no frame is written to free space or over a cold log",
+      );
+    }
     // From here on, a `null` index means that the index was evicted.
     if (location === 0) extent.index = FrameIndex.NO_POINTS;
     if (

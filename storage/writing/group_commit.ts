@@ -114,6 +114,11 @@ export class GroupCommit {
   get pendingBytes(): number {
     return this.#filling.pendingBytes + (this.#inFlight?.pendingBytes ?? 0);
   }
+  /** Whether the last cycle is complete and blocks the next one, so that no frame is allocated or in flight. */
+  get isBetweenCycles(): boolean {
+    return this.#inFlight?.isDurable === true && !this.#mover.isMoving;
+  }
+
   get isBacklogged(): boolean {
     return this.failure === null && this.pendingBytes > this.#store.limits.pendingBytesMax;
   }
@@ -337,6 +342,7 @@ export class GroupCommit {
       this.#hasWritten = false;
       this.#layout.begin();
       if (this.#needsNewEpoch) await this.#startNewEpoch(cycle);
+      assert(!this.#mover.isMoving, "a cycle is laid out only after the last move has finished");
       const laidOut = this.#layout.layOut(cycle);
       if (laidOut !== undefined) await laidOut;
       const committed = this.#commit(cycle);

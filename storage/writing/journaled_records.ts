@@ -8,7 +8,7 @@
  * @module
  */
 
-import { asU32 } from "../../world/mod.ts";
+import { assert, asU32, hasSlowAssertions } from "../../world/mod.ts";
 import type { StorageLimits } from "../layout/mod.ts";
 import { type LogState, NO_FRAME } from "./log_state.ts";
 import { type BufferedRecords, Chunk, type ChunkPool } from "./staging.ts";
@@ -151,6 +151,13 @@ export class JournaledRecords {
   }
   /** Whether any old records remain. ⛔ Only the first log is checked, so logs must be ordered by oldest record. */
   get hasOld(): boolean {
+    if (hasSlowAssertions()) {
+      const marks = Array.from(this.#logs, (log) => log.journaledSince);
+      assert(
+        marks.every((mark, index) => mark >= (marks[index - 1] ?? 0)),
+        "logs are ordered by their oldest journaled record",
+      );
+    }
     for (const log of this.#logs) return log.journaledSince < this.#marks;
     return false;
   }

@@ -153,6 +153,7 @@ export class LogState {
 
   /** Sets the log's end to `point`. All earlier records must be in the extents and synced. */
   truncateAt(point: Readonly<LogPoint>): void {
+    assert(!this.hasJournaled, "a log is truncated only when all its records are in its extents");
     this.#laidOut = null;
     copyPoint(this.extentsWritten, point);
     setWritten(this, point);
@@ -225,7 +226,7 @@ export class LogState {
     if (this.writtenPosition < this.laidOut.position) setWritten(this, this.laidOut);
     if (!isSynced) return;
     // Later frames will mark these records as synced. If they were not, recovery would report a loss as corruption.
-    assert(this.tail?.file.isDirty !== true, `the extents of log ${this.name} are synced`);
+    assert(this.tail?.file.isDirty !== true, "records count as synced only after their file is");
     this.markSynced();
   }
 

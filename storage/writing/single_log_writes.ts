@@ -9,7 +9,7 @@
  * @module
  */
 
-import { DIRECT_BLOCK_BYTES, type DiskWrite } from "../../world/mod.ts";
+import { assert, DIRECT_BLOCK_BYTES, type DiskWrite } from "../../world/mod.ts";
 import type { Extent, StorageLimits } from "../layout/mod.ts";
 import type { LogState } from "./log_state.ts";
 import { alignBlock } from "./staging.ts";
@@ -78,6 +78,10 @@ export class SingleLogWrites {
       write.bufferOffset -= prefix;
       write.fileOffset -= prefix;
       write.length = end - write.bufferOffset;
+      assert(
+        write.fileOffset + write.length <= extent.start + alignBlock(extent.sizeBytes),
+        "W1: a widened write ends within its extent",
+      );
       buffer.set(this.#block.subarray(0, prefix), write.bufferOffset);
       buffer.fill(0, bufferOffset + length, end);
     }

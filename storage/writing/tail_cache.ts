@@ -159,6 +159,10 @@ export class TailCache {
     }
     decodeFrameHeader(staged.chunk.view, staged.start, this.#header);
     const { firstOffset: offset, firstPosition: position } = this.#header;
+    assert(
+      previous === undefined || previous.position < position,
+      "W3: the cache has no frames beyond the end of their log",
+    );
     const run = {
       chunk,
       knownStart,
@@ -186,6 +190,10 @@ export class TailCache {
       ? end - end % DIRECT_BLOCK_BYTES
       : Math.min(paddedEnd, extent.range.length - origin);
     if (writeEnd <= knownStart) return;
+    assert(
+      origin + knownStart >= 0 && origin + writeEnd <= alignBlock(extent.sizeBytes),
+      "W1: a padded write stays within its extent",
+    );
     list.add(extent.file, {
       fileOffset: extent.start + origin + knownStart,
       buffer: chunk.bytes,
@@ -224,7 +232,7 @@ export class TailCache {
   #bufferFor(bytes: number): RingBuffer {
     const newest = this.#ring.at(-1)!;
     if (newest.chunk.used + bytes <= newest.chunk.bytes.length) return newest;
-    assert(++this.#cycleBuffers < this.#ring.length, "a cycle reuses none of its own buffers");
+    assert(++this.#cycleBuffers < this.#ring.length, "W2: a cycle reuses none of its own buffers");
     const oldest = this.#ring.shift()!;
     for (const log of oldest.logs.splice(0)) {
       const runs = this.#runs.get(log);

@@ -64,6 +64,8 @@ export interface PlantedBug {
    * test. `null`: such a search doesn't detect the bug. Absent: not required.
    */
   readonly outside?: "always" | "byHand" | null;
+  /** Set if only an assertion detects the bug. Otherwise a checker must also detect it, with `assert` disabled. */
+  readonly needsAssertion?: true;
 }
 
 /**
@@ -526,8 +528,8 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "a duplicate is acknowledged only after the original is committed",
     edits: [{
       file: "server/replication/leader/batch_appender.ts",
-      from: "pass(writer.allCommitted(), caller)",
-      to: "pass(Promise.resolve(), caller)",
+      from: "originals = writer.allCommitted()",
+      to: "originals = Promise.resolve()",
     }],
     scenario: "repetitions",
   },

@@ -19,7 +19,14 @@
  * @module
  */
 
-import { ByteReader, ByteWriter, type Clock, type Logger, sleep } from "../../../world/mod.ts";
+import {
+  assert,
+  ByteReader,
+  ByteWriter,
+  type Clock,
+  type Logger,
+  sleep,
+} from "../../../world/mod.ts";
 import {
   DiskFullError,
   type FsyncPolicy,
@@ -137,6 +144,11 @@ export class Fences {
     return this.#fenced.has(name);
   }
 
+  /** Whether the fence of the segment with this log name is durable. */
+  isDurable(name: string): boolean {
+    return this.#durable.has(name);
+  }
+
   /** Whether the local replica with this log name is uncertain. */
   isUncertain(name: string): boolean {
     return this.#uncertain.has(name);
@@ -188,6 +200,10 @@ export class Fences {
     else await log.sync();
     this.#pendingLog = null;
     for (const name of written) this.#durable.add(name);
+    assert(
+      log.durablePosition >= batch.count,
+      "the new fence log is durable before the old one is deleted",
+    );
     for (const each of [...old, ...powerLossLogsOf(this.#store)]) {
       await this.#store.delete(each.name);
     }

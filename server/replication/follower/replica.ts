@@ -56,6 +56,8 @@ export class Replica {
   readonly partition: string;
   readonly segment: number;
   readonly emit: SegmentEmitter;
+  /** Whether a recovery has fenced the replica through this object. Only assertions read it. */
+  isFenced = false;
   #log: Log | undefined;
   /** End position of this object's last append. Any later records were already in the log. */
   #appendedEnd = 0;
@@ -70,7 +72,8 @@ export class Replica {
   #hasRecoveredRecords = false;
   readonly generation: number | undefined;
   readonly #store: LogStore;
-  readonly #name: string;
+  /** The name of the replica's log. */
+  readonly name: string;
   readonly #durability: FsyncPolicy | null;
   readonly #diskSpace: Pick<DiskSpace, "rejectedLocally"> | undefined;
   /** Serializes all changes to the log end, except the leader's appends. */
@@ -91,14 +94,14 @@ export class Replica {
     },
   ) {
     this.#store = store;
-    this.#name = deps.name ?? logNameOf(deps);
+    this.name = deps.name ?? logNameOf(deps);
     this.partition = deps.partition;
     this.segment = deps.segment;
     this.generation = deps.generation;
     this.#durability = deps.durability;
     this.emit = deps.emit;
     this.#diskSpace = deps.diskSpace;
-    this.#log = store.get(this.#name);
+    this.#log = store.get(this.name);
   }
 
   /** Identifies the log in RPCs. */
@@ -113,7 +116,7 @@ export class Replica {
 
   /** Whether the log has been deleted from the log store. */
   get isDeleted(): boolean {
-    return this.#log !== undefined && this.#store.get(this.#name) !== this.#log;
+    return this.#log !== undefined && this.#store.get(this.name) !== this.#log;
   }
 
   get extent(): ReplicaExtent {
@@ -161,7 +164,7 @@ export class Replica {
    */
   append(located: LocatedBatch, options: { copiedFrom?: number } = {}): Promise<ReplicaExtent> {
     // Don't await before the append: batches must be appended in arrival order.
-    const log = this.#log ??= openReplicaLog(this.#store, this.#name, this.#durability);
+    const log = this.#log ??= openReplicaLog(this.#store, this.name, this.#durability);
     const start = log.endPosition;
     this.#hasRecoveredRecords ||= start !== this.#appendedEnd && start > this.#durable;
     if (!this.#hasRecoveredRecords) return this.#appendMissing(log, located, options.copiedFrom);
@@ -233,7 +236,7 @@ export class Replica {
    */
   async discard(): Promise<void> {
     this.emit?.({ kind: "discard" });
-    await this.#store.delete(this.#name);
+    await this.#store.delete(this.name);
     this.emit?.({ kind: "deleted" });
     this.#log = undefined;
     this.#durable = this.#appendedEnd = 0;

@@ -12,7 +12,7 @@
  */
 
 import { DiskFullError, type Log } from "../../../storage/mod.ts";
-import { type Clock, Semaphore, sleep } from "../../../world/mod.ts";
+import { assert, type Clock, Semaphore, sleep } from "../../../world/mod.ts";
 import {
   poolBytes,
   READ_BYTES_MAX,
@@ -237,6 +237,10 @@ export class ReplicaCopier {
       await this.#makeReplacement(replacement, { ...source, corrupt: replica.log! });
       const { from } = source;
       logger.log("warn", "replacing a corrupt replica", { partition, segment, from });
+      assert(
+        replacement.log!.durablePosition >= source.end,
+        "a corrupt replica is deleted only when its replacement is complete and durable",
+      );
       await replica.discard();
     }
     // If the replica isn't corrupt, the replacement is left over from an earlier process, and may be incomplete.

@@ -9,7 +9,7 @@
  */
 
 import { DiskFullError } from "../../../storage/mod.ts";
-import { Backoff, sleep } from "../../../world/mod.ts";
+import { assert, Backoff, sleep } from "../../../world/mod.ts";
 import { type BackgroundJob, segmentSubject, UnavailableError } from "../../common/mod.ts";
 import {
   foldedRangeOf,
@@ -184,6 +184,11 @@ export class Replicas {
   /** ⛔ Repeats the checks, because the segment may have been fenced during the sync. */
   #acknowledge(from: number, replica: Replica, extent: ReplicaExtent): ReplicateResponse {
     if (!this.#mayFollow(from, replica)) return "rejected";
+    assert(!replica.isFenced, "a fenced replica acknowledges nothing");
+    assert(
+      this.#isReady && !this.#deps.fences.isUncertain(replica.name),
+      "an uncertain replica acknowledges nothing",
+    );
     replica.emit?.({ kind: "acknowledge", length: extent.durable });
     return extent;
   }
@@ -219,6 +224,11 @@ export class Replicas {
     this.#deps.onFenced(target.partition, target.segment);
     await durable;
     const replica = this.#replicaOf(target);
+    assert(
+      this.#deps.fences.isDurable(replica.name) || this.#deps.isEnded(target),
+      "a fence is durable before the replica responds",
+    );
+    replica.isFenced = true;
     replica.emit?.({ kind: "fence" });
     const result = replica.repair(async () => {
       const { durable } = await replica.settle();
@@ -491,7 +501,11 @@ export class Replicas {
   }
 
   async #deleteNow(name: string): Promise<void> {
-    const emit = emitterOf(this.#deps.events, parseSegmentLogName(name)!);
+    const target = parseSegmentLogName(name)!, emit = emitterOf(this.#deps.events, target);
+    assert(
+      !this.#infoOf(target)?.replicas.includes(this.#deps.nodeId),
+      "a node never deletes a replica that metadata assigns to it",
+    );
     emit?.({ kind: "delete" });
     await this.#deps.store.delete(name);
     emit?.({ kind: "deleted" });

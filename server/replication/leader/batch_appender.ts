@@ -19,7 +19,7 @@ import {
   RecordBatchBuilder,
   RecordReader,
 } from "../../../storage/mod.ts";
-import { type Clock, joinBytes, NO_ITEMS, withItem } from "../../../world/mod.ts";
+import { assert, type Clock, joinBytes, NO_ITEMS, withItem } from "../../../world/mod.ts";
 import {
   type ProducerDescription,
   SegmentClosedError,
@@ -320,14 +320,17 @@ export class BatchAppender {
     { begins, isSequenced }: { begins?: ProducerTransaction | undefined; isSequenced: boolean },
   ): void {
     const { writer } = this.#deps;
+    assert(
+      !isSequenced || this.#rollbacks === writer.rollbacks,
+      "S1: the producer table has no batch that the log has rolled back",
+    );
     writer.requireCapacityFor(records.bytes.length);
     const rejection = isSequenced && this.#isTableDue ? this.#writeTable() : null;
     if (rejection !== null) return pass(rejection, caller);
     const { results, accepted } = this.#validateAll(records);
     caller.results = results;
     const before = writer.log.endPosition;
-    // A duplicate is acknowledged once the original is committed, which precedes the current log end.
-    if (accepted.count === 0) pass(writer.allCommitted(), caller);
+    if (accepted.count === 0) this.#acknowledgeDuplicates(caller);
     else if (begins === undefined) writer.appendAtomically(caller, accepted);
     else pass(this.#appendFirst(accepted, begins), caller);
     if (writer.log.endPosition === before) this.#table?.undo();
@@ -335,7 +338,25 @@ export class BatchAppender {
     if (isSequenced) this.#markUsed();
   }
 
+  /** A duplicate is acknowledged once the original is committed, which precedes the current log end. */
+  #acknowledgeDuplicates(caller: BatchesWaiter): void {
+    const { writer } = this.#deps;
+    const originals = writer.allCommitted(), { acceptedPosition } = writer;
+    originals.then(() => {
+      assert(
+        writer.committed.position >= acceptedPosition,
+        "a duplicate is acknowledged only after the original is committed",
+      );
+      caller.resolve(0);
+    }, (error) => caller.reject(error));
+  }
+
   #appendFirst(batches: RecordBatch, begins: ProducerTransaction): Promise<number> {
+    const latest = this.#table!.transactionOf(begins.producerId);
+    assert(
+      latest === null || (latest.openFrom === null && latest.number < begins.transaction),
+      "T5: a batch opens only a transaction that is newer than the last ended one",
+    );
     const { baseOffset, clock, writer } = this.#deps;
     const { control, log } = writer;
     const { endPosition: position } = log;

@@ -56,6 +56,15 @@ export class CommitTracker<Append extends SegmentPoint> {
     return this.#durable[this.#replicas.indexOf(replica)] ?? 0;
   }
 
+  /** Number of replicas on which all records before `position` are durable. */
+  copiesOf(position: number): number {
+    let copies = 0;
+    for (let index = 0; index < this.#durable.length; index++) {
+      if (this.#durable[index]! >= position) copies++;
+    }
+    return copies;
+  }
+
   /** Adds an append that the local log has accepted. */
   appended(append: Append): void {
     assert(append.position > this.last.position, "appends are in order");

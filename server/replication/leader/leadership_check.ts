@@ -9,7 +9,7 @@
  * @module
  */
 
-import type { Clock, Timer } from "../../../world/mod.ts";
+import { assert, type Clock, type Timer } from "../../../world/mod.ts";
 
 /** Initial interval at which waiters poll whether they still need the result, in milliseconds. It doubles. */
 export const LEADERSHIP_POLL_MS_MIN = 10;
@@ -65,6 +65,7 @@ export class LeadershipChecks {
   request(): LeadershipCheck {
     const { clock, isSoleVoter } = this.#deps;
     if (this.#next !== null) {
+      assert(!this.#next.isSent, "a read joins only a leadership check that is sent after it");
       if (++this.#waiters === WAITERS_MAX && this.#delay !== null) clock.soon(this.#endDelay);
       return this.#next;
     }
@@ -94,6 +95,7 @@ export class LeadershipChecks {
       }
       this.#send(this.#next);
     };
+    check.isSent = true;
     this.#deps.readIndex().then(() => end(true), () => end(false));
   }
 
@@ -106,6 +108,7 @@ export class LeadershipChecks {
 
 class PendingLeadershipCheck implements LeadershipCheck {
   isConfirmed = false;
+  isSent = false;
   readonly #clock: Clock;
   readonly #onPoll: () => void;
   #ageMs = 0;

@@ -337,6 +337,7 @@ export class OpenSegment {
   #proposeSeal(nextLeader: number | null): Promise<void> {
     const { clock, metadata, placeNext, nodeEpoch } = this.#context;
     const next = placeNext(metadata.state.partitions.get(this.#partition)!, nextLeader);
+    assert(this.writer.isLengthFinal, "a leader proposes a seal only when nothing more can commit");
     const { committed, control, isSealedEarly } = this.writer;
     const { bytes, offset: count, position: length } = committed;
     const cursor = isSealedEarly ? control.cursor : this.#cursor?.finalOffset ?? this.#cursorStart;

@@ -18,7 +18,7 @@ import {
   StoreFailedError,
   TooLargeError,
 } from "../../../storage/mod.ts";
-import { joinBytes } from "../../../world/mod.ts";
+import { assert, joinBytes } from "../../../world/mod.ts";
 import {
   APPEND_BYTES_MAX,
   NotLeaderError,
@@ -125,6 +125,8 @@ export class SegmentWriter {
   readonly #deps: SegmentWriterDeps;
   /** See {@link isSealedEarly}. */
   #isSealedEarly = false;
+  /** Whether {@link close} has resolved. The seal may be in flight from then on. */
+  #isLengthFinal = false;
   /** Set on abandonment: when appends last made progress, or else the time of abandonment. */
   #waitingSinceMs = 0;
   /**
@@ -175,6 +177,16 @@ export class SegmentWriter {
    */
   get readableOffset(): number {
     return this.#tracker.readable.offset;
+  }
+
+  /** The end position of the last accepted append, whether committed or not. */
+  get acceptedPosition(): number {
+    return this.#tracker.last.position;
+  }
+
+  /** Whether `committed` can no longer change, so that the leader may seal the segment there. */
+  get isLengthFinal(): boolean {
+    return this.#isLengthFinal;
   }
 
   /** Whether all accepted appends are committed and written to the local log. */
@@ -562,6 +574,12 @@ export class SegmentWriter {
     tracker.acknowledge(replica, position);
     const { committed } = tracker, { transactions } = committed.control;
     if (committed !== committedBefore) {
+      assert(
+        2 * tracker.copiesOf(committed.position) > this.#deps.replicas.length,
+        "a committed append is durable on a majority of the segment's replicas",
+      );
+      assert(!this.#isLengthFinal, "nothing commits after the sealed length is chosen");
+      assert(this.#abandoned === null, "nothing commits in an abandoned segment");
       this.#deps.emit?.({ kind: "commit", length: committed.position });
     } else if (replica !== this.#context.nodeId) return;
     for (let done = tracker.takeCompleted(); done !== null; done = tracker.takeCompleted()) {
@@ -590,6 +608,11 @@ export class SegmentWriter {
     append.firstOffset = log.endOffset;
     append.hasMessages = control === undefined ? batch.entryCount > 0 : hasMessages(batch);
     append.control = control ?? this.#tracker.last.control;
+    assert(!this.#isLengthFinal, "nothing is appended after the sealed length is chosen");
+    assert(
+      this.#isSoleReplica || position === this.acceptedPosition,
+      "a replicated segment never reuses a position",
+    );
     log.appendFor(append, batch);
     // The log rejected the batch (the store has failed, or the batch is too large). `onNotWritten` gets the error.
     if (log.endPosition === position) return;
@@ -644,6 +667,7 @@ export class SegmentWriter {
   }
 
   #succeed(append: AcceptedAppend): void {
+    assert(append.position <= this.committed.position, "only a committed append is acknowledged");
     const { clock, diskSpace, meter } = this.#context;
     if (append.hasMessages) {
       diskSpace.committed(append.lengthBytes);
@@ -678,7 +702,10 @@ export class SegmentWriter {
     if (this.#closing === null) return;
     const isDrained = this.#inFlight === 0 && this.committed.position === this.log.endPosition;
     if (this.#abandoned) this.#closing.reject(new OutcomeUnknownError(this.#abandoned));
-    else if (isDrained || this.#isSealedEarly) this.#closing.resolve();
+    else if (isDrained || this.#isSealedEarly) {
+      this.#isLengthFinal = true;
+      this.#closing.resolve();
+    }
   }
 }
 

@@ -9,7 +9,7 @@
  * @module
  */
 
-import type { Logger, SharedTimers, Timer } from "../../../world/mod.ts";
+import { assert, type Logger, type SharedTimers, type Timer } from "../../../world/mod.ts";
 import {
   errorCodeOf,
   type FailureTimeouts,
@@ -112,6 +112,17 @@ async function sealLongest(
         `only ${responses.length} of ${replicas.length} replicas responded`,
     );
   }
+  assert(
+    responses.every(({ length }) => length <= decision.longest.length),
+    "the sealed length includes the records of every response",
+  );
+  assert(
+    decision.mayHaveLost || intersectsEveryMajority(
+      responses.filter(({ isCertain }) => isCertain).length,
+      replicas,
+    ),
+    "a seal without a quorum of certain replicas reports possible data loss",
+  );
   emitterOf(deps.events, target)?.({
     kind: "decide",
     answers: responses.map(({ node, length, isCertain }) => ({ node, length, isCertain })),
@@ -119,7 +130,11 @@ async function sealLongest(
     mayHaveLost: decision.mayHaveLost,
   });
   try {
-    await copyTail(deps, target, { ...decision, ...copiesFor(decision, segment) });
+    const holders = await copyTail(deps, target, { ...decision, ...copiesFor(decision, segment) });
+    assert(
+      decision.mayHaveLost || intersectsEveryMajority(holders, replicas),
+      "the tail is durable on R − W + 1 replicas before the seal",
+    );
   } catch (error) {
     const others = responses.filter((response) => response !== decision.longest);
     const isCorrupt = errorCodeOf((error as Error).cause) === "corrupt";
@@ -130,6 +145,11 @@ async function sealLongest(
   }
   await seal(deps, target, decision);
   if (decision.mayHaveLost) deps.onMayHaveLost?.(target, { entries: decision.longest.entries });
+}
+
+/** Whether any `count` of the replicas leave too few others for a write quorum. */
+function intersectsEveryMajority(count: number, { length }: readonly number[]): boolean {
+  return 2 * (length - count) <= length;
 }
 
 const EMPTY_SEAL = {
@@ -270,12 +290,14 @@ function fenceReplicas(
  * ⛔ Makes all records up to the sealed length durable on R − W + 1 replicas before the seal. A sealed record then
  * survives the same failures as a committed one. A majority of the live replicas is not enough, because a replica may
  * fail after it has responded.
+ *
+ * @returns the number of replicas that have the tail.
  */
 async function copyTail(
   deps: RecoveryDeps,
   target: SegmentTarget,
   { responses, longest, copies, counts }: SealDecision & ReturnType<typeof copiesFor>,
-): Promise<void> {
+): Promise<number> {
   let holders = 0;
   let reason: unknown = "too few replicas are available";
   // After a long outage, a replica may have a large backlog. If enough others are complete, it catches up in the
@@ -293,7 +315,7 @@ async function copyTail(
     });
     Promise.all(copying).then(() => resolve());
   });
-  if (holders >= copies) return;
+  if (holders >= copies) return holders;
   throw new UnavailableError(
     `failed to copy the tail of segment ${target.segment} of ${target.partition}: ${reason}`,
     { cause: reason },
@@ -333,6 +355,10 @@ async function seal(
     sealedMs: deps.stampMs(),
     timestampMsMax: -1,
   };
+  assert(
+    command.cursor <= end && command.cursor >= Math.min(longest.cursor ?? 0, end),
+    "a seal retains the last cursor update, up to the sealed end",
+  );
   emitterOf(deps.events, target)?.({
     kind: "proposeSeal",
     count: command.count,

@@ -25,6 +25,7 @@
  */
 
 import {
+  assert,
   bigU64,
   type ByteReader,
   type ByteWriter,
@@ -461,7 +462,11 @@ export class ProducerTable {
     }
   }
 
-  #remove({ id, last }: Producer): void {
+  #remove({ id, last, transaction }: Producer): void {
+    assert(
+      transaction === null || transaction.openFrom === null,
+      "S6: a producer with an open transaction is retained",
+    );
     this.removals++;
     this.#producers.delete(id);
     this.#batches -= lengthOf(last);
