@@ -12,7 +12,7 @@ import {
   type TraceEvent,
 } from "../../server/replication/segment/mod.ts";
 import { dataFileNumber } from "../../storage/layout/mod.ts";
-import type { Address } from "../../world/mod.ts";
+import { type Address, onBrokenInvariant } from "../../world/mod.ts";
 import type { AppendEvent } from "../conformance/transactions/checker.ts";
 import {
   type SeededRandom,
@@ -25,6 +25,13 @@ import { type Build, CURRENT_BUILD } from "./build.ts";
 import { Gate, ProcessClock, ProcessDisk, ProcessNetwork, processStore } from "./process_world.ts";
 import type { Shape } from "./shape.ts";
 import { type Transcript, TranscriptLogger } from "./transcript.ts";
+
+/** The failed assertions of this process. They fail it at exit, even if a node caught them and no test looked. */
+export const BROKEN_INVARIANTS: Error[] = [];
+onBrokenInvariant((error) => BROKEN_INVARIANTS.push(error));
+globalThis.addEventListener("unload", () => {
+  if (BROKEN_INVARIANTS.length > 0) throw BROKEN_INVARIANTS[0];
+});
 
 /** The inter-node port and the client port of every node. */
 export const RAFT_PORT = 6000;

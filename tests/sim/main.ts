@@ -9,7 +9,12 @@
 import { parseArgs } from "node:util";
 import { describePlantedBug } from "./planted_bug_list.ts";
 import { PLANTED_BUGS } from "./planted_bugs.ts";
-import { RepositoryCopy } from "./planted_bug_run.ts";
+import {
+  describeFinding,
+  type PlantedBugFinding,
+  RepositoryCopy,
+  summarizeFindings,
+} from "./planted_bug_run.ts";
 import {
   addTotals,
   replayCommand,
@@ -186,15 +191,16 @@ async function findPlantedBugs(which: string): Promise<number> {
   const unknown = names.find((name) => !(name in PLANTED_BUGS));
   if (unknown !== undefined) exitWith(`unknown bug ${unknown}; --list-bugs shows all names`);
   await using copy = await RepositoryCopy.of(new URL("../..", import.meta.url).pathname);
-  let missing = 0;
+  const findings: PlantedBugFinding[] = [];
   for (const name of names) {
     const seedsMax = Number(values["bug-seeds"]);
     const options = { isThorough: values.outside, ...(seedsMax > 0 && { seedsMax }) };
-    const { inside, outside, isFound } = await copy.find(name, options);
-    if (!isFound) missing++;
-    console.log(`${name}: ${isFound ? "found" : "NOT FOUND"}`);
+    const finding = await copy.find(name, options), { inside, outside } = finding;
+    findings.push(finding);
+    console.log(`${name}: ${describeFinding(finding)}`);
     console.log(`  by the specification: ${inside ? `seed ${inside.seed}, ${inside.why}` : "not"}`);
     console.log(`  from outside: ${outside ? `seed ${outside.seed}, ${outside.why}` : "not"}`);
   }
-  return missing > 0 ? 1 : 0;
+  console.log(summarizeFindings(findings));
+  return findings.every(({ isFound }) => isFound) ? 0 : 1;
 }

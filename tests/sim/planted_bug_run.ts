@@ -4,15 +4,31 @@
  * @module
  */
 
-import { copySource, PROGRAM_PATHS } from "../helpers/source_copy.ts";
-import { PLANTED_BUGS, SEEDS_MAX } from "./planted_bugs.ts";
+import { copySource, type Edit, PROGRAM_PATHS } from "../helpers/source_copy.ts";
+import { PLANTED_BUGS, type PlantedBug, SEEDS_MAX } from "./planted_bugs.ts";
 import { V8_FLAGS } from "./parallel_seeds.ts";
 
 /** The files and directories that a simulation needs. */
 const COPIED = [...PROGRAM_PATHS, "tools", "tests"];
 
-/** The result of the search for one planted bug. */
-export interface PlantedBugFinding {
+const ASSERT = { file: "world/assert.ts", from: "if (!condition) throw brokenInvariant(message);" };
+
+/** The edits that make `assert` print its failures, which a test may catch or wrap, and that disable it. */
+export const ASSERT_EDITS: Readonly<Record<"printed" | "disabled", Edit>> = {
+  printed: {
+    ...ASSERT,
+    to: `if (!condition) console.log("assert failed:", message);\n${ASSERT.from}`,
+  },
+  disabled: { ...ASSERT, to: "" },
+};
+
+/** The result of the search for one planted bug. Unless it `needsAssertion`, the detections are those of checkers. */
+export interface PlantedBugFinding extends SearchResult {
+  /** The message of the product's assertion that stopped the bug before any checker saw it, or `null`. */
+  assertion: string | null;
+}
+
+interface SearchResult {
   name: string;
   /** The first step that violates the specification. If the search was not `outside`, the first failure of any kind. */
   inside: Detection | null;
@@ -61,15 +77,25 @@ export class RepositoryCopy implements AsyncDisposable {
   /**
    * Plants one bug, searches for it, and removes it. Calls must not overlap.
    *
+   * If an assertion fails, the search is repeated with `assert` disabled, so that the checkers are tested too.
+   *
    * @throws {Error} if the bug can't be planted because the product's code has changed.
    */
   async find(name: string, options: SearchOptions = {}): Promise<PlantedBugFinding> {
     const bug = PLANTED_BUGS[name];
     if (!bug) throw new Error(`There is no bug ${name}: ${Object.keys(PLANTED_BUGS).join(", ")}`);
-    const edited = { to: this.#copy, paths: bug.edits.map(({ file }) => file) };
+    const edited = { to: this.#copy, paths: [...bug.edits, ASSERT].map(({ file }) => file) };
+    const searchWith = (edit: Edit, isOutside: boolean) => {
+      copySource(this.#root, { ...edited, edits: [...bug.edits, edit] });
+      return search(name, this.#copy, { ...options, isOutside });
+    };
     try {
-      copySource(this.#root, { ...edited, edits: bug.edits });
-      return await search(name, this.#copy, options);
+      const first = await searchWith(ASSERT_EDITS.printed, false);
+      const assertion = firstAssertionIn(first);
+      const isOutside = first.inside !== null &&
+        (needsOutside(bug, options) || options.seedsMax !== undefined);
+      if (bug.needsAssertion || (assertion === null && !isOutside)) return { ...first, assertion };
+      return { ...await searchWith(ASSERT_EDITS.disabled, isOutside), assertion };
     } finally {
       copySource(this.#root, edited);
     }
@@ -80,11 +106,38 @@ export class RepositoryCopy implements AsyncDisposable {
   }
 }
 
+/** Says what detected a bug first. */
+export function describeFinding({ assertion, isFound }: PlantedBugFinding): string {
+  if (assertion === null) return isFound ? "found by a checker" : "NOT FOUND";
+  return `stopped by an assertion (${assertion})${isFound ? "" : ", but NOT FOUND by a checker"}`;
+}
+
+/** Counts the bugs by what detected them first. */
+export function summarizeFindings(findings: readonly PlantedBugFinding[]): string {
+  const others = findings.filter(({ assertion }) => assertion === null);
+  const checked = others.filter(({ isFound }) => isFound).length;
+  return `${findings.length} planted bugs: ${
+    findings.length - others.length
+  } stopped by an assertion, ` +
+    `${checked} found by a checker, ${others.length - checked} not found`;
+}
+
+function firstAssertionIn({ inside, report }: SearchResult): string | null {
+  // A store simulation continues with the next seed. A cluster simulation continues with the same one.
+  const [firstFailure] = report.split(/^Seed \d+ fails: /m);
+  const message = /^assert failed: (.*)$/m.exec(firstFailure!)?.[1];
+  return message !== undefined && (inside?.why.includes(message) ?? true) ? message : null;
+}
+
+function needsOutside({ outside }: PlantedBug, { isThorough }: SearchOptions): boolean {
+  return outside === "always" || (outside === "byHand" && !!isThorough);
+}
+
 async function search(
   name: string,
   copy: string,
-  options: SearchOptions,
-): Promise<PlantedBugFinding> {
+  { isOutside, ...options }: SearchOptions & { isOutside: boolean },
+): Promise<SearchResult> {
   const bug = PLANTED_BUGS[name]!;
   const seedsMax = options.seedsMax ?? bug.seedsMax ?? SEEDS_MAX;
   if (bug.test !== undefined) return await findByTest(name, copy, bug.test);
@@ -95,9 +148,6 @@ async function search(
     const program = ["tests/sim/failovers.ts", bug.situation!, `${seedsMax}`];
     return await findInPart(name, copy, program);
   }
-  const needsOutside = bug.outside === "always" ||
-    (bug.outside === "byHand" && !!options.isThorough);
-  const isOutside = needsOutside || options.seedsMax !== undefined;
   const args = ["run", "-A", V8_FLAGS, "tests/sim/main.ts", "--until-failure"];
   args.push("--seeds", `1..${seedsMax}`);
   if (isOutside) args.push("--outside");
@@ -110,7 +160,7 @@ async function search(
   if (!success && !failed) throw new Error(`The bug ${name} can't be run:\n${report}`);
   const inside = isOutside ? detectionIn(report, "refused") : failed;
   const outside = isOutside ? failed : null;
-  const isFound = (needsOutside ? outside : inside ?? outside) !== null;
+  const isFound = (isOutside && needsOutside(bug, options) ? outside : inside ?? outside) !== null;
   return { name, inside, outside, isFound, report };
 }
 
@@ -128,7 +178,7 @@ async function findInPart(
   name: string,
   copy: string,
   program: readonly string[],
-): Promise<PlantedBugFinding> {
+): Promise<SearchResult> {
   const args = ["run", "-A", ...program];
   const command = new Deno.Command(Deno.execPath(), { args, cwd: copy });
   const { success, stdout, stderr } = await command.output();
@@ -143,7 +193,7 @@ async function findByTest(
   name: string,
   copy: string,
   { file, filter }: { file: string; filter: string },
-): Promise<PlantedBugFinding> {
+): Promise<SearchResult> {
   const args = ["test", "-A", "--no-check", file, "--filter", filter];
   const command = new Deno.Command(Deno.execPath(), { args, cwd: copy, env: { NO_COLOR: "1" } });
   const { stdout, stderr } = await command.output();

@@ -1,3 +1,4 @@
+import { ASSERT_EDITS } from "./planted_bug_run.ts";
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { NEXT_BUILD_EDITS } from "../compatibility/next_build.ts";
@@ -5,7 +6,11 @@ import { describePlantedBug } from "./planted_bug_list.ts";
 import { PLANTED_BUGS } from "./planted_bugs.ts";
 
 const ROOT = new URL("../..", import.meta.url).pathname;
-const EDITED = { ...PLANTED_BUGS, "the next build": { edits: NEXT_BUILD_EDITS } };
+const EDITED = {
+  ...PLANTED_BUGS,
+  "the next build": { edits: NEXT_BUILD_EDITS },
+  assert: { edits: Object.values(ASSERT_EDITS) },
+};
 
 Deno.test("Every edit replaces a string that occurs exactly once in its file", async () => {
   const problems: string[] = [];

@@ -1,3 +1,4 @@
+import { BROKEN_INVARIANTS } from "./machine.ts";
 import assert from "node:assert/strict";
 import type { ClusterBroker } from "../../server/broker/mod.ts";
 import { REQUEST_BUG_MESSAGE } from "../../server/common/mod.ts";
@@ -106,5 +107,6 @@ Deno.test("A violated invariant fails a simulation, even if the request catches 
   };
   await (await cluster.connectKafka(cluster.leader.host)).offsets("t");
   assert.match(cluster.failures.pop()!, /Invariant broken: planted/);
+  assert.match(BROKEN_INVARIANTS.pop()!.message, /planted/);
   cluster.finish();
 });

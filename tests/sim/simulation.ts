@@ -5,7 +5,7 @@
  * @module
  */
 
-import { onBrokenInvariant, sleep } from "../../world/mod.ts";
+import { enableSlowAssertions, sleep } from "../../world/mod.ts";
 import { SeededRandom, SimBucket, SimClock, SimNetwork, SimStalledError } from "./world/mod.ts";
 import type { TraceEvent } from "../../server/replication/segment/mod.ts";
 import { ConformanceChecker } from "../conformance/replication/checker.ts";
@@ -156,7 +156,9 @@ export async function simulate(options: SimOptions): Promise<SimResult> {
     simulation.fail(`unhandled rejection: ${event.reason?.stack ?? event.reason}`);
   };
   globalThis.addEventListener("unhandledrejection", onRejection);
-  const stopListening = onBrokenInvariant((error) => simulation.fail(`uncaught: ${error.stack}`));
+  const stopListening = enableSlowAssertions((error) =>
+    simulation.fail(`uncaught: ${error.stack}`)
+  );
   try {
     return await simulation.run();
   } finally {

@@ -11,7 +11,7 @@
 
 import { majorityOf } from "../../raft/mod.ts";
 import { problemsOf } from "../../server/reports/mod.ts";
-import { onBrokenInvariant, sleep } from "../../world/mod.ts";
+import { enableSlowAssertions, sleep } from "../../world/mod.ts";
 import { ConformanceChecker } from "../conformance/replication/checker.ts";
 import { Machine, type MachineEnvironment, RAFT_PORT } from "./machine.ts";
 import { findPartialReplicaOf, readTopic } from "./replicas_checker.ts";
@@ -46,7 +46,9 @@ export async function simulateZoneOutages(options: SimOptions): Promise<SimResul
     simulation.fail(`unhandled rejection: ${event.reason?.stack ?? event.reason}`);
   };
   globalThis.addEventListener("unhandledrejection", onRejection);
-  const stopListening = onBrokenInvariant((error) => simulation.fail(`uncaught: ${error.stack}`));
+  const stopListening = enableSlowAssertions((error) =>
+    simulation.fail(`uncaught: ${error.stack}`)
+  );
   try {
     return await simulation.run();
   } finally {

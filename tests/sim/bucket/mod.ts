@@ -11,7 +11,7 @@
  * @module
  */
 
-import { onBrokenInvariant } from "../../../world/mod.ts";
+import { enableSlowAssertions } from "../../../world/mod.ts";
 import { isFolded, isOffloaded } from "../../../server/metadata/mod.ts";
 import { Nemesis } from "../nemesis.ts";
 import { Operator } from "../operator.ts";
@@ -61,7 +61,7 @@ export async function simulateBucket(
   };
   transcript.add("shape", JSON.stringify(shape));
   globalThis.addEventListener("unhandledrejection", onRejection);
-  const stopListening = onBrokenInvariant((error) => site.fail(`uncaught: ${error.stack}`));
+  const stopListening = enableSlowAssertions((error) => site.fail(`uncaught: ${error.stack}`));
   try {
     const hasLocalRetention = random.chance(0.75);
     await site.begin({ hasLocalRetention, changesFolded: hasLocalRetention && random.chance(0.5) });

@@ -6,7 +6,7 @@
  */
 
 import assert from "node:assert/strict";
-import { type Disk, DiskError, type Random } from "../../../world/mod.ts";
+import { type Disk, DiskError, enableSlowAssertions, type Random } from "../../../world/mod.ts";
 import { SeededRandom, SimClock, SimDrive } from "../world/mod.ts";
 import { dataFileNumber } from "../../../storage/layout/mod.ts";
 import {
@@ -126,6 +126,15 @@ export class StoreSimulation {
 
   /** Runs the simulation. Throws if the store differs from the model. */
   async run(): Promise<void> {
+    // The store catches errors, and reports them like the disk faults that this simulation expects.
+    const broken: Error[] = [], disable = enableSlowAssertions((error) => broken.push(error));
+    await this.#runSessions().finally(() => {
+      disable();
+      if (broken.length > 0) throw broken[0];
+    });
+  }
+
+  async #runSessions(): Promise<void> {
     for (let session = 0; session < SESSIONS; session++) await this.#runSession();
     await this.#until(this.#open()).catch(async (error) => {
       // A write may have failed in the background, and only this open detects it.
