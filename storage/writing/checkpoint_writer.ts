@@ -126,7 +126,8 @@ export class CheckpointWriter {
     this.#buffer = new WeakRef(out);
     const steps = encodeInSteps({ ...image, sequence }, { crc, logsPerStep, out });
     let step = steps.next();
-    for (; !step.done; step = steps.next()) await pauses?.pause();
+    // ⛔ Without `pauses` there is no mark, so even a microtask between steps could add a log beyond `nextLogId`.
+    for (; !step.done; step = steps.next()) if (pauses !== null) await pauses.pause();
     await pauses?.sync();
     const bytes = step.value;
     this.#lastBytes = bytes.length;

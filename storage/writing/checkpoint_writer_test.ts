@@ -117,11 +117,11 @@ Deno.test("A store opens from the older checkpoint after a process had no space 
   await running.mustOpenFromOlder({ isFull: true });
 });
 
-Deno.test("The id of a log that was created while a checkpoint was queued is never reused", async () => {
+Deno.test("The id of a log that was created while a checkpoint was queued or encoded is never reused", async () => {
   let survivors = 0;
   for (let turns = 0; turns < 120; turns++) {
     const drive = newDrive();
-    const store = await open(drive);
+    const store = await openStore(drive, { limits: { ...LIMITS, checkpointLogsPerStep: 1 } });
     const entry = batchOf(new Uint8Array(20));
     await store.create("first").append(entry);
     // A failed write starts a new journal epoch, with two new checkpoints.
