@@ -13,13 +13,16 @@ const COPIED = [...PROGRAM_PATHS, "tools", "tests"];
 
 const ASSERT = { file: "world/assert.ts", from: "if (!condition) throw brokenInvariant(message);" };
 
+/** An expression for the body of `assert`. The simulated world also calls it, and counts as a checker. */
+const IS_CHECKER = 'new Error().stack!.split("\\n")[2]!.includes("/tests/")';
+
 /** The edits that make `assert` print its failures, which a test may catch or wrap, and that disable it. */
 export const ASSERT_EDITS: Readonly<Record<"printed" | "disabled", Edit>> = {
   printed: {
     ...ASSERT,
-    to: `if (!condition) console.log("assert failed:", message);\n${ASSERT.from}`,
+    to: `if (!condition && !${IS_CHECKER}) console.log("assert failed:", message);\n${ASSERT.from}`,
   },
-  disabled: { ...ASSERT, to: "" },
+  disabled: { ...ASSERT, to: `if (condition || !${IS_CHECKER}) return;\n${ASSERT.from}` },
 };
 
 /** The result of the search for one planted bug. Unless it `needsAssertion`, the detections are those of checkers. */

@@ -63,6 +63,7 @@ export const PLANTED_RAFT_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "state.snapshotToPersist = { snapshot, installed: false };",
     }],
     scenario: "raft",
+    needsAssertion: true,
     seedsMax: 2000,
   },
   twoMembershipChanges: {
