@@ -26,11 +26,15 @@ import { Gate, ProcessClock, ProcessDisk, ProcessNetwork, processStore } from ".
 import type { Shape } from "./shape.ts";
 import { type Transcript, TranscriptLogger } from "./transcript.ts";
 
-/** The failed assertions of this process. They fail it at exit, even if a node caught them and no test looked. */
-export const BROKEN_INVARIANTS: Error[] = [];
-onBrokenInvariant((error) => BROKEN_INVARIANTS.push(error));
-globalThis.addEventListener("unload", () => {
-  if (BROKEN_INVARIANTS.length > 0) throw BROKEN_INVARIANTS[0];
+/** The message of an assertion that a test fails on purpose. */
+export const PLANTED_INVARIANT = "planted by a test";
+
+// Any other failed assertion fails the process at exit, even if a node caught it and no test looked.
+onBrokenInvariant((error) => {
+  if (error.message.endsWith(PLANTED_INVARIANT)) return;
+  globalThis.addEventListener("unload", () => {
+    throw error;
+  });
 });
 
 /** The inter-node port and the client port of every node. */

@@ -1,4 +1,4 @@
-import { BROKEN_INVARIANTS } from "./machine.ts";
+import { PLANTED_INVARIANT } from "./machine.ts";
 import assert from "node:assert/strict";
 import type { ClusterBroker } from "../../server/broker/mod.ts";
 import { REQUEST_BUG_MESSAGE } from "../../server/common/mod.ts";
@@ -42,7 +42,7 @@ async function setUp(seed: string) {
 Deno.test("A bug in an HTTP handler is logged, and returns status 500", async () => {
   const cluster = await setUp("http handler");
   cluster.broker.tables.newest = () => {
-    assertLocal(false, "planted");
+    assertLocal(false, PLANTED_INVARIANT);
   };
   const request = { line: "GET /v1/topics/t/keys/k" };
   const { status } = await cluster.clock.settle(sendHttp(cluster, request, cluster.leader.host));
@@ -102,11 +102,10 @@ Deno.test("A bug in a forwarded request is logged on the leader, and fails only 
 Deno.test("A violated invariant fails a simulation, even if the request catches the error", async () => {
   const cluster = await setUp("invariant");
   cluster.broker.offsets = () => {
-    assert.throws(() => assertInvariant(false, "planted"));
+    assert.throws(() => assertInvariant(false, PLANTED_INVARIANT));
     return Promise.resolve({ first: 0, next: 1, stable: 1, topicId: "" });
   };
   await (await cluster.connectKafka(cluster.leader.host)).offsets("t");
   assert.match(cluster.failures.pop()!, /Invariant broken: planted/);
-  assert.match(BROKEN_INVARIANTS.pop()!.message, /planted/);
   cluster.finish();
 });
