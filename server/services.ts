@@ -16,13 +16,7 @@ import {
   type NodeComponents,
 } from "./features/mod.ts";
 import { membersOf, type Passwords, REQUEST_TIMEOUT_MS } from "./common/mod.ts";
-import {
-  type ClusterBroker,
-  createClusterBroker,
-  IsolationDetector,
-  NodeSettings,
-  UsableNodes,
-} from "./broker/mod.ts";
+import { ClusterBroker, IsolationDetector, NodeSettings, UsableNodes } from "./broker/mod.ts";
 import {
   AvailabilityAnnouncer,
   ClusterClock,
@@ -256,7 +250,7 @@ export class Services {
     const routes: Routes = new Routes({
       ...base,
       segments,
-      joinTransaction: (join) => transactions.calls.transactionCalls.join(join),
+      joinTransaction: (join) => transactions.calls.transactionAdmin.join(join),
     });
     const watermarkWatcher = new WatermarkWatcher(routes);
     const takeovers = new Takeovers({
@@ -350,7 +344,7 @@ export class Services {
       rebalances: groups.calls.groups.rebalances,
       queues: queues.calls.queues,
     });
-    this.broker = createClusterBroker({
+    this.broker = new ClusterBroker({
       ...context,
       history,
       diagnostics,

@@ -150,7 +150,7 @@ Deno.test("runBench() with a rate sends requests when they are due, spread over 
     onProgress: ({ seconds }) => seen.push(seconds),
   });
   const taken = await Promise.all(
-    [0, 1, 2, 3].map(async (i) => (await standIn.node.broker.offsets(`r-${i}`)).next),
+    [0, 1, 2, 3].map(async (i) => (await standIn.node.broker.listOffsets(`r-${i}`)).highWatermark),
   );
   ok(taken.every((count) => count > 0), `${taken}`);
   ok(result.messages <= result.seconds * 2000 * 1.5, `${result.messages} in ${result.seconds} s`);
@@ -236,7 +236,7 @@ Deno.test("runBench() counts the messages in batches, and fetches them repeatedl
     withTails: false,
   };
   const put = await benchUntil(1, { ...plan, kind: "put", batch: 7, seconds: 0.05 });
-  const { next: length } = await standIn.node.broker.offsets("b-0");
+  const { highWatermark: length } = await standIn.node.broker.listOffsets("b-0");
   ok(length > 0 && length % 7 === 0);
   ok(put.messages > 0 && put.messages % 7 === 0 && put.messages <= length);
   const fetched = await benchUntil(length + 1, {

@@ -22,16 +22,8 @@ import {
   type LogFields,
   type Logger,
 } from "../../world/mod.ts";
-import type { Broker } from "../broker/mod.ts";
-import { BoundedMap, errorCodeOf, wireMessage } from "../common/mod.ts";
+import { BoundedMap } from "../common/mod.ts";
 import { ANONYMOUS } from "../metadata/mod.ts";
-import {
-  type AnyRule,
-  type AuditedChange,
-  BROKER_RULES,
-  COMPONENT_RULES,
-  COMPONENTS,
-} from "./call_rules.ts";
 
 /** Maximum number of failed actions that are recorded per user in {@link FAILURE_WINDOW_MS}. */
 export const FAILURES_MAX = 100;
@@ -109,62 +101,4 @@ function truncateStrings(fields: LogFields): LogFields {
       return [name, isLarge ? `${value.slice(0, FAILURE_CHARS_MAX)}…` : value];
     }),
   );
-}
-
-/** The client whose changes are recorded. */
-export interface AuditedClient {
-  readonly log: AuditLog;
-  readonly user: string;
-  /** Address and port. */
-  readonly client: string;
-}
-
-/** Wraps the result of `authorizedBroker()` so that the client's changes are written to the audit log. */
-export function auditedBroker(broker: Broker, client: AuditedClient): Broker {
-  const audited = (calls: object, audits: Audits) => {
-    const wrappers = audits.map(([name, audit]) => [name, async (...args: unknown[]) => {
-      const changes = await audit(args, broker);
-      const call = (calls as Record<string, AnyCall>)[name]!(...args);
-      return await (changes.length === 0 ? call : recordOutcome(call, changes, client));
-    }]);
-    return { ...calls, ...Object.fromEntries(wrappers) };
-  };
-  const result = audited(broker, BROKER_AUDITS);
-  for (const [name, audits] of COMPONENT_AUDITS) result[name] = audited(broker[name], audits);
-  return result;
-}
-
-type AnyCall = (...args: unknown[]) => Promise<unknown>;
-type Audits = readonly (readonly [name: string, audit: NonNullable<AnyRule["audit"]>])[];
-
-const BROKER_AUDITS = auditsIn(BROKER_RULES);
-const COMPONENT_AUDITS = COMPONENTS.map((name) => [name, auditsIn(COMPONENT_RULES[name])] as const)
-  .filter(([, audits]) => audits.length > 0);
-
-function auditsIn(rules: object): Audits {
-  return Object.entries(rules).flatMap(([name, { audit }]) => audit ? [[name, audit]] : []);
-}
-
-/** Awaits a call and records its outcome for each change. */
-async function recordOutcome(
-  call: Promise<unknown>,
-  changes: readonly AuditedChange[],
-  { client, log, user }: AuditedClient,
-): Promise<unknown> {
-  const record = (result: string, reason?: string) => {
-    for (const { action, ...change } of changes) {
-      const fields = { user, client, ...change, result, reason };
-      if (result === "failure") log.recordFailure(action, fields);
-      else log.record(action, fields);
-    }
-  };
-  try {
-    const result = await call;
-    record("success");
-    return result;
-  } catch (error) {
-    const isUnknown = errorCodeOf(error) === "outcomeUnknown";
-    record(isUnknown ? "unknown" : "failure", wireMessage(error));
-    throw error;
-  }
 }

@@ -4,7 +4,8 @@ import { type Logger, silentLogger } from "../../world/mod.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
 import type { Broker, TopicDescription } from "../broker/mod.ts";
 import { ForbiddenError, OutcomeUnknownError } from "../common/mod.ts";
-import { auditedBroker, AuditLog, FAILURE_CHARS_MAX, FAILURES_MAX } from "./audit_log.ts";
+import { auditedBroker } from "./audited_broker.ts";
+import { AuditLog, FAILURE_CHARS_MAX, FAILURES_MAX } from "./audit_log.ts";
 
 const DONE = () => Promise.resolve();
 

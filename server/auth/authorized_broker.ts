@@ -1,86 +1,251 @@
 /**
- * Wraps the broker with the ACLs of one caller. All authorization happens here: lists omit resources that the caller
- * is not authorized to describe, and other calls fail with `ForbiddenError`. `call_rules.ts` has each call's rule.
+ * Wraps the broker with the ACLs of one caller. All authorization happens here and in `authorized_features.ts`: lists
+ * omit resources that the caller is not authorized to describe, and other calls fail with `ForbiddenError`.
  *
- * ACLs are checked on each call, and again before a call that waited returns its result. An ACL change therefore takes
- * effect immediately, even on open connections.
- *
- * Calls that may store state are also throttled here by the caller's quota. See `call_costs.ts`.
+ * The required ACLs match Kafka's. A caller without `describe` on a topic cannot find out whether the topic exists.
+ * ACLs are checked on each call, so a change takes effect immediately, even on open connections.
  *
  * @module
  */
 
-import type { Broker } from "../broker/mod.ts";
+import { type Broker, KAFKA_OFFSETS_TOPIC, wouldAlter } from "../broker/mod.ts";
+import { UnknownTopicError } from "../common/mod.ts";
+import { errorOf } from "../features/groups/mod.ts";
+import { GROUP_STATE } from "../features/groups/offsets/mod.ts";
+import { topicOfPartition } from "../metadata/mod.ts";
+import type { OrderedAppends } from "../partitions/mod.ts";
+import {
+  authorizedGroups,
+  authorizedImports,
+  authorizedQueues,
+  authorizedTables,
+  authorizedTransactionAdmin,
+  authorizedTransactions,
+  authorizedUsers,
+  forAuthorized,
+} from "./authorized_features.ts";
 import { Authorizer, type Caller } from "./authorizer.ts";
-import { BROKER_COSTS, COMMAND, COMPONENT_COSTS, type Cost } from "./call_costs.ts";
-import { type AnyRule, BROKER_RULES, COMPONENT_RULES, COMPONENTS } from "./call_rules.ts";
+import { throttledBroker } from "./call_costs.ts";
+import {
+  visibleGroup,
+  visibleGroups,
+  visibleLagHistory,
+  visibleMetrics,
+  visibleOpenTransactions,
+  visibleStatus,
+} from "./visible_reports.ts";
 
-type AnyCall = (...args: unknown[]) => unknown;
-
-/** Returns a broker that enforces the ACLs of `caller`. All connections of a user may share it. */
+/** Returns a broker that applies the quota of `caller`, and then its ACLs. All connections of a user may share it. */
 export function authorizedBroker(broker: Broker, caller: Caller): Broker {
   const check = new Authorizer(broker, caller);
-  const components = COMPONENTS.map((name) => {
-    const tables = { rules: COMPONENT_RULES[name], costs: COMPONENT_COSTS[name] };
-    const calls = guarded(broker[name], tables, check);
-    return [name, name === "queues" ? chargedTo(caller.name, calls) : calls];
-  });
-  // Not checked by the compiler here. The types of the rule tables guarantee that every call is present.
+  return throttledBroker(withAcls(check), check);
+}
+
+/** Checks such as `topic()` throw, or return the underlying broker. `async` turns their errors into rejections. */
+function withAcls(check: Authorizer): Broker {
+  const {
+    broker,
+    canDescribeGroup,
+    canDescribeTopic,
+    cluster,
+    consumer,
+    group,
+    loggedIn,
+    owned,
+    topic,
+  } = check;
+  const mayRead = (partition: string) => check.may("read", "topic", partition);
   return {
-    ...guarded(broker, { rules: BROKER_RULES, costs: BROKER_COSTS }, check),
-    ...Object.fromEntries(components),
     isNotServing: broker.isNotServing,
+    partitions: authorizedPartitions(check),
+    groups: authorizedGroups(check),
+    transactions: authorizedTransactions(check),
+    transactionAdmin: authorizedTransactionAdmin(check),
+    tables: authorizedTables(check),
+    imports: authorizedImports(check),
+    queues: authorizedQueues(check),
+    users: authorizedUsers(check),
+
+    openAppends: () => authorizedAppends(check, broker.openAppends(owned({}))),
+    put: (name, values) => asWriter(check, name, () => broker.put(name, values, owned({}))),
+    maybePut: (name, values, waiter) =>
+      check.may("write", "topic", name) && broker.maybePut(name, values, waiter),
+    newProducerId: () => loggedIn().newProducerId(),
+    // The broker chooses the transactional id, so no ACL on it is required.
+    async commitTransaction(transaction) {
+      const { batches, group } = transaction;
+      for (const { partition } of batches) topic("write", partition);
+      if (group !== null) consumer(group.name, group.positions.map((each) => each.partition));
+      return await broker.commitTransaction(owned(transaction));
+    },
+
+    fetch: async (name, spec) => await topic("read", name).fetch(name, spec),
+    zoneFetch: (rack) => broker.zoneFetch(rack, mayRead),
+    emptyFetchFrom: (name, ...rest) => mayRead(name) ? broker.emptyFetchFrom(name, ...rest) : null,
+    confirmLeadership: () => broker.confirmLeadership(),
+    isLedByPeer: (name) => canDescribeTopic(name) && broker.isLedByPeer(name),
+    waitForData(waits, waitMs, options) {
+      const allowed = waits.filter(({ partition }) => mayRead(partition));
+      if (allowed.length > 0) return broker.waitForData(allowed, waitMs, options);
+      return { done: Promise.resolve(), cancel: () => {} };
+    },
+    consume: async (name, count) => await topic("read", name).consume(name, count),
+    isOffsetVisible: (key) =>
+      canDescribeGroup(key.groupId) &&
+      (key.partition.name === GROUP_STATE.name || canDescribeTopic(key.partition.name)) &&
+      broker.isOffsetVisible(key),
+
+    listOffsets: async (name, id) => await topic("describe", name).listOffsets(name, id),
+    logStartOffset: async (name) => await topic("describe", name).logStartOffset(name),
+    tierOffsets: async (name) => await topic("describe", name).tierOffsets(name),
+    offsetForTime: async (name, time) => await topic("describe", name).offsetForTime(name, time),
+    offsetForLeaderEpoch: async (name, epoch) =>
+      await topic("describe", name).offsetForLeaderEpoch(name, epoch),
+    checkLeaderEpoch(name, epoch) {
+      try {
+        return topic("describe", name).checkLeaderEpoch(name, epoch);
+      } catch (error) {
+        return Promise.reject(error);
+      }
+    },
+
+    async register(name, spec) {
+      if (!canDescribeTopic(name)) topic("create", name);
+      // ⛔ Also check a caller that has only `create`. Otherwise it could alter a topic that it cannot describe.
+      const existing = await broker.describeTopic(name);
+      if (existing === null) topic("create", name);
+      else if (wouldAlter(existing, spec)) topic("alter", name);
+      // ⛔ Authorize again when the change is applied. Another client may create or delete the topic meanwhile.
+      await broker.register(name, spec, { ...owned({}), authorize: (what) => topic(what, name) });
+    },
+    createTopic: async (name, spec, options) =>
+      await topic("create", name).createTopic(name, spec, owned({ ...options })),
+    addPartitions: async (name, ...rest) => await topic("alter", name).addPartitions(name, ...rest),
+    changeSettings: async (name, ...rest) =>
+      await topic("alter", name).changeSettings(name, ...rest),
+    previewSettings: async (name, ...rest) =>
+      await topic("alter", name).previewSettings(name, ...rest),
+    // A reassignment moves data between nodes, so `alter` on the topic is not sufficient. Kafka has the same rule.
+    reassign: async (name, target) => await cluster("alter").reassign(name, target),
+    deleteTopic: async (name, id) => await topic("delete", name).deleteTopic(name, id),
+    deleteRecords: async (name, ...rest) =>
+      await topic("delete", name).deleteRecords(name, ...rest),
+
+    async describeTopic(name, options) {
+      const create = options?.create === true && check.may("create", "topic", name);
+      return await topic("describe", name).describeTopic(name, owned({ create }));
+    },
+    awaitLeaders: async (name) => await topic("describe", name).awaitLeaders(name),
+    describeTopics: () => broker.describeTopics().filter(({ name }) => canDescribeTopic(name)),
+    describeOffsetsTopic: () =>
+      canDescribeTopic(KAFKA_OFFSETS_TOPIC) ? broker.describeOffsetsTopic() : null,
+    async selectTopics({ isVisible: matches = () => true, ...selection }) {
+      const isVisible = (name: string) => matches(name) && canDescribeTopic(name);
+      return await loggedIn().selectTopics({ ...selection, isVisible });
+    },
+    async topicName(id) {
+      const name = await loggedIn().topicName(id);
+      return name !== null && canDescribeTopic(name) ? name : null;
+    },
+    settingValues: (description) => broker.settingValues(description),
+    state: async (name) => await topic("describe", name).state(name),
+    storedBytes: () =>
+      new Map([...broker.storedBytes()].filter(([name]) => canDescribeTopic(name))),
+    async reassignments(names) {
+      for (const name of names ?? []) topic("describe", name);
+      return (await loggedIn().reassignments(names)).filter((row) => canDescribeTopic(row.topic));
+    },
+
+    async groupReports(name) {
+      if (name !== undefined) group("describe", name);
+      return visibleGroups(check, await loggedIn().groupReports(name));
+    },
+    async inspectGroup(name) {
+      const report = await group("describe", name).inspectGroup(name);
+      return report && visibleGroup(check, report);
+    },
+    lagHistory: async (...args) => visibleLagHistory(check, await loggedIn().lagHistory(...args)),
+    async queueHistory(name) {
+      group("describe", name.queue);
+      return await topic("describe", name.topic).queueHistory(name);
+    },
+    describeGroup: async (name) => await group("describe", name).describeGroup(name),
+    resetGroup: async (name, target) =>
+      await consumer(name, [target.topic]).resetGroup(name, target, owned({})),
+    deleteGroup: async (name) => await group("delete", name).deleteGroup(name),
+    async deleteGroupOffsets(name, partitions) {
+      group("delete", name);
+      return await forAuthorized(
+        partitions,
+        (partition) => check.rejectionOf("read", "topic", partition),
+        (allowed) => broker.deleteGroupOffsets(name, allowed),
+      );
+    },
+    openTransactions: async () =>
+      visibleOpenTransactions(check, await cluster("describe").openTransactions()),
+
+    describeCluster: (listener) => loggedIn().describeCluster(listener),
+    notReadyReason: () => broker.notReadyReason(),
+    overview: async () => await loggedIn().overview(canDescribeTopic),
+    nodes: async (listener) => await cluster("describe").nodes(listener),
+    status: async () => visibleStatus(check, await cluster("describe").status()),
+    allStatuses: async () =>
+      (await cluster("describe").allStatuses()).map((status) => visibleStatus(check, status)),
+    metrics: async () => visibleMetrics(check, await cluster("describe").metrics()),
+    raftReport: async () => await cluster("describe").raftReport(),
+    // Logs and metrics name the topics, groups and users of all tenants.
+    diagnostics: async (node) => await cluster("alter").diagnostics(node),
+    // Tools read the topic defaults with an application's ACLs.
+    nodeSettings: async (node) => await loggedIn().nodeSettings(node),
+    restorePoints: async () => await cluster("describe").restorePoints(),
+
+    changeNodeSettings: async (...args) => await cluster("alter").changeNodeSettings(...args),
+    removeNode: async (id, options) => await cluster("alter").removeNode(id, options),
+    expectNodes: async (count) => await cluster("alter").expectNodes(count),
+    finalizeUpgrade: async () => await cluster("alter").finalizeUpgrade(),
+    rotateSecret: async () => await cluster("alter").rotateSecret(),
+    moveBackup: async () => await cluster("alter").moveBackup(),
   };
 }
 
-/** Adds the caller as `owner` to each queue call. Partition leaders charge the queue's writes to that user's quota. */
-function chargedTo(owner: string, queues: Record<string, AnyCall>): Record<string, AnyCall> {
-  const calls = Object.entries(queues).map(([name, call]) => [name, (...args: unknown[]) => {
-    const [first] = args;
-    if (first instanceof Object && "queue" in first) args[0] = { ...first, owner };
-    return call(...args);
-  }]);
-  return Object.fromEntries(calls);
+function authorizedAppends(check: Authorizer, appends: OrderedAppends): OrderedAppends {
+  const authorized: OrderedAppends = {
+    begin(partition, batch, waiter, write) {
+      const denied = check.rejectionOf("write", "topic", partition) ??
+        (write && errorOf(() => check.producer(write.transactionalId)));
+      if (denied) waiter.reject(denied);
+      else appends.begin(partition, batch, waiter, write);
+    },
+    append: (name, batch, write) =>
+      new Promise((resolve, reject) => authorized.begin(name, batch, { resolve, reject }, write)),
+    postpone: (name) => check.may("write", "topic", name) ? appends.postpone(name) : () => {},
+    startOffset: (name) => appends.startOffset(name),
+  };
+  return authorized;
 }
 
-/** Wraps the calls with the caller's quota and ACLs. ACLs are checked after the throttle delay. */
-function guarded(
-  calls: object,
-  { costs, rules }: { costs: object; rules: object },
-  check: Authorizer,
-): Record<string, AnyCall> {
-  return Object.fromEntries(
-    Object.entries(rules).map(([name, rule]) => {
-      const { [name]: cost = COMMAND } = costs as Record<string, Cost<unknown[]>>;
-      const call = (args: unknown[]) => (calls as Record<string, AnyCall>)[name]!(...args);
-      return [name, throttled(checked(call, rule, check), cost, check)];
-    }),
-  );
-}
-
-function throttled(call: AnyCall, cost: Cost<unknown[]>, { broker, caller }: Authorizer): AnyCall {
-  const { name: user, storageQuotas } = caller;
-  if (cost === null || storageQuotas === undefined) return call;
-  return (...args) => {
-    const callCost = typeof cost === "function" ? cost(args, broker) : cost;
-    if (callCost === null) return call(...args);
-    return storageQuotas.run(user, callCost, () => call(...args) as Promise<unknown>);
+function authorizedPartitions(check: Authorizer): Broker["partitions"] {
+  const { broker: { partitions }, owned, topic } = check;
+  return {
+    allOf: async (name) => await topic("describe", name).partitions.allOf(name),
+    onlyOf: async (name) => await topic("describe", name).partitions.onlyOf(name),
+    recentCounts: async (name, ...rest) =>
+      await topic("write", name).partitions.recentCounts(name, ...rest),
+    isKnown: (name) => partitions.isKnown(name),
+    // This call only chooses a partition. The append itself is authorized.
+    forConnection: (name, connection) => partitions.forConnection(name, connection),
+    forKey: (name, message) => asWriter(check, name, () => partitions.forKey(name, owned(message))),
   };
 }
 
-function checked(call: (args: unknown[]) => unknown, rule: AnyRule, check: Authorizer): AnyCall {
-  if ("by" in rule) return rule.by(check);
-  const { needs, passes, shows } = rule;
-  const proceed = (args: unknown[]) => {
-    const result = call(passes?.(check, args) ?? args) as Promise<unknown>;
-    return shows === undefined ? result : result.then((found) => shows(check, found));
-  };
-  return (...args) => {
-    try {
-      const pending = needs(check, args);
-      return pending instanceof Promise ? pending.then(() => proceed(args)) : proceed(args);
-    } catch (error) {
-      return Promise.reject(error);
-    }
-  };
+/**
+ * Requires `write` on the topic, and `create` if it doesn't exist. `call` starts synchronously unless a lookup is needed.
+ * ⛔ Without the second check, a text client's `PUT` could auto-create a topic without authorization.
+ */
+async function asWriter<T>(check: Authorizer, name: string, call: () => Promise<T>): Promise<T> {
+  const broker = check.topic("write", name);
+  const isAllowed = check.may("create", "topic", name) || broker.partitions.isKnown(name) ||
+    await broker.describeTopic(topicOfPartition(name)) !== null;
+  if (!isAllowed) throw new UnknownTopicError(name);
+  return await call();
 }

@@ -11,7 +11,6 @@ import {
   UnknownTopicError,
 } from "../common/mod.ts";
 import { producedBatch } from "../../tests/helpers/records/mod.ts";
-import { decodeBatchHeader } from "../records/mod.ts";
 import type { CallCost } from "../quotas/mod.ts";
 import { authorizedBroker } from "./authorized_broker.ts";
 import { COMMAND } from "./call_costs.ts";
@@ -44,8 +43,7 @@ const FOR_EVERYBODY: readonly string[] = [
   "settingValues",
   "storedBytes",
   "topicName",
-  "topics",
-  "transactionCalls.list",
+  "transactionAdmin.list",
   "transactions.list",
   "zoneFetch",
 ];
@@ -87,7 +85,6 @@ const TRANSACTIONS = [
 const RESULTS: Readonly<Record<string, unknown>> = {
   describeTopics: [{ name: "logs" }, { name: "secret" }],
   storedBytes: new Map([["logs/1", 1], ["secret", 1]]),
-  topics: Promise.resolve([{ topic: "logs" }, { topic: "secret" }]),
   reassignments: Promise.resolve([{ topic: "logs" }, { topic: "secret" }]),
   "groups.list": Promise.resolve([{ groupId: "billing" }, { groupId: "secret" }]),
   "queues.configured": Promise.resolve(["billing", "secret"]),
@@ -97,7 +94,7 @@ const RESULTS: Readonly<Record<string, unknown>> = {
     { name: "secret", topic: "logs" },
   ]),
   "transactions.list": Promise.resolve(TRANSACTIONS),
-  "transactionCalls.list": Promise.resolve(TRANSACTIONS),
+  "transactionAdmin.list": Promise.resolve(TRANSACTIONS),
   openTransactions: Promise.resolve([
     {
       transactionalId: "app",
@@ -114,7 +111,7 @@ const RESULTS: Readonly<Record<string, unknown>> = {
       waiting: [],
     },
   ]),
-  "transactionCalls.pendingOf": Promise.resolve(["logs", "secret"]),
+  "transactionAdmin.pendingOf": Promise.resolve(["logs", "secret"]),
   "transactions.addPartitions": Promise.resolve([null]),
   groupReports: Promise.resolve([{ group: "secret" }, GROUP]),
   inspectGroup: Promise.resolve(GROUP),
@@ -137,7 +134,7 @@ const QUEUE = { queue: "billing", topic: "logs" };
 const ARGUMENTS: Readonly<Record<string, unknown[]>> = {
   commitTransaction: [{ batches: [{ partition: "logs" }], group: null }],
   isOffsetVisible: [{ groupId: "billing", partition: { name: "logs" } }],
-  growth: [[{ partition: "logs", offset: 0 }], 1],
+  waitForData: [[{ partition: "logs", offset: 0 }], 1],
   "groups.commit": ["billing", {}, [{ partition: "secret" }, { partition: "logs" }]],
   "groups.fetchOffsets": ["billing", ["logs"]],
   deleteGroupOffsets: ["billing", ["logs"]],
@@ -178,7 +175,7 @@ const PARTS = [
   "partitions",
   "tables",
   "queues",
-  "transactionCalls",
+  "transactionAdmin",
   "transactions",
   "users",
 ] as const;
@@ -243,7 +240,7 @@ Deno.test("authorizedBroker() denies all protected calls to a client without ACL
           [
             "maybePut",
             "describeOffsetsTopic",
-            "growth",
+            "waitForData",
             "emptyFetchFrom",
             "isLedByPeer",
             "queues.rejectionOf",
@@ -272,7 +269,6 @@ Deno.test("authorizedBroker() filters lists to the resources that the caller may
   const all = [
     broker.describeTopics(),
     [...broker.storedBytes()],
-    await broker.topics(),
     await broker.reassignments(null),
     await broker.openTransactions(),
     await broker.groups.list(),
@@ -284,8 +280,8 @@ Deno.test("authorizedBroker() filters lists to the resources that the caller may
     await broker.status(),
     await broker.allStatuses(),
     await broker.transactions.list(),
-    await broker.transactionCalls.list(),
-    await broker.transactionCalls.pendingOf("billing"),
+    await broker.transactionAdmin.list(),
+    await broker.transactionAdmin.pendingOf("billing"),
   ];
   for (const list of all) {
     assert.doesNotMatch(JSON.stringify(list), /secret/);
@@ -524,17 +520,21 @@ Deno.test("authorizedBroker() throttles and charges a call that has no entry in 
   };
   const caller = { ...callerWith([aclFor("delete", "logs")]), storageQuotas: { run } };
   const broker = authorizedBroker(recording([]), caller);
-  await broker.offsets("logs");
+  await broker.listOffsets("logs");
   await broker.deleteRecords("logs", 1);
   assert.deepEqual(admitted, [COMMAND]);
 });
 
-Deno.test("authorizedBroker() tags each batch with its user, overwriting the client's value", () => {
-  const tagOf = (name: string) => {
-    const batch = producedBatch();
-    const appends = authorizedBroker(recording([]), { ...callerWith([]), name }).openAppends();
-    appends.begin("logs", batch, { resolve: () => {}, reject: () => {} });
-    return decodeBatchHeader(batch).leaderEpoch;
-  };
-  assert.equal(new Set([-1, tagOf("ann"), tagOf("ann"), tagOf("bob")]).size, 3);
+Deno.test("authorizedBroker() opens the append path as its caller, and leaves a batch unchanged", () => {
+  const received: unknown[] = [];
+  const openAppends = (options: unknown) => ({
+    begin: (_: string, batch: Uint8Array) => received.push(options, batch),
+  });
+  const broker = authorizedBroker(
+    fake<Broker>({ openAppends }),
+    callerWith([aclFor("write", "logs")]),
+  );
+  const batch = producedBatch(), waiter = { resolve: () => {}, reject: () => {} };
+  broker.openAppends({ owner: "mallory" }).begin("logs", batch.slice(), waiter);
+  assert.deepEqual(received, [{ owner: "alice" }, batch]);
 });

@@ -8,11 +8,13 @@ import { type Broker, KAFKA_OFFSETS_TOPIC } from "../broker/mod.ts";
 import {
   ForbiddenError,
   type Operation,
+  type Owned,
   type Resource,
   resourceWord,
   UnauthenticatedError,
 } from "../common/mod.ts";
 import { INTERNAL_OFFSETS_TOPIC } from "../features/groups/offsets/mod.ts";
+import { isReservedId } from "../features/transactions/mod.ts";
 import { topicOfPartition } from "../metadata/mod.ts";
 import type { StorageQuotas } from "../quotas/mod.ts";
 
@@ -34,10 +36,18 @@ export interface Caller {
   may(operation: Operation, resource: Resource, name: string): boolean;
 }
 
-/** Authorization checks for the rules in `call_rules.ts`. It caches nothing, because ACLs can change at any time. */
+/**
+ * Authorization checks. A check returns the underlying broker, or throws `ForbiddenError` or `UnauthenticatedError`.
+ * Nothing is cached, because ACLs can change at any time.
+ */
 export class Authorizer {
   readonly canDescribeTopic = (topic: string): boolean => this.may("describe", "topic", topic);
   readonly canDescribeGroup = (group: string): boolean => this.may("describe", "group", group);
+  readonly topic = (what: Operation, name: string): Broker => this.must(what, "topic", name);
+  readonly group = (what: Operation, name: string): Broker => this.must(what, "group", name);
+  readonly cluster = (what: Operation): Broker => this.must(what, "cluster", "");
+  /** Adds the caller as `owner`, whose quotas are charged for what the call creates or stores. */
+  readonly owned = <T>(options: T): T & Owned => ({ ...options, owner: this.caller.name });
 
   /** @param broker The underlying broker, without authorization. */
   constructor(readonly broker: Broker, readonly caller: Caller) {}
@@ -47,10 +57,9 @@ export class Authorizer {
       this.caller.may(operation, resource, aclNameOf(resource, name));
   }
 
-  /** @throws {ForbiddenError | UnauthenticatedError} */
-  must(operation: Operation, resource: Resource, name: string): void {
-    this.requireLogin();
-    if (this.may(operation, resource, name)) return;
+  must(operation: Operation, resource: Resource, name: string): Broker {
+    this.loggedIn();
+    if (this.may(operation, resource, name)) return this.broker;
     const { name: who } = this.caller;
     const what = resource === "cluster"
       ? "the cluster"
@@ -67,23 +76,40 @@ export class Authorizer {
     );
   }
 
-  /** Returns the broker, for calls that require authentication but no ACL. @throws {UnauthenticatedError} */
-  requireLogin(): Broker {
+  /** Requires `read` on a group and its topics. */
+  readonly consumer = (group: string, topics: readonly string[]): Broker => {
+    this.group("read", group);
+    for (const topic of topics) this.topic("read", topic);
+    return this.broker;
+  };
+
+  /**
+   * Requires `write` on the transactional id. ⛔ Reject the ids that the broker reserves for HTTP transactions. A
+   * producer with such an id would fence another client's transaction and erase its stored result.
+   */
+  readonly producer = (id: string): Broker => {
+    this.must("write", "transactionalId", id);
+    if (!isReservedId(id)) return this.broker;
+    const text = `invalid transactional id ${id}: the prefix $ is reserved`;
+    throw new ForbiddenError("transactionalId", text);
+  };
+
+  /** Requires authentication, if it is enabled, but no ACL. */
+  readonly loggedIn = (): Broker => {
     if (this.caller.mustLogIn) throw new UnauthenticatedError("password required: log in first");
     return this.broker;
-  }
+  };
 
-  /** @throws {ForbiddenError | UnauthenticatedError} */
-  requireSuperuser(): void {
-    this.requireLogin();
-    if (this.caller.mayChangeUsers) return;
+  readonly superuser = (): Broker => {
+    this.loggedIn();
+    if (this.caller.mayChangeUsers) return this.broker;
     this.must("alter", "cluster", "");
     throw new ForbiddenError(
       "cluster",
       "the first user must be created on a node's host, using its data directory: " +
         "walrus cli --data-dir <path> users add <name>",
     );
-  }
+  };
 
   /** Like {@link must}, but returns the error. Returns `null` if the operation is authorized. */
   rejectionOf(operation: Operation, resource: Resource, name: string): Error | null {

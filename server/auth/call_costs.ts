@@ -9,10 +9,11 @@
  * @module
  */
 
-import type { Broker, BrokerComponents } from "../broker/mod.ts";
+import type { Broker } from "../broker/mod.ts";
 import { PARTITIONS_MAX } from "../common/mod.ts";
 import type { OffsetToCommit } from "../features/groups/mod.ts";
 import { type CallCost, OVERDRAFT_MS } from "../quotas/mod.ts";
+import type { Authorizer } from "./authorizer.ts";
 
 /**
  * Maximum throttle delay of a call, in milliseconds. Earlier calls can exceed the quota by at most `OVERDRAFT_MS` worth
@@ -40,7 +41,7 @@ const COORDINATOR_START: CallCost = { ...START, waitMsMax: COORDINATOR_WAIT_MS_M
 const COORDINATOR_FINISH: CallCost = { ...FINISH, waitMsMax: COORDINATOR_WAIT_MS_MAX };
 
 /** An entry in a cost table. A function receives the call's arguments and the broker without authorization. */
-export type Cost<Args> = CallCost | null | ((args: Args, broker: Broker) => CallCost | null);
+type Cost<Args> = CallCost | null | ((args: Args, broker: Broker) => CallCost | null);
 
 type AsyncCall = (...args: never[]) => Promise<unknown>;
 type AnyCall = (...args: never[]) => unknown;
@@ -79,13 +80,26 @@ function costOfPartitions(count: number): CallCost {
 }
 
 /** Costs of the broker's top-level calls. */
-export const BROKER_COSTS: Costs<Broker> = {
+const BROKER_COSTS: Costs<Broker> = {
   // Message bytes are charged by the connection.
   ...free("put", "maybePut", "openAppends", "newProducerId"),
-  ...free("fetch", "isLedByPeer", "zoneFetch", "confirmLeadership", "emptyFetchFrom", "growth"),
-  ...free("offsets", "firstOffset", "tierOffsets"),
-  ...free("offsetAt", "checkLeaderEpoch", "epochEnd", "awaitLeaders", "openTransactions"),
-  ...free("state", "topics", "selectTopics", "topicName", "describeTopics", "describeOffsetsTopic"),
+  ...free(
+    "fetch",
+    "isLedByPeer",
+    "zoneFetch",
+    "confirmLeadership",
+    "emptyFetchFrom",
+    "waitForData",
+  ),
+  ...free("listOffsets", "logStartOffset", "tierOffsets"),
+  ...free(
+    "offsetForTime",
+    "checkLeaderEpoch",
+    "offsetForLeaderEpoch",
+    "awaitLeaders",
+    "openTransactions",
+  ),
+  ...free("state", "selectTopics", "topicName", "describeTopics", "describeOffsetsTopic"),
   ...free("isOffsetVisible", "storedBytes", "settingValues", "describeCluster", "notReadyReason"),
   ...free("nodes", "metrics", "raftReport", "status", "allStatuses", "overview", "nodeSettings"),
   ...free("inspectGroup", "lagHistory", "queueHistory"),
@@ -105,7 +119,11 @@ export const BROKER_COSTS: Costs<Broker> = {
 };
 
 /** Costs of each nested object of calls. */
-export const COMPONENT_COSTS: { [Name in keyof BrokerComponents]: Costs<Broker[Name]> } = {
+const COMPONENT_COSTS: {
+  [Name in keyof Broker as Broker[Name] extends AnyCall | boolean ? never : Name]: Costs<
+    Broker[Name]
+  >;
+} = {
   partitions: free("allOf", "onlyOf", "isKnown", "forConnection", "forKey", "recentCounts"),
   // ⛔ Never reject a heartbeat. The coordinator throttles the writes that heartbeats cause.
   groups: {
@@ -124,7 +142,7 @@ export const COMPONENT_COSTS: { [Name in keyof BrokerComponents]: Costs<Broker[N
     addOffsets: ([, { offsets }]) => costOfCommit(offsets),
     end: COORDINATOR_FINISH,
   },
-  transactionCalls: free("list", "describe", "pendingOf", "producers"),
+  transactionAdmin: free("list", "describe", "pendingOf", "producers"),
   tables: free("newest", "changed", "page", "partitionsWith"),
   imports: free("addConsumers", "append"),
   queues: {
@@ -140,3 +158,22 @@ export const COMPONENT_COSTS: { [Name in keyof BrokerComponents]: Costs<Broker[N
   // A throttled superuser must still be able to raise its own quota.
   users: free("list", "put"),
 };
+
+/** Delays the calls of `authorized` while the caller exceeds its quota. Free calls stay as they are. */
+export function throttledBroker(authorized: Broker, { broker, caller }: Authorizer): Broker {
+  const { name: user, storageQuotas } = caller;
+  if (storageQuotas === undefined) return authorized;
+  const throttled = <Calls extends object>(calls: Calls, costs: object): Calls =>
+    Object.fromEntries(
+      Object.entries(calls).map(([name, call]) => {
+        const { [name]: cost = COMMAND } = costs as Record<string, Cost<unknown[]>>;
+        if (cost === FREE || typeof call === "boolean") return [name, call];
+        if (typeof call === "object") return [name, throttled(call, cost)];
+        return [name, (...args: unknown[]) => {
+          const due = typeof cost === "function" ? cost(args, broker) : cost;
+          return due === FREE ? call(...args) : storageQuotas.run(user, due, () => call(...args));
+        }];
+      }),
+    ) as Calls;
+  return throttled(authorized, { ...BROKER_COSTS, ...COMPONENT_COSTS });
+}

@@ -14,7 +14,7 @@ import {
   UnauthenticatedError,
 } from "../common/mod.ts";
 import { LOCAL_OWNER, type ScramExchange } from "./access.ts";
-import { auditedBroker } from "./audit_log.ts";
+import { auditedBroker } from "./audited_broker.ts";
 import type { AccessControl, AccessControlDeps } from "./access_control.ts";
 import type { BrokerCaller } from "./callers.ts";
 import { Authorizer } from "./authorizer.ts";

@@ -1,5 +1,5 @@
 /**
- * Filters reports by the caller's `describe` ACLs. `call_rules.ts` applies these filters to call results.
+ * Filters reports by the caller's `describe` ACLs. `authorized_broker.ts` applies these filters to call results.
  *
  * ⛔ Recompute totals from the remaining rows. Otherwise they leak information about the omitted rows.
  *

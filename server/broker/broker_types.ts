@@ -6,16 +6,13 @@
 
 import type { PartitionRow, SettingChanges, SettingValues } from "../common/mod.ts";
 import type { Assignments } from "../metadata/mod.ts";
-import type { ConnectionAppends } from "../partitions/mod.ts";
 
 /** The readable offset range of a partition. */
 export interface TopicOffsets {
-  /** Log start offset. */
-  first: number;
-  /** High watermark. */
-  next: number;
-  /** Last stable offset: the first offset of the oldest open transaction, or `next`. It bounds `read_committed`. */
-  stable: number;
+  logStartOffset: number;
+  highWatermark: number;
+  /** The first offset of the oldest open transaction, or the high watermark. It bounds `read_committed`. */
+  lastStableOffset: number;
   topicId: string;
 }
 
@@ -84,9 +81,3 @@ export interface NewTopic {
   /** Explicit replica assignment (see `PartitionInfo.assigned`). By default the cluster places the replicas. */
   readonly assigned?: Assignments | undefined;
 }
-
-/**
- * Appends the record batches of one connection. ⛔ Batches for one partition enter the log in call order, even if they
- * are forwarded or a segment rolls over between them. If one batch fails, all later pending batches fail too.
- */
-export type OrderedAppends = Pick<ConnectionAppends, keyof ConnectionAppends>;

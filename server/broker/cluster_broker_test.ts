@@ -4,7 +4,7 @@ import { silentJobs } from "../../tests/helpers/silent_jobs.ts";
 import { SeededRandom, SimClock } from "../../tests/sim/world/mod.ts";
 import { groupsFeature } from "../features/groups/feature.ts";
 import type { Features } from "../features/mod.ts";
-import { type BrokerDeps, type ClusterBroker, createClusterBroker } from "./cluster_broker.ts";
+import { type BrokerDeps, ClusterBroker } from "./cluster_broker.ts";
 import { IsolationDetector, type IsolationDetectorDeps } from "./isolation_detector.ts";
 import {
   InvalidSettingError,
@@ -116,8 +116,14 @@ class StaleNode {
         },
       },
     });
-    const features = fake<Features>({ groups: groupsFeature(deps) });
-    this.broker = createClusterBroker({ ...deps, features });
+    const unused = { calls: {} }, groups = groupsFeature(deps);
+    const features = fake<Features>({
+      groups,
+      transactions: unused,
+      queues: unused,
+      keyLookup: unused,
+    });
+    this.broker = new ClusterBroker({ ...deps, features });
   }
 
   #learn(): void {
@@ -193,10 +199,10 @@ Deno.test("ClusterBroker.removeNode() gives recovery advice when a majority is d
   assert.deepEqual(node.proposed, []);
 });
 
-Deno.test("ClusterBroker.offsets() returns no high watermark below the log start offset after a concurrent trim", async () => {
+Deno.test("ClusterBroker.listOffsets() returns no high watermark below the log start offset after a concurrent trim", async () => {
   const node = new StaleNode();
-  const { topicId, ...offsets } = await node.broker.offsets("t");
-  assert.deepEqual(offsets, { first: 0, next: 3, stable: 3 });
+  const { topicId, ...offsets } = await node.broker.listOffsets("t");
+  assert.deepEqual(offsets, { logStartOffset: 0, highWatermark: 3, lastStableOffset: 3 });
   node.onWatermarkRequest = () => {
     node.state.apply({ kind: "beginSeal", partition: "t", segment: 1 }, []);
     node.state.apply(sealing(1, 5, { expectedNodeEpoch: null }), []);
@@ -205,10 +211,15 @@ Deno.test("ClusterBroker.offsets() returns no high watermark below the log start
       [],
     );
   };
-  assert.deepEqual(await node.broker.offsets("t"), { first: 5, next: 5, stable: 5, topicId });
+  assert.deepEqual(await node.broker.listOffsets("t"), {
+    logStartOffset: 5,
+    highWatermark: 5,
+    lastStableOffset: 5,
+    topicId,
+  });
 });
 
-Deno.test("ClusterBroker.offsets() doesn't return the old topic's high watermark after a concurrent re-creation", async () => {
+Deno.test("ClusterBroker.listOffsets() doesn't return the old topic's high watermark after a concurrent re-creation", async () => {
   const node = new StaleNode();
   let requests = 0;
   node.onWatermarkRequest = () => {
@@ -216,7 +227,7 @@ Deno.test("ClusterBroker.offsets() doesn't return the old topic's high watermark
     node.state.apply(DELETE, []);
     node.state.apply(creation([1], { firstSegment: 2 }), []);
   };
-  const { topicId } = await node.broker.offsets("t");
+  const { topicId } = await node.broker.listOffsets("t");
   assert.equal(requests, 2, "the first end was the old topic's");
   assert.equal(topicId, IDS.of(node.state.topics.get("t")!));
 });
@@ -228,7 +239,7 @@ Deno.test("ClusterBroker auto-creates topics for writes if enabled, and never fo
   assert.deepEqual(strict.proposed, []);
   const open = new StaleNode({ isAutoCreateForText: true });
   const spec = { offset: 0, count: 1, maxBytes: 1 };
-  await assert.rejects(open.broker.offsets("typo"), UnknownTopicError);
+  await assert.rejects(open.broker.listOffsets("typo"), UnknownTopicError);
   await assert.rejects(open.broker.fetch("typo", spec), UnknownTopicError);
   assert.deepEqual(open.proposed, []);
   await open.broker.partitions.forKey("new", message);

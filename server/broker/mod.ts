@@ -18,3 +18,4 @@ export * from "./user_admin.ts";
 export * from "./node_settings.ts";
 export { IsolationDetector } from "./isolation_detector.ts";
 export { UsableNodes } from "./usable_nodes.ts";
+export type { ImportApi } from "./topic_imports.ts";

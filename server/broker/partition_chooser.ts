@@ -23,24 +23,55 @@ export interface PartitionChooserDeps {
   maybeCreate: (topic: string, owner?: string) => Promise<unknown>;
 }
 
+/** Resolves the names in requests to partitions. */
+export interface PartitionChooser {
+  /** Whether local metadata has the partition or topic. Local metadata may be stale. */
+  isKnown(name: string): boolean;
+  /**
+   * Returns all partitions of a topic, or the named partition. An unknown name is returned as is, and fails on use.
+   *
+   * @throws {UnavailableError}
+   */
+  allOf(name: string): Promise<readonly string[]>;
+  /**
+   * Returns the named partition, or the only partition of a topic.
+   *
+   * @throws {PartitionRequiredError} if the topic has several partitions.
+   */
+  onlyOf(name: string): Promise<string>;
+  /**
+   * Returns the partition for messages without a key. A connection always gets the same one, which preserves order.
+   *
+   * @param connection A number that is unique to the connection.
+   */
+  forConnection(name: string, connection: number): string;
+  /** Returns the named partition, or the partition of the key. Creates the topic if auto-creation is enabled. */
+  forKey(
+    name: string,
+    options: { key: Uint8Array | null; connection: number; owner?: string },
+  ): Promise<string>;
+  /**
+   * Returns the partition counts with which the first attempt of a request may have been routed, starting with the
+   * current one. Returns none if `name` is not a topic. ⛔ Refreshes metadata, because another node may have used a
+   * newer count.
+   *
+   * @throws {UnavailableError}
+   */
+  recentCounts(name: string): Promise<number[]>;
+}
+
 /** Resolves names for the protocol sessions. It returns canonical partition names (`partitionName()`). */
-export class TopicPartitions {
+export class TopicPartitions implements PartitionChooser {
   readonly #deps: PartitionChooserDeps;
 
   constructor(deps: PartitionChooserDeps) {
     this.#deps = deps;
   }
 
-  /** Whether local metadata has the partition or topic. Local metadata may be stale. */
   isKnown(name: string): boolean {
     return this.#deps.metadata.state.partitions.has(name);
   }
 
-  /**
-   * Returns all partitions of a topic, or the named partition. An unknown name is returned as is, and fails on use.
-   *
-   * @throws {UnavailableError}
-   */
   async allOf(name: string): Promise<readonly string[]> {
     if (!isTopic(name)) return [canonicalName(name)];
     if (this.#topic(name) === undefined) {
@@ -50,22 +81,12 @@ export class TopicPartitions {
     return partitions.length < 2 ? [name] : partitions.map((partition) => partition.name);
   }
 
-  /**
-   * Returns the named partition, or the only partition of a topic.
-   *
-   * @throws {PartitionRequiredError} if the topic has several partitions.
-   */
   async onlyOf(name: string): Promise<string> {
     const names = await this.allOf(name);
     if (names.length > 1) throw new PartitionRequiredError(name, names.length);
     return names[0]!;
   }
 
-  /**
-   * Returns the partition for messages without a key. A connection always gets the same one, which preserves order.
-   *
-   * @param connection A number that is unique to the connection.
-   */
   forConnection(name: string, connection: number): string {
     // Reuse the string from metadata. Its hash is cached, which speeds up lookups in maps keyed by partition.
     if (!isTopic(name)) {
@@ -77,7 +98,6 @@ export class TopicPartitions {
     return partitions[(this.#deps.nodeId + connection) % partitions.length]!.name;
   }
 
-  /** Returns the named partition, or the partition of the key. Creates the topic if auto-creation is enabled. */
   async forKey(
     name: string,
     { key, connection, owner }: { key: Uint8Array | null; connection: number; owner?: string },
@@ -91,13 +111,6 @@ export class TopicPartitions {
     return names[partitionOfKey(key, names.length)]!;
   }
 
-  /**
-   * Returns the partition counts with which the first attempt of a request may have been routed, starting with the
-   * current one. Returns none if `name` is not a topic. ⛔ Refreshes metadata, because another node may have used a
-   * newer count.
-   *
-   * @throws {UnavailableError}
-   */
   async recentCounts(name: string): Promise<number[]> {
     if (!isTopic(name)) return [];
     await this.#deps.refresh(`the partition count of ${name} may have changed`);
@@ -111,9 +124,6 @@ export class TopicPartitions {
     return this.#deps.metadata.state.topics.get(topic);
   }
 }
-
-/** The public interface of {@link TopicPartitions}. */
-export type PartitionChooser = Pick<TopicPartitions, keyof TopicPartitions>;
 
 function isTopic(name: string): boolean {
   return !name.includes("/");

@@ -95,8 +95,25 @@ interface Import {
   timer: Timer | null;
 }
 
+/** Topic imports, which preserve the offsets of messages. */
+export interface ImportApi {
+  /** Starts an import and returns its id. @throws {TopicExistsError | RejectedError} */
+  begin(topic: string, spec: NewTopic, options?: Owned): Promise<number>;
+  /**
+   * Appends records to a partition, which starts at its first message. A partition without messages starts and ends after
+   * its last records. A failure aborts the import.
+   *
+   * @throws {RejectedError | DiskFullError}
+   */
+  append(id: number, records: ImportedRecords): Promise<void>;
+  /** Adds consumers of a partition, after all its records. A failure aborts the import. @throws {RejectedError} */
+  addConsumers(id: number, added: PartitionConsumers): Promise<void>;
+  /** Syncs the imported logs and creates the topic. @throws {RejectedError} */
+  finish(id: number): Promise<void>;
+}
+
 /** Owns the node's imports in progress. The HTTP API drives them. The id of an import is its generation. */
-export class TopicImports {
+export class TopicImports implements ImportApi {
   readonly #deps: TopicImportsDeps;
   readonly #imports: Map<number, Import> = new Map();
   /** Names of the import logs that existed at startup. */
@@ -109,7 +126,6 @@ export class TopicImports {
       .filter((name) => (parseSegmentLogName(name)?.generation ?? 0) >= GENERATION_MIN);
   }
 
-  /** Starts an import and returns its id. @throws {TopicExistsError | RejectedError} */
   async begin(topic: string, spec: NewTopic, { owner = "" }: Owned = {}): Promise<number> {
     const { admin, clock, metadata, nodeId, random, routes } = this.#deps;
     await metadata.refresh();
@@ -139,17 +155,10 @@ export class TopicImports {
     return id;
   }
 
-  /**
-   * Appends records to a partition, which starts at its first message. A partition without messages starts and ends after
-   * its last records. A failure aborts the import.
-   *
-   * @throws {RejectedError | DiskFullError}
-   */
   append(id: number, records: ImportedRecords): Promise<void> {
     return this.#continue(id, (session) => this.#append(id, session, records));
   }
 
-  /** Adds consumers of a partition, after all its records. A failure aborts the import. @throws {RejectedError} */
   addConsumers(id: number, added: PartitionConsumers): Promise<void> {
     return this.#continue(id, ({ consumers, creation, partitions }) => {
       const partition = partitions[added.partition];
@@ -224,7 +233,6 @@ export class TopicImports {
     }
   }
 
-  /** Syncs the imported logs and creates the topic. @throws {RejectedError} */
   async finish(id: number): Promise<void> {
     const { clock, groups, metadata, nodeId: node } = this.#deps;
     const session = this.#mustFind(id), { consumers, creation, nodeEpoch, partitions } = session;

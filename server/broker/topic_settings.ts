@@ -17,6 +17,7 @@ import {
   type SettingValues,
 } from "../common/mod.ts";
 import { TOPIC_SETTINGS, type TopicInfo } from "../metadata/mod.ts";
+import type { NewTopic, TopicDescription } from "./broker_types.ts";
 
 /** @throws {InvalidSettingError} if a request's `min.insync.replicas` is above a majority of the replicas. */
 export function validateMinInSyncReplicas(requested: SettingChanges, replicas: number): void {
@@ -53,6 +54,13 @@ export function withSettings(settings: SettingChanges, changes: SettingChanges):
 export function changesSettings(settings: SettingChanges, changes: SettingChanges): boolean {
   const [before, after] = [withSettings(settings, {}), withSettings(settings, changes)];
   return JSON.stringify(before) !== JSON.stringify(after);
+}
+
+/** Whether `register` would change an existing topic. */
+export function wouldAlter(topic: TopicDescription, spec?: NewTopic): boolean {
+  const { partitions, settings = {} } = spec ?? {};
+  return (partitions ?? 0) > topic.partitions.length ||
+    changesSettings(topic.ownSettings, settings);
 }
 
 /** Returns all settings of a topic, in the form that a request to create an identical topic has. */

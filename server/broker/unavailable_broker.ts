@@ -16,7 +16,7 @@ export function unavailableBroker(reason: string): Broker {
     isNotServing: true,
     groups: rejecting(error),
     transactions: rejecting(error),
-    transactionCalls: rejecting(error),
+    transactionAdmin: rejecting(error),
     tables: rejecting(error),
     imports: rejecting(error),
     queues: rejecting(error),
@@ -43,7 +43,7 @@ export function unavailableBroker(reason: string): Broker {
     emptyFetchFrom: () => null,
     zoneFetch: () => null,
     isLedByPeer: () => false,
-    growth: () => ({ done: Promise.resolve(), cancel: () => {} }),
+    waitForData: () => ({ done: Promise.resolve(), cancel: () => {} }),
   });
 }
 
@@ -74,7 +74,6 @@ const LOCAL_READS = [
   "state",
   "status",
   "topicName",
-  "topics",
 ] as const satisfies readonly (keyof Broker)[];
 
 /**

@@ -49,15 +49,42 @@ export interface UserAdminDeps {
   readonly random: Random;
 }
 
+/** Administration of users and ACLs. A change takes effect on all nodes within a second, also on open connections. */
+export interface UserApi {
+  /** Lists all users, and all other principals that have ACLs. */
+  list(): Promise<readonly UserReport[]>;
+  /**
+   * Creates or alters a user. Returns the result, because a caller that changes its own password can't query it
+   * afterwards. `mustBeNew` rejects an existing user.
+   *
+   * @throws {RejectedError}
+   */
+  put(name: string, change: UserChange, options?: { mustBeNew?: boolean }): Promise<UserReport>;
+  /**
+   * Sets a new password, and keeps the current one and its sessions valid. With `null`, revokes that old password.
+   *
+   * @throws {RejectedError} if the user has no password, or would have three.
+   */
+  rotatePassword(name: string, password: string | null): Promise<UserReport>;
+  /** Removes one credential, and keeps the user and its ACLs. @throws {RejectedError} if there is no such credential. */
+  removeCredential(name: string, mechanism: ScramMechanism): Promise<void>;
+  /** Removes a user and its ACLs. @throws {RejectedError} for the last user, as that would disable authentication. */
+  remove(name: string): Promise<void>;
+  /** Adds and removes ACLs of a principal: `*`, `anonymous`, or a user, which need not exist yet. */
+  alterAcls(
+    name: string,
+    options: { add?: readonly AclBinding[]; remove?: readonly AclBinding[] },
+  ): Promise<UserReport>;
+}
+
 /** Validates and proposes changes to users and ACLs. The broker exposes it as `users`. */
-export class UserAdmin {
+export class UserAdmin implements UserApi {
   readonly #deps: UserAdminDeps;
 
   constructor(deps: UserAdminDeps) {
     this.#deps = deps;
   }
 
-  /** Lists all users, and all other principals that have ACLs. */
   async list(): Promise<readonly UserReport[]> {
     await this.#deps.metadata.refresh();
     const { byName, acls } = this.#deps.metadata.state.users;
@@ -78,12 +105,6 @@ export class UserAdmin {
     };
   }
 
-  /**
-   * Creates or alters a user. Returns the result, because a caller that changes its own password can't query it
-   * afterwards. `mustBeNew` rejects an existing user.
-   *
-   * @throws {RejectedError}
-   */
   async put(
     name: string,
     { credentials, password, quota }: UserChange,
@@ -101,11 +122,6 @@ export class UserAdmin {
     return this.#reportOf(name);
   }
 
-  /**
-   * Sets a new password, and keeps the current one and its sessions valid. With `null`, revokes that old password.
-   *
-   * @throws {RejectedError} if the user has no password, or would have three.
-   */
   async rotatePassword(name: string, password: string | null): Promise<UserReport> {
     await this.#deps.metadata.refresh();
     const user = this.#user(name);
@@ -122,7 +138,6 @@ export class UserAdmin {
     return this.#reportOf(name);
   }
 
-  /** Removes one credential, and keeps the user and its ACLs. @throws {RejectedError} if there is no such credential. */
   async removeCredential(name: string, mechanism: ScramMechanism): Promise<void> {
     await this.#deps.metadata.refresh();
     const user = this.#user(name);
@@ -133,7 +148,6 @@ export class UserAdmin {
     await this.#put(name, { credentials: left!, quota: null, expectedVersion: user.version });
   }
 
-  /** Removes a user and its ACLs. @throws {RejectedError} for the last user, as that would disable authentication. */
   async remove(name: string): Promise<void> {
     await this.#deps.metadata.refresh();
     const { byName, acls } = this.#deps.metadata.state.users;
@@ -146,7 +160,6 @@ export class UserAdmin {
     } else await this.alterAcls(name, { remove: left });
   }
 
-  /** Adds and removes ACLs of a principal: `*`, `anonymous`, or a user, which need not exist yet. */
   async alterAcls(
     name: string,
     { add = [], remove = [] }: { add?: readonly AclBinding[]; remove?: readonly AclBinding[] },

@@ -1,6 +1,7 @@
 /**
  * The features that are built on partitions: consumer groups, transactions, queues, backup and compaction. Each is a
- * folder whose `feature.ts` exports a factory. It takes the {@link NodeContext} and returns a {@link Feature}.
+ * folder whose `feature.ts` exports a factory. It declares which members of {@link NodeContext} it uses, and
+ * returns a {@link Feature}.
  *
  * Uses cluster, partitions, replication and metadata.
  *
@@ -28,12 +29,6 @@ export type Features = {
   readonly keyLookup: Feature<{ readonly tables: Tables }>;
 };
 
-/** The calls of all features, as one intersection type. */
-export type FeatureCalls = { [Name in keyof Features]: (calls: Features[Name]["calls"]) => void }[
-  keyof Features
-] extends (calls: infer All) => void ? All
-  : never;
-
 /** Creates all features. A feature may depend on those before it. */
 export function createFeatures(
   context: NodeContext,
@@ -54,9 +49,4 @@ export function createFeatures(
   const tables = new Tables({ ...context, keyBytesMax: context.config.bounds?.tableBytes });
   const keyLookup = { calls: { tables }, endpoints: [], metrics: [] };
   return { groups, transactions, queues, backup, compaction, keyLookup };
-}
-
-/** Merges the calls of all features into one object. */
-export function callsOf(features: Features): FeatureCalls {
-  return Object.assign({}, ...Object.values(features).map(({ calls }) => calls));
 }

@@ -255,9 +255,9 @@ export class Admission implements PollMemory {
           bytesOf: ({ bytes }) => this.#recordsBytes(bytes),
           discard: ({ release }) => release?.(),
         }),
-      growth: (...wait) => {
+      waitForData: (...wait) => {
         this.releaseMessage();
-        return inner.growth(...wait);
+        return inner.waitForData(...wait);
       },
       queues: overlay(queues, { take: (request) => this.#take(inner, request) }),
       tables: overlay(tables, {

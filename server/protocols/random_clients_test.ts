@@ -109,7 +109,7 @@ function slowBroker(clock: Clock, random: SeededRandom): { broker: Broker; memor
       );
       return true;
     },
-    growth(_waits, waitMs) {
+    waitForData(_waits, waitMs) {
       const { promise: done, resolve } = Promise.withResolvers<void>();
       clock.after(waitMs, resolve);
       return { done, cancel: resolve };

@@ -32,7 +32,7 @@ Deno.test("An operator can find and abort hanging transactions", async (t) => {
   };
   await begin("known");
   // Simulates a seal that lost the coordinator's last records: the partition has a transaction that it doesn't track.
-  Object.assign(node.broker.transactionCalls, { join: () => Promise.resolve(1n) });
+  Object.assign(node.broker.transactionAdmin, { join: () => Promise.resolve(1n) });
   const [first, second] = [await begin("first"), await begin("second")];
 
   await step("The CLI distinguishes them from an open transaction", async () => {

@@ -60,9 +60,10 @@ const NEW_API: readonly Edit[] = [
       `labelCluster(label) { return this.#deps.metadata.propose({ kind: "labelCluster", label }); }
       labelAt(node) { return this.#deps.metadata.labelAt(node); }`,
   }),
-  insert("server/auth/call_rules.ts", {
-    before: "  finalizeUpgrade: {",
-    text: 'labelCluster: { needs: cluster("alter") }, labelAt: { needs: cluster("describe") },',
+  insert("server/auth/authorized_broker.ts", {
+    before: "    finalizeUpgrade: ",
+    text: `labelCluster: async (label) => await cluster("alter").labelCluster(label),
+      labelAt: async (node) => await cluster("describe").labelAt(node),`,
   }),
   insert("server/protocols/http/nodes.ts", {
     before: 'route("GET /v1/node", {',

@@ -96,7 +96,7 @@ for (const codec of CODECS) {
       assert.equal(await produce(1000, 9000, 3000), "NONE");
       assert.equal(await produce(1000, Math.round(clock.wallMs()) + 1e10), "INVALID_TIMESTAMP");
       for (const time of [6000, "largest"] as const) {
-        const found = await cluster.administer((broker) => broker.offsetAt("t", time));
+        const found = await cluster.administer((broker) => broker.offsetForTime("t", time));
         assert.deepEqual(found, { offset: 1, timestampMs: 9000 });
       }
       const { records } = await (await cluster.connectKafka()).fetch("t", 0);
@@ -136,7 +136,7 @@ Deno.test("A retry with an Idempotency-Key finds its first attempt after partiti
   }
   let stored = 0;
   for (const name of await cluster.administer((broker) => broker.partitions.allOf("t"))) {
-    stored += (await cluster.administer((broker) => broker.offsets(name))).next;
+    stored += (await cluster.administer((broker) => broker.listOffsets(name))).highWatermark;
   }
   assert.equal(stored, 14 + 13 * 4);
   cluster.finish();

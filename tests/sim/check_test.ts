@@ -13,6 +13,7 @@ import { problemLine, problemsOf, tieredStorageLines } from "../../server/report
 import { backupProblems } from "../../server/reports/backup_problems.ts";
 import { fake } from "../helpers/fake.ts";
 import { producedBatch } from "../helpers/records/mod.ts";
+import type { ClusterBroker } from "../../server/broker/mod.ts";
 import { setUp as setUpQueues } from "./queues/directed.ts";
 import type { Shape } from "./shape.ts";
 
@@ -216,7 +217,9 @@ Deno.test("check fails after one of three nodes is removed, until an operator se
     await check(),
     /^warning .* under-replicated: t.* 2 of 3 expected nodes.* nodes expect 2$/,
   );
-  assert.ok((await call((broker) => broker.topics()))[0]!.under_replicated_segments > 0);
+  assert.ok(
+    (await call((broker) => (broker as ClusterBroker).topics()))[0]!.under_replicated_segments > 0,
+  );
   await call((broker) => broker.expectNodes(2));
   assert.equal(await check(), "");
   cluster.finish();

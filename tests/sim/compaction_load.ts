@@ -183,7 +183,10 @@ export class CompactionLoad {
       .concat(checkLookups(written, this.#lookups));
     if (pass.at(-1)!.end !== written.length) problems.push("a reader doesn't reach the end");
     for (const [epoch, offset] of this.#epochs) {
-      const { endOffset } = await machines[0]!.node!.broker.epochEnd(TABLE_TOPIC, epoch);
+      const { endOffset } = await machines[0]!.node!.broker.offsetForLeaderEpoch(
+        TABLE_TOPIC,
+        epoch,
+      );
       if (endOffset <= offset) {
         problems.push(`epoch ${epoch} had ${offset}, and ends at ${endOffset}`);
       }
@@ -261,7 +264,7 @@ export class CompactionLoad {
     // A late duplicate must not fence the producer, so each attempt uses a different id.
     let producer: Producer = await this.#insist(
       random,
-      (broker) => (broker as ClusterBroker).transactionCalls.init(`w3-${++ids}`, start),
+      (broker) => (broker as ClusterBroker).transactionAdmin.init(`w3-${++ids}`, start),
     );
     while (!this.#isStopped) {
       const isCommit = random.chance(0.5);
@@ -286,7 +289,7 @@ export class CompactionLoad {
       const ending = producer;
       producer = await this.#insist(
         random,
-        (broker) => (broker as ClusterBroker).transactionCalls.end(ending, { isCommit }),
+        (broker) => (broker as ClusterBroker).transactionAdmin.end(ending, { isCommit }),
       );
     }
   }
@@ -301,7 +304,7 @@ export class CompactionLoad {
         clock,
         random.pick(this.#deps.machines),
         async (broker) => {
-          const { stable } = await broker.offsets(TABLE_TOPIC);
+          const { lastStableOffset: stable } = await broker.listOffsets(TABLE_TOPIC);
           return { stable, ...await broker.tables.newest(TABLE_TOPIC, ENCODER.encode(key)) };
         },
       ).catch(() => null);

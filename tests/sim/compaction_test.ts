@@ -34,7 +34,7 @@ async function setUp(settings: Record<string, string> = COMPACT, partitions = 1)
   const read = (host = "n1") =>
     administer(async (broker) => {
       const rows: string[] = [];
-      for (let offset = await broker.firstOffset("t");;) {
+      for (let offset = await broker.logStartOffset("t");;) {
         const found = await broker.fetch("t", { offset, count: 1e9, maxBytes: 1e6 });
         if (found.count === 0) return rows.join(" ");
         const records = { bytes: found.bytes, firstOffset: found.firstOffset! };
@@ -158,7 +158,7 @@ Deno.test("Compaction of an idle topic removes a deleted value that precedes a s
 Deno.test("Compaction of an idle topic that ends with a transaction marker removes old and aborted values", async () => {
   for (const isCommit of [true, false]) {
     const { administer, clock, finish, machines, read, untilClean, write } = await setUpQuiet();
-    const calls = (machines[0]!.node!.broker as ClusterBroker).transactionCalls;
+    const calls = (machines[0]!.node!.broker as ClusterBroker).transactionAdmin;
     await write("a=1 a=2");
     const producer = await clock.settle(calls.init("w", { timeoutMs: 60_000, owner: "" }));
     const { epoch, producerId, transactionalId } = producer;
@@ -219,7 +219,7 @@ Deno.test("HTTP skips a large gap in a few reads, in both directions", async () 
       const reader = new MergedReader({
         broker: {
           fetch: (...args) => (reads++, broker.fetch(...args)),
-          offsets: (...args) => broker.offsets(...args),
+          listOffsets: (...args) => broker.listOffsets(...args),
         },
         topic: (await broker.describeTopic("t"))!,
         places: new Map([[0, isBackward ? 5002 : 0]]),

@@ -116,7 +116,7 @@ Deno.test("Random modifications with valid checksums fail a restore with a clear
   await cluster.take("a");
   const transactionalId = "open", start = { timeoutMs: 600_000, owner: "" };
   const producer = await call((broker) =>
-    (broker as ClusterBroker).transactionCalls.init(transactionalId, start)
+    (broker as ClusterBroker).transactionAdmin.init(transactionalId, start)
   );
   const batch = producedBatch({ ...producer, isTransactional: true });
   await call((broker) =>

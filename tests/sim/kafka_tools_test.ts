@@ -140,7 +140,7 @@ Deno.test("With LogAppendTime, the leader's timestamp applies to storage, duplic
   }
   assert.deepEqual(read, expected);
   for (const ms of times) {
-    const found = await administer((broker) => broker.offsetAt("t", ms));
+    const found = await administer((broker) => broker.offsetForTime("t", ms));
     const [offset, timestampMs] = expected.find(([, each]) => each! >= ms)!;
     assert.deepEqual(found, { offset, timestampMs });
   }

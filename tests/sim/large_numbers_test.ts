@@ -50,7 +50,7 @@ function readAll({ administer }: DirectedCluster, host: string): Promise<string[
   const decode = (bytes: Uint8Array | null) => new TextDecoder().decode(bytes ?? undefined);
   return administer(async (broker) => {
     const rows: string[] = [];
-    for (let offset = await broker.firstOffset("t");;) {
+    for (let offset = await broker.logStartOffset("t");;) {
       const found = await broker.fetch("t", { offset, count: 2 ** 40, maxBytes: 1e6 });
       if (found.count === 0) return rows;
       const records = { bytes: found.bytes, firstOffset: found.firstOffset! };

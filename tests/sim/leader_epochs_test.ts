@@ -26,7 +26,7 @@ Deno.test("A consumer reads across rollovers and a failover with one leader epoc
       }
     }
     assert.equal((await kafka.epochOf("t"))!.leaderEpoch, leaderEpoch);
-    const end = await cluster.administer((broker) => broker.epochEnd("t", leaderEpoch));
+    const end = await cluster.administer((broker) => broker.offsetForLeaderEpoch("t", leaderEpoch));
     assert.deepEqual(end, { leaderEpoch, endOffset: offset + 1 });
   }
   cluster.finish();
@@ -57,7 +57,7 @@ Deno.test("A consumer is told if a power failure has lost messages that it has r
   const kafka = await cluster.connectKafka();
   assert.equal((await kafka.fetch("t", 3, { leaderEpoch })).status, "FENCED_LEADER_EPOCH");
   assert.ok((await kafka.epochOf("t"))!.leaderEpoch > leaderEpoch);
-  const end = await cluster.administer((broker) => broker.epochEnd("t", leaderEpoch));
+  const end = await cluster.administer((broker) => broker.offsetForLeaderEpoch("t", leaderEpoch));
   assert.deepEqual(end, { leaderEpoch, endOffset: 0 });
   cluster.finish();
 });

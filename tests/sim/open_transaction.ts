@@ -15,7 +15,7 @@ export async function openTransaction(
   batches: Readonly<Record<string, Parameters<typeof keyedBatch>[0]>>,
 ): Promise<(end: { isCommit: boolean }) => Promise<unknown>> {
   const calls = await administer((broker) =>
-    Promise.resolve((broker as ClusterBroker).transactionCalls)
+    Promise.resolve((broker as ClusterBroker).transactionAdmin)
   );
   const start = { timeoutMs: 10 * STEP_MS_MAX, owner: "" };
   const producer = await administer(() => calls.init(transactionalId, start));

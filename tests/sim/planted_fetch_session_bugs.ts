@@ -19,8 +19,8 @@ function foundBy(
 export const PLANTED_FETCH_SESSION_BUGS: Readonly<Record<string, PlantedBug>> = {
   sessionWaitsBeyondOffset: foundBy("hides no message", {
     rule: "FS1: a parked partition waits at the client's offset",
-    from: "growth([position]",
-    to: "growth([{ ...position, offset: position.offset + 1 }]",
+    from: "waitForData([position]",
+    to: "waitForData([{ ...position, offset: position.offset + 1 }]",
   }),
   sessionIgnoresEpoch: foundBy("repeated epoch", {
     rule: "FS2: a request must have the next epoch",

@@ -29,7 +29,7 @@ Deno.test("HTTP rejects an invalid walrus-deliver-after header, and stores nothi
       /^message 2: header walrus-deliver-after="86400000" looks like seconds/,
     );
   }
-  assert.equal((await cluster.call((broker) => broker.offsets("t"))).next, 0);
+  assert.equal((await cluster.call((broker) => broker.listOffsets("t"))).highWatermark, 0);
   cluster.finish();
 });
 

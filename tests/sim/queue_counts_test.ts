@@ -18,12 +18,12 @@ async function commit(cluster: Cluster, count: number): Promise<void> {
 /** Writes messages in one transaction, and aborts it. */
 async function abort({ call }: Cluster, count: number): Promise<void> {
   await call(async (broker) => {
-    const { transactionCalls } = broker as ClusterBroker;
-    const producer = await transactionCalls.init("aborts", { timeoutMs: STEP_MS_MAX, owner: "" });
+    const { transactionAdmin } = broker as ClusterBroker;
+    const producer = await transactionAdmin.init("aborts", { timeoutMs: STEP_MS_MAX, owner: "" });
     const values = Array<string>(count).fill("aborted");
     const batch = producedBatch({ ...producer, sequence: 0, values, isTransactional: true });
     await broker.openAppends().append("t", batch, { transactionalId: "aborts", mayAdd: true });
-    await transactionCalls.end(producer, { isCommit: false, isAwaited: true });
+    await transactionAdmin.end(producer, { isCommit: false, isAwaited: true });
   });
 }
 

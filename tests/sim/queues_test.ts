@@ -207,7 +207,7 @@ Deno.test("A dead letter waits until its topic accepts it, and is redriven once"
     1,
     "failed to write dead letters: topic dlq.t.q does not accept dead letters: set errors.deadletterqueue.group.enable=true on it",
   ]);
-  assert.equal((await call((broker) => broker.offsets("dlq.t.q"))).next, 0);
+  assert.equal((await call((broker) => broker.listOffsets("dlq.t.q"))).highWatermark, 0);
   assert.equal(await ask("REGISTER dlq.t.q errors.deadletterqueue.group.enable=true"), "OK");
   await wait(6000);
   const redriveMessages = () => call(({ queues }) => queues.redriveMessages(QUEUE));
@@ -223,7 +223,7 @@ Deno.test("Dead letters above the last stable offset are redriven after the tran
   assert.equal(await ask("REGISTER dlq.t.q errors.deadletterqueue.group.enable=true"), "OK");
   await put(2);
   await take("a");
-  const transactions = (broker: Broker) => (broker as ClusterBroker).transactionCalls;
+  const transactions = (broker: Broker) => (broker as ClusterBroker).transactionAdmin;
   const start = { timeoutMs: STEP_MS_MAX, owner: "" };
   const producer = await call((broker) => transactions(broker).init("x", start));
   const batch = producedBatch({ ...producer, sequence: 0, values: ["x"], isTransactional: true });

@@ -52,7 +52,7 @@ Deno.test("A bug in an HTTP handler is logged, and returns status 500", async ()
 
 Deno.test("A bug in a disconnect handler is logged, and affects nothing else", async () => {
   const cluster = await setUp("abort");
-  cluster.broker.growth = () => ({ done: new Promise(() => {}), cancel: bug });
+  cluster.broker.waitForData = () => ({ done: new Promise(() => {}), cancel: bug });
   // An uncaught error would kill the test process without a result.
   const onError = (event: ErrorEvent) => {
     event.preventDefault();
@@ -101,9 +101,14 @@ Deno.test("A bug in a forwarded request is logged on the leader, and fails only 
 
 Deno.test("A violated invariant fails a simulation, even if the request catches the error", async () => {
   const cluster = await setUp("invariant");
-  cluster.broker.offsets = () => {
+  cluster.broker.listOffsets = () => {
     assert.throws(() => assertInvariant(false, PLANTED_INVARIANT));
-    return Promise.resolve({ first: 0, next: 1, stable: 1, topicId: "" });
+    return Promise.resolve({
+      logStartOffset: 0,
+      highWatermark: 1,
+      lastStableOffset: 1,
+      topicId: "",
+    });
   };
   await (await cluster.connectKafka(cluster.leader.host)).offsets("t");
   assert.match(cluster.failures.pop()!, /Invariant broken: planted/);

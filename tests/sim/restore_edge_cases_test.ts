@@ -86,7 +86,7 @@ async function backedUp(seed: string, settings = "", nodes = 1, more: Partial<Sh
 async function keysFrom(broker: Broker, topic: string, offset: number): Promise<unknown[]> {
   const keys: unknown[] = [];
   try {
-    for (const { next } = await broker.offsets(topic); offset < next;) {
+    for (const { highWatermark: next } = await broker.listOffsets(topic); offset < next;) {
       const found = await broker.fetch(topic, { offset, count: 100, maxBytes: 100_000 });
       for (const message of messagesOf({ firstOffset: offset, ...found }, { offset })) {
         const key = new TextDecoder().decode(message.key!);
@@ -155,7 +155,7 @@ Deno.test("Data that is missing from a backup becomes a hole, except at the log 
   bucket.objects.set(objectOf(3), { ...damaged, bytes });
   assert.deepEqual(await restoreCluster(), [[0, 4], [8, 12]]);
   for (const isSecond of [false, true]) {
-    assert.equal((await call((broker) => broker.offsets("t"))).first, 4);
+    assert.equal((await call((broker) => broker.listOffsets("t"))).logStartOffset, 4);
     assert.deepEqual(await keysFrom(4), [4, 5, 6, 7, "hole"]);
     if (!isSecond) await put(2);
     assert.deepEqual(await keysFrom(12), upTo(22, 12));
@@ -483,7 +483,7 @@ Deno.test("A restore fences transactional producers, including those that starte
   );
   const init = (name: string, current: ProducerEpoch | null = null) =>
     call((broker) =>
-      (broker as ClusterBroker).transactionCalls.init(name, {
+      (broker as ClusterBroker).transactionAdmin.init(name, {
         timeoutMs: 600_000,
         owner: "",
         current,
@@ -589,7 +589,7 @@ Deno.test("A partial restore point is restored only on request, and no committed
   assert.ok(newest! > whole!);
   await clock.settle(cluster.write(first.drive.mount(), { atMs: Date.parse(newest!) }));
   await start();
-  assert.equal((await call((broker) => broker.offsets(name))).next, 1);
+  assert.equal((await call((broker) => broker.listOffsets(name))).highWatermark, 1);
   assert.equal(await call((broker) => committedOffset(broker, "billing", name)), 1);
   assert.deepEqual([cluster.hasLoss(name), cluster.hasLoss("t")], [true, false]);
   finish();
@@ -601,7 +601,7 @@ Deno.test("An in-place restore reads only the object with the producer state, an
   await put(23);
   const transactionalId = "open", start = { timeoutMs: 600_000, owner: "" };
   const producer = await call((broker) =>
-    (broker as ClusterBroker).transactionCalls.init(transactionalId, start)
+    (broker as ClusterBroker).transactionAdmin.init(transactionalId, start)
   );
   const batch = producedBatch({ ...producer, isTransactional: true });
   await call((broker) =>

@@ -86,7 +86,8 @@ Deno.test("A running group continues in a restored topic, and so does GET", asyn
     10,
   ]);
   assert.equal(await ask("GET t"), "OK 3");
-  const endOf = async (at: number) => (await call((broker) => broker.epochEnd("t", at))).endOffset;
+  const endOf = async (at: number) =>
+    (await call((broker) => broker.offsetForLeaderEpoch("t", at))).endOffset;
   assert.deepEqual([await endOf(epoch), await endOf(epoch + 9)], [10, 2]);
   finish();
 });
@@ -161,7 +162,7 @@ Deno.test("A restored topic doesn't reuse the offset of its last transaction mar
   );
   for (let round = 0; round < 2; round++) {
     await (await deleteAndSend()).complete();
-    assert.equal((await call((broker) => broker.offsets("t"))).stable, 2);
+    assert.equal((await call((broker) => broker.listOffsets("t"))).lastStableOffset, 2);
   }
   await put(1);
   assert.deepEqual(await take("w"), [0, 2]);

@@ -51,7 +51,7 @@ async function setUp(seed: string, settings = LOCAL, nodes = 3) {
     read: (host = "n1") =>
       administer(async (broker) => {
         const values: string[] = [];
-        for (let offset = await broker.firstOffset("t");;) {
+        for (let offset = await broker.logStartOffset("t");;) {
           const found = await broker.fetch("t", { offset, count: 1e9, maxBytes: 1e6 });
           if (found.count === 0) return values.join(" ");
           const records = { bytes: found.bytes, firstOffset: found.firstOffset! };
@@ -294,7 +294,7 @@ Deno.test("One Fetch or HTTP read loads the offloaded data of many partitions co
       decompression: new DecompressionBudget(clock),
       filter: null,
       isBackward: false,
-      topic: { name: "t", topicId: (await broker.offsets("t")).topicId },
+      topic: { name: "t", topicId: (await broker.listOffsets("t")).topicId },
       places: new Map(all.map(({ index }) => [index, 0])),
     });
     assert.equal((await reader.next())!.timestampMs, 0);
@@ -309,7 +309,7 @@ Deno.test("One Fetch or HTTP read loads the offloaded data of many partitions co
 Deno.test("An open transaction is not offloaded, and an offloaded aborted transaction is still filtered", async () => {
   const cluster = await setUp("aborted");
   const { call, clock, finish, read, released, until, write } = cluster;
-  const calls = (broker: unknown) => (broker as ClusterBroker).transactionCalls;
+  const calls = (broker: unknown) => (broker as ClusterBroker).transactionAdmin;
   const start = { timeoutMs: 10 * STEP_MS_MAX, owner: "" };
   const run = async (transactionalId: string, isCommit: boolean, between: () => Promise<void>) => {
     const producer = await call((broker) => calls(broker).init(transactionalId, start));

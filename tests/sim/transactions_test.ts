@@ -17,7 +17,7 @@ async function setUp(seed: string, settings = "") {
   /** Begins a transaction with one batch per message. Returns a function that commits or aborts it. */
   const begin = async (transactionalId: string, ...values: string[]) => {
     const start = { timeoutMs: 10 * STEP_MS_MAX, owner: "" };
-    const producer = await clock.settle(broker().transactionCalls.init(transactionalId, start));
+    const producer = await clock.settle(broker().transactionAdmin.init(transactionalId, start));
     for (const [sequence, value] of values.entries()) {
       const batch = producedBatch({
         ...producer,
@@ -30,7 +30,7 @@ async function setUp(seed: string, settings = "") {
       );
     }
     return (isCommit: boolean) =>
-      clock.settle(broker().transactionCalls.end(producer, { isCommit, isAwaited: true }));
+      clock.settle(broker().transactionAdmin.end(producer, { isCommit, isAwaited: true }));
   };
   const fetch = async (host: string, offset: number, waitMs = 0) => {
     using client = await SimKafkaClient.connect({ clock, network }, "reader", host);
@@ -106,7 +106,7 @@ Deno.test("A transaction stays open when retention deletes its first messages, a
   await clock.runFor(5000);
   const { host } = machines.find(({ state }) => state === "up")!;
   assert.deepEqual(await readAll(host, baseOffset), []);
-  const [known] = await administer((broker) => broker.transactionCalls.producers("t"), host);
+  const [known] = await administer((broker) => broker.transactionAdmin.producers("t"), host);
   assert.equal(known?.openFrom, 0);
   await end(false);
   assert.deepEqual(await readAll(host, baseOffset), ["plain15", "plain16"]);

@@ -160,9 +160,36 @@ export type CallNode = <Name extends keyof BackupHandlers>(
   timeoutMs?: number,
 ) => Promise<Awaited<ReturnType<BackupHandlers[Name]>>>;
 
+/** The components of the node that the backup uses. */
+export type BackupNeeds = Pick<
+  NodeContext,
+  | "cache"
+  | "clock"
+  | "clusterId"
+  | "config"
+  | "crc32c"
+  | "isDiskFull"
+  | "isLive"
+  | "isRaftLeader"
+  | "jobs"
+  | "link"
+  | "logger"
+  | "machine"
+  | "metadata"
+  | "meter"
+  | "nodeId"
+  | "peers"
+  | "raft"
+  | "random"
+  | "segments"
+  | "self"
+  | "settings"
+  | "store"
+>;
+
 /** The node's components, with the object store in place of the log store. */
 export interface BackupDeps
-  extends Omit<NodeContext, "metadata" | "peers" | "store">, ObjectSource {
+  extends Omit<BackupNeeds, "metadata" | "peers" | "store">, ObjectSource {
   readonly metadata: Pick<Metadata, "propose" | "refresh" | "state">;
   readonly peers: Pick<Peers, "call">;
   readonly store: ObjectStore;

@@ -8,8 +8,8 @@
 import { errorMessage, type ObjectStore } from "../../../world/mod.ts";
 import { RejectedError, UnavailableError } from "../../common/mod.ts";
 import { isOffloaded } from "../../metadata/mod.ts";
-import type { BaseContext, Feature, NodeContext } from "../contract/mod.ts";
-import { rejectBackupCalls } from "./backup_calls.ts";
+import type { BaseContext, Feature } from "../contract/mod.ts";
+import { type BackupNeeds, rejectBackupCalls } from "./backup_calls.ts";
 import type * as Code from "./mod.ts";
 import { moveBackup, type MovedBackup } from "./move_backup.ts";
 
@@ -87,7 +87,7 @@ export function openBucket(
 }
 
 /** Creates the backup and tiered storage of a node. */
-export function backupFeature(context: NodeContext, bucket: Bucket | undefined): BackupFeature {
+export function backupFeature(context: BackupNeeds, bucket: Bucket | undefined): BackupFeature {
   if (bucket === undefined) return withoutBucket(context);
   const { settings } = context, { buildObject, code, guard, objects } = bucket;
   const backup = new code.Backup({
@@ -129,7 +129,7 @@ export function backupFeature(context: NodeContext, bucket: Bucket | undefined):
   };
 }
 
-function withoutBucket(context: NodeContext): BackupFeature {
+function withoutBucket(context: BackupNeeds): BackupFeature {
   const reason = "backup is not configured on this node: start the nodes with --bucket";
   const reject = () => Promise.reject(new RejectedError(reason));
   return {

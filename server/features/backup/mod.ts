@@ -25,3 +25,4 @@ export * from "./names.ts";
 export type { NewLogUpload } from "./new_log_upload.ts";
 export * from "./object_builder.ts";
 export * from "./tiers.ts";
+export type { MovedBackup } from "./move_backup.ts";

@@ -6,7 +6,7 @@
  */
 
 import { backupPrefixOf } from "../../metadata/mod.ts";
-import type { BaseContext } from "../contract/mod.ts";
+import type { BackupNeeds } from "./backup_calls.ts";
 
 /** The backup prefixes before and after a move. */
 export interface MovedBackup {
@@ -22,7 +22,7 @@ export interface MovedBackup {
  * @throws {UnavailableError | OutcomeUnknownError} without a majority.
  */
 export async function moveBackup(
-  { clusterId, logger, metadata, random }: BaseContext,
+  { clusterId, logger, metadata, random }: BackupNeeds,
 ): Promise<MovedBackup> {
   await metadata.refresh();
   const previousPrefix = backupPrefixOf(metadata.state, clusterId);

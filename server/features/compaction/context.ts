@@ -11,8 +11,30 @@ import type { NodeContext } from "../contract/mod.ts";
 /** The reason that is reported while the rate limit is 0. */
 export const DISABLED_REASON = "log.cleaner.io.max.bytes.per.second is 0";
 
+/** The components of the node that compaction uses. */
+export type CompactionNeeds = Pick<
+  NodeContext,
+  | "clock"
+  | "config"
+  | "jobs"
+  | "link"
+  | "liveness"
+  | "logger"
+  | "measure"
+  | "memory"
+  | "metadata"
+  | "nodeEpoch"
+  | "nodeId"
+  | "placer"
+  | "random"
+  | "routes"
+  | "segments"
+  | "settings"
+  | "store"
+>;
+
 /** The node's components, and the operations of other features that compaction needs. */
-export interface CompactionContext extends NodeContext {
+export interface CompactionContext extends CompactionNeeds {
   /** Read rate limit. 0 disables compaction. It may change during a run. */
   readonly bytesPerSecond: number;
   /** `null` if compaction does not wait for the backup. */

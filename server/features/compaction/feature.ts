@@ -5,10 +5,11 @@
  */
 
 import { NODE_SETTINGS } from "../../common/mod.ts";
-import type { Feature, NodeContext } from "../contract/mod.ts";
+import type { Feature } from "../contract/mod.ts";
 import { INTERNAL_OFFSETS_TOPIC } from "../groups/offsets/mod.ts";
 import { Cleaner, type CleanerThread } from "./cleaner.ts";
 import { type CompactionReport, Compactor, type CompactorDeps } from "./compactor.ts";
+import type { CompactionNeeds } from "./context.ts";
 import { mustHaveCapacity } from "./new_log.ts";
 
 /** The compaction feature. */
@@ -20,7 +21,7 @@ export interface CompactionFeature extends Feature {
 
 /** Creates two compactors: one for the offsets topic, and one for all other topics. */
 export function compactionFeature(
-  context: NodeContext,
+  context: CompactionNeeds,
   { backup, queues, startCleaner = () => new Cleaner() }:
     & Pick<CompactorDeps, "backup" | "queues">
     & { startCleaner: (() => CleanerThread) | undefined },

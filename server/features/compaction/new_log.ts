@@ -8,7 +8,7 @@ import type { Log, RecordBatch } from "../../../storage/mod.ts";
 import { UnavailableError } from "../../common/mod.ts";
 import { copiesNeeded, isInternal, type PartitionInfo } from "../../metadata/mod.ts";
 import { isSameDigest, openSegmentLog, type SegmentTarget } from "../../replication/mod.ts";
-import type { NodeContext } from "../contract/mod.ts";
+import type { CompactionNeeds } from "./context.ts";
 
 /** Number of bytes after which new data is replicated, so that replication follows the run's rate limit. */
 const REPLICATION_STEP_BYTES = 2 * 1024 * 1024;
@@ -19,7 +19,7 @@ const INTERNAL_FREE_SPACE_BYTES_MIN = 8 * 1024 * 1024;
 
 /** @throws {UnavailableError} if the local disk has too little free space to compact the partition. */
 export async function mustHaveCapacity(
-  { measure, nodeId }: NodeContext,
+  { measure, nodeId }: CompactionNeeds,
   partition: string,
 ): Promise<void> {
   const freeBytes = (await measure())?.freeBytes ?? Infinity;
@@ -31,7 +31,7 @@ export async function mustHaveCapacity(
 }
 
 /** Returns the other replicas for a compacted segment. @throws {UnavailableError} if too few are available. */
-export function otherReplicasFor(context: NodeContext, partition: PartitionInfo): number[] {
+export function otherReplicasFor(context: CompactionNeeds, partition: PartitionInfo): number[] {
   const { liveness, metadata, nodeId, placer } = context;
   const available = liveness.availableNodes();
   const nodes = placer.placeNext(partition, nodeId).replicas.filter((id) => available.includes(id));
@@ -48,7 +48,7 @@ export function otherReplicasFor(context: NodeContext, partition: PartitionInfo)
 
 /** The log of a compacted segment. ⛔ Create it only after metadata has assigned its generation to this node. */
 export class NewLog {
-  readonly #context: NodeContext;
+  readonly #context: CompactionNeeds;
   readonly #target: SegmentTarget;
   readonly #log: Log;
   readonly #copiesNeeded: number;
@@ -58,7 +58,7 @@ export class NewLog {
   #failure = "too few nodes are available";
   #uncopiedBytes = 0;
 
-  constructor(context: NodeContext, partition: PartitionInfo, target: SegmentTarget) {
+  constructor(context: CompactionNeeds, partition: PartitionInfo, target: SegmentTarget) {
     this.#context = context;
     this.#target = target;
     this.#others = otherReplicasFor(context, partition);

@@ -35,7 +35,7 @@ import type { Endpoints, Peers } from "../../rpc/mod.ts";
 
 /** Everything that a feature adds to a node. */
 export interface Feature<Calls extends object = object> {
-  /** The calls for clients. They become members of the broker, and each needs a rule in auth/call_rules.ts. */
+  /** The calls that the broker offers to clients. */
   readonly calls: Calls;
   /** The RPC handlers. */
   readonly endpoints: readonly Endpoints[];
@@ -119,10 +119,10 @@ export interface FeatureBroker {
     spec: { partitions: number; settings: SettingValues },
     options: { owner: string },
   ): Promise<{ settings: SettingValues }>;
-  offsets(
+  listOffsets(
     partition: string,
     topicId?: string | null,
-  ): Promise<{ first: number; next: number; stable: number }>;
+  ): Promise<{ logStartOffset: number; highWatermark: number; lastStableOffset: number }>;
   openAppends(): {
     append(partition: string, batch: Uint8Array, write?: TransactionalWrite): Promise<number>;
   };

@@ -118,12 +118,59 @@ interface LoadedGroup extends GroupCharge {
   timerMs: number;
 }
 
+/** The requests that group members send to the coordinator. */
+export interface GroupApi {
+  /** Returns the id of the current coordinator node. */
+  coordinator(): Promise<number>;
+  /** See {@link ClassicGroup.join}. A new group is charged to the memory quota of `caller`. */
+  join(groupId: string, request: JoinRequest, caller?: string): Promise<Joined>;
+  /** See {@link ClassicGroup.sync}. */
+  sync(groupId: string, request: SyncRequest): Promise<Synced>;
+  /** See {@link ClassicGroup.heartbeat}. */
+  heartbeat(groupId: string, request: MemberOfGeneration): Promise<void>;
+  /** Removes members. Returns an error or `null` for each. */
+  leave(groupId: string, members: readonly MemberIdentity[]): Promise<(unknown | null)[]>;
+  /** See {@link ConsumerGroup.heartbeat}. */
+  consumerHeartbeat(
+    groupId: string,
+    request: ConsumerHeartbeat,
+    caller?: string,
+  ): Promise<HeartbeatResult>;
+  /** See {@link ShareGroup.heartbeat}. */
+  shareHeartbeat(
+    groupId: string,
+    beat: ShareHeartbeat,
+    caller?: string,
+  ): Promise<ShareHeartbeatResult>;
+  /**
+   * Commits offsets. Resolves with an error or `null` per offset when all are durable.
+   *
+   * A non-member's commit is forwarded to the coordinator, because librdkafka's tools retry the same node forever.
+   * ⛔ A commit that was addressed to this coordinator is never forwarded (coordination/segment_owner.ts).
+   */
+  commit(
+    groupId: string,
+    member: MemberOfGeneration,
+    offsets: readonly OffsetToCommit[],
+    caller?: string,
+  ): Promise<(unknown | null)[]>;
+  /** Returns a group's committed offsets for the given partitions, or for all if `null`. Works on any node. */
+  fetchOffsets(
+    groupId: string,
+    partitions: readonly string[] | null,
+  ): Promise<ReadonlyMap<string, CommittedGroupOffset | Error>>;
+  /** Checks that an offset fetch comes from a member with a current epoch. */
+  mustBeMember(groupId: string, member: MemberOfGeneration): Promise<void>;
+  /** Lists all groups. Returns an empty list if this node is not the coordinator. */
+  list(): Promise<ListedGroup[]>;
+}
+
 /**
  * Owns all groups while this node is the coordinator. The broker and `GroupCalls` call it. Calls fail with
  * {@link NotLeaderError} on other nodes. A `segment` parameter restricts a call to that segment of the offsets topic;
  * `null` accepts any.
  */
-export class GroupCoordinator {
+export class GroupCoordinator implements GroupApi {
   readonly #deps: GroupCoordinatorDeps;
   readonly #groups: Map<string, LoadedGroup> = new Map();
   readonly #topics: TopicCatalog;
@@ -163,7 +210,6 @@ export class GroupCoordinator {
     ];
   }
 
-  /** Returns the id of the current coordinator node. */
   async coordinator(): Promise<number> {
     const { ensureOffsetsTopic, isolation, isUsable, routes, takeovers } = this.#deps;
     const assumed = isolation.fallbackCoordinator;
@@ -177,7 +223,6 @@ export class GroupCoordinator {
     throw new GroupError("unavailable", `the group coordinator, node ${leader}, is not available`);
   }
 
-  /** See {@link ClassicGroup.join}. A new group is charged to the memory quota of `caller`. */
   join(groupId: string, request: JoinRequest, caller: string = ""): Promise<Joined> {
     const { clientId, instanceId, memberId, protocols, protocolType } = request;
     const names = protocols.map(({ name }) => name);
@@ -188,7 +233,6 @@ export class GroupCoordinator {
     );
   }
 
-  /** See {@link ConsumerGroup.heartbeat}. */
   async consumerHeartbeat(
     groupId: string,
     request: ConsumerHeartbeat,
@@ -205,7 +249,6 @@ export class GroupCoordinator {
     );
   }
 
-  /** See {@link ShareGroup.heartbeat}. */
   shareHeartbeat(
     groupId: string,
     beat: ShareHeartbeat,
@@ -220,7 +263,6 @@ export class GroupCoordinator {
     );
   }
 
-  /** See {@link ClassicGroup.sync}. */
   sync(groupId: string, request: SyncRequest): Promise<Synced> {
     const loaded = this.#groups.get(groupId)?.group;
     // The leader's request waits for no member, so it keeps its reservations, and a full share can't reject its buffer.
@@ -233,14 +275,12 @@ export class GroupCoordinator {
     );
   }
 
-  /** See {@link ClassicGroup.heartbeat}. */
   heartbeat(groupId: string, request: MemberOfGeneration): Promise<void> {
     return this.log.serve((nowMs) =>
       requireKind("classic", this.#mustFind(groupId).group).heartbeat(request, nowMs)
     );
   }
 
-  /** Removes members. Returns an error or `null` for each. */
   leave(groupId: string, members: readonly MemberIdentity[]): Promise<(unknown | null)[]> {
     return this.log.serve((nowMs) => {
       const entry = this.#mustFind(groupId);
@@ -250,12 +290,6 @@ export class GroupCoordinator {
     });
   }
 
-  /**
-   * Commits offsets. Resolves with an error or `null` per offset when all are durable.
-   *
-   * A non-member's commit is forwarded to the coordinator, because librdkafka's tools retry the same node forever.
-   * ⛔ A commit that was addressed to this coordinator is never forwarded (coordination/segment_owner.ts).
-   */
   async commit(
     groupId: string,
     member: MemberOfGeneration,
@@ -384,7 +418,6 @@ export class GroupCoordinator {
     });
   }
 
-  /** Checks that an offset fetch comes from a member with a current epoch. */
   mustBeMember(groupId: string, member: MemberOfGeneration): Promise<void> {
     return this.log.serve(() => this.#mustFind(groupId).group.mustBeMember(member));
   }
@@ -435,7 +468,6 @@ export class GroupCoordinator {
 
   readonly #nameOf = (partition: PartitionId): string | null => this.#topics.nameOf(partition);
 
-  /** Returns a group's committed offsets for the given partitions, or for all if `null`. Works on any node. */
   fetchOffsets(
     groupId: string,
     partitions: readonly string[] | null,
@@ -443,7 +475,6 @@ export class GroupCoordinator {
     return this.#deps.committedOffsets.fetchOffsets(groupId, partitions);
   }
 
-  /** Lists all groups. Returns an empty list if this node is not the coordinator. */
   list(): Promise<ListedGroup[]> {
     return this.log.serveList(async () => {
       const { committedOffsets, metadata, routes } = this.#deps;

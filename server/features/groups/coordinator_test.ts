@@ -160,7 +160,10 @@ class Pair {
       committedOffsets,
       routes,
       ensureOffsetsTopic: () => Promise.resolve(),
-      broker: () => ({ offsets: () => Promise.resolve({ first: 0, next: 10, stable: 10 }) }),
+      broker: () => ({
+        listOffsets: () =>
+          Promise.resolve({ logStartOffset: 0, highWatermark: 10, lastStableOffset: 10 }),
+      }),
     });
     return Object.assign(node, { calls, coordinator });
   }

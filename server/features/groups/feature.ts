@@ -14,13 +14,25 @@ import { CommittedOffsets, INTERNAL_OFFSETS_TOPIC, offsetsTopicSettingsOf } from
 export interface GroupFeatureCalls {
   readonly groups: GroupCoordinator;
   readonly committedOffsets: CommittedOffsets;
-  /** Resets the offsets of an empty group atomically. `owner` is the user whose memory quota is charged. */
-  readonly resetGroup: GroupCalls["reset"];
-  readonly deleteGroup: GroupCalls["delete"];
-  readonly describeGroup: GroupCalls["describe"];
-  /** Deletes the offsets of partitions that no member consumes. Returns an error or `null` for each. */
-  deleteGroupOffsets(group: string, partitions: readonly string[]): Promise<readonly unknown[]>;
+  readonly admin: GroupCalls;
 }
+
+type GroupsNeeds = Pick<
+  NodeContext,
+  | "broker"
+  | "bugs"
+  | "clock"
+  | "config"
+  | "isUsable"
+  | "isolation"
+  | "logger"
+  | "metadata"
+  | "random"
+  | "routes"
+  | "settings"
+  | "storageQuotas"
+  | "takeovers"
+>;
 
 /** The groups feature. */
 export interface GroupsFeature extends Feature<GroupFeatureCalls> {
@@ -31,7 +43,7 @@ export interface GroupsFeature extends Feature<GroupFeatureCalls> {
 }
 
 /** Creates the group coordinator, and the calls that reach it from any node. */
-export function groupsFeature(context: NodeContext): GroupsFeature {
+export function groupsFeature(context: GroupsNeeds): GroupsFeature {
   const { broker, bugs, clock, config, random, routes, settings } = context;
   const ensureOffsetsTopic = async () => {
     if (routes.partitionNow(INTERNAL_OFFSETS_TOPIC) !== undefined) return;
@@ -48,14 +60,7 @@ export function groupsFeature(context: NodeContext): GroupsFeature {
     initialDelayMs: () => settings.get("groupInitialDelayMs"),
   });
   return {
-    calls: {
-      groups,
-      committedOffsets,
-      resetGroup: (group, target, options) => calls.reset(group, target, options),
-      deleteGroup: (group) => calls.delete(group),
-      describeGroup: (group) => calls.describe(group),
-      deleteGroupOffsets: (group, partitions) => calls.deleteOffsets(group, partitions),
-    },
+    calls: { groups, committedOffsets, admin: calls },
     endpoints: [serveGroups(() => groups)],
     metrics: groups.metrics,
     expire: () => groups.expire(),

@@ -60,7 +60,7 @@ export interface GroupCallsDeps
   extends
     Pick<GroupCoordinatorDeps, "clock" | "committedOffsets" | "ensureOffsetsTopic" | "routes"> {
   readonly coordinator: () => GroupCoordinator;
-  readonly broker: () => Pick<FeatureBroker, "offsets">;
+  readonly broker: () => Pick<FeatureBroker, "listOffsets">;
 }
 
 /** The client side of the group RPCs. The broker calls it for administrative operations on groups. */
@@ -195,7 +195,10 @@ export class GroupCalls {
     { from, to }: { from: number; to: ResetTarget["to"] },
   ): Promise<number> {
     const { broker, routes } = this.#deps;
-    const { first, next } = await broker().offsets(name, routes.topicIds.of(topic));
+    const { logStartOffset: first, highWatermark: next } = await broker().listOffsets(
+      name,
+      routes.topicIds.of(topic),
+    );
     if (to === "earliest") return first;
     if (to === "latest") return next;
     if ("shiftBy" in to) {

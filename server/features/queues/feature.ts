@@ -18,6 +18,24 @@ import { Queues } from "./queues.ts";
 /** Fraction of the queue memory that caches the on-disk index of delayed messages. Pending messages get the rest. */
 const DELAY_LIST_FRACTION = 0.125;
 
+type QueuesNeeds = Pick<
+  NodeContext,
+  | "broker"
+  | "bugs"
+  | "clock"
+  | "config"
+  | "crc32c"
+  | "grantedAclsOf"
+  | "isLive"
+  | "jobs"
+  | "logger"
+  | "memory"
+  | "metadata"
+  | "random"
+  | "routes"
+  | "storageQuotas"
+>;
+
 /** The queues feature. */
 export interface QueuesFeature extends Feature<{ readonly queues: Queues }> {
   /** The queues of the partitions that this node leads. */
@@ -26,7 +44,7 @@ export interface QueuesFeature extends Feature<{ readonly queues: Queues }> {
 }
 
 /** Creates the leader side of queues, and the calls that reach it from any node. */
-export function queuesFeature(context: NodeContext): QueuesFeature {
+export function queuesFeature(context: QueuesNeeds): QueuesFeature {
   const { bugs, clock, config, isLive, logger, memory, metadata, random, routes } = context;
   const dates = () => clock.currentWallTimes();
   const guardedClock = new GuardedClock(clock, { bugs, name: "queues", random });

@@ -134,8 +134,104 @@ export interface QueuesDeps
   readonly isLive: (node: number) => boolean;
 }
 
+/** Queue operations for workers and operators. */
+export interface QueueApi {
+  /** Returns the calling user, if it is authorized for queues with this name. Empty when authorization is off. */
+  workerOf(queue: string): string;
+  /** Returns a random 16-character lease holder, unique across all queues. */
+  newLeaseHolder(): string;
+  /**
+   * Acquires messages under a lease.
+   *
+   * @throws {UnavailableError} if no message was acquired and a partition is unavailable.
+   * @throws {UnknownQueueError} See {@link rejectionOf}.
+   */
+  take(request: TakeRequest): Promise<Taken[]>;
+  /**
+   * Releases the messages of a {@link take} whose response will not be sent. ⛔ Q19: no delivery attempt is counted.
+   * Never rejects: if a release fails, the message is redelivered when its lease expires.
+   */
+  giveBack(
+    request: Pick<TakeRequest, "holder" | "owner" | "queue">,
+    acquired: readonly Taken[],
+  ): Promise<void>;
+  /** Applies acknowledgements. Resolves when they are committed, with whether each one was valid. */
+  acknowledge(
+    target: QueuePartition,
+    acks: readonly Acknowledgement[],
+    options: { isAllOrNothing: boolean },
+  ): Promise<boolean[]>;
+  /** Releases all leases of a share session. Each counts as an attempt, unless the member closed it (`isGraceful`). */
+  releaseAll(
+    target: QueuePartition,
+    session: string,
+    options?: { isGraceful?: boolean },
+  ): Promise<void>;
+  /** Resets the queue to an offset, and clears the delivery state from there on. Returns the effective offset. */
+  reset(target: QueuePartition, offset: number): Promise<number>;
+  /** Redrives dead letters into this queue only. `mayAppend` means that the caller may write to the source topic. */
+  redriveMessages(name: QueueName, options?: { mayAppend?: boolean }): Promise<RedriveResult>;
+  /** Redrives the dead letter at one offset of the queue's dead-letter topic. */
+  redriveSingle(
+    name: QueueName,
+    options: { deadLetterOffset: number; mayAppend?: boolean },
+  ): Promise<RedriveOutcome>;
+  /** Returns a page of pending dead letters, starting at offset `from` of the dead-letter topic. */
+  deadLetters(name: QueueName, options: { from: number }): Promise<PendingDeadLetters>;
+  /** Drops all available and delayed messages, and returns their initial count. Acquired messages are not affected. */
+  purge(name: QueueName): Promise<number>;
+  /**
+   * Seeks in one partition, or in all if `partition` is `null`. Earlier messages are completed, later ones are
+   * delivered as new, and all leases end.
+   *
+   * @throws {OffsetOutOfRangeError | UnavailableError} if nothing was changed.
+   * @throws {OutcomeUnknownError} if the seek may have been applied to some partitions.
+   */
+  seek(
+    name: QueueName,
+    options: { to: SeekTarget; partition: number | null; isDryRun: boolean },
+  ): Promise<SeekChange[]>;
+  /** Lists the first available, delayed and acquired messages of one partition, or of the first few that have any. */
+  unfinished(name: QueueName, partition: number | null): Promise<PendingMessage[]>;
+  /** Releases or rejects a pending message, regardless of its lease. Returns false if it is no longer pending. */
+  decide(target: QueuePartition, offset: number, action: "release" | "reject"): Promise<boolean>;
+  /** Creates the queue if it doesn't exist, even if it was deleted before. `isShareGroup` selects Kafka's defaults. */
+  create(name: QueueName, options: { isShareGroup: boolean }): Promise<void>;
+  /** Returns why a take request may not auto-create the queue, by local metadata. `null` if it may, or it exists. */
+  rejectionOf(request: QueueName, options: { isShareGroup: boolean }): string | null;
+  /** Returns the effective settings, by local metadata. `isShareGroup` selects the defaults for a missing queue. */
+  settings(name: QueueName, options: { isShareGroup: boolean }): QueueSettings;
+  /** Returns the explicit settings of the queues with this name. */
+  explicitSettings(name: string): Promise<Readonly<Record<string, string>>>;
+  /** Returns the group names that have explicit settings. */
+  configured(): Promise<string[]>;
+  /** Changes the settings of all queues with this name. `changes` is the result of `parseSettings()`. */
+  configure(
+    name: string,
+    changes: Readonly<Record<string, string | null>>,
+    options?: Owned & WithAuthorizer,
+  ): Promise<void>;
+  /**
+   * Deletes the queue, but not the topic's messages. Only {@link create} can re-create it.
+   *
+   * @param options `withSettings` also deletes the settings, if this is the last queue with the name. `mayRejoin` lets
+   * a new member of the empty share group auto-create the queue.
+   */
+  delete(
+    name: QueueName,
+    options: WithAuthorizer & {
+      withSettings: boolean;
+      mayRejoin?: boolean;
+    },
+  ): Promise<void>;
+  /** Lists queues, optionally filtered by name or topic. The result is sorted by topic and name. */
+  list(wanted?: Partial<QueueName>): Promise<QueueInfo[]>;
+  /** Collects the reports of these queues from their leaders. Queues that don't exist are omitted. */
+  reports(names: readonly QueueName[]): Promise<QueueReport[]>;
+}
+
 /** Implements the queue operations for all client protocols, which call it through the broker. */
-export class Queues {
+export class Queues implements QueueApi {
   readonly #deps: QueuesDeps;
   readonly #rpc: ReturnType<typeof serveQueues>;
   /** Keyed by node id and queue id. */
@@ -150,23 +246,15 @@ export class Queues {
     this.#rpc = serveQueues(deps);
   }
 
-  /** Returns the calling user, if it is authorized for queues with this name. Empty when authorization is off. */
   workerOf(_queue: string): string {
     return "";
   }
 
-  /** Returns a random 16-character lease holder, unique across all queues. */
   newLeaseHolder(): string {
     const hex32 = () => this.#deps.random.nextU32().toString(16).padStart(8, "0");
     return hex32() + hex32();
   }
 
-  /**
-   * Acquires messages under a lease.
-   *
-   * @throws {UnavailableError} if no message was acquired and a partition is unavailable.
-   * @throws {UnknownQueueError} See {@link rejectionOf}.
-   */
   async take(request: TakeRequest): Promise<Taken[]> {
     const { clock, random } = this.#deps;
     const startMs = clock.nowMs();
@@ -195,10 +283,6 @@ export class Queues {
     return [];
   }
 
-  /**
-   * Releases the messages of a {@link take} whose response will not be sent. ⛔ Q19: no delivery attempt is counted.
-   * Never rejects: if a release fails, the message is redelivered when its lease expires.
-   */
   async giveBack(
     { holder, owner = "", queue }: Pick<TakeRequest, "holder" | "owner" | "queue">,
     acquired: readonly Taken[],
@@ -345,7 +429,6 @@ export class Queues {
     return () => wait.waiting.delete(wake);
   }
 
-  /** Applies acknowledgements. Resolves when they are committed, with whether each one was valid. */
   acknowledge(
     target: QueuePartition,
     acks: readonly Acknowledgement[],
@@ -356,17 +439,14 @@ export class Queues {
     return this.#change(target, this.#rpc.acknowledge, [acks, options]);
   }
 
-  /** Releases all leases of a share session. Each counts as an attempt, unless the member closed it (`isGraceful`). */
   releaseAll(target: QueuePartition, session: string, { isGraceful = false } = {}): Promise<void> {
     return this.#change(target, this.#rpc.releaseAll, [session, { isGraceful }]);
   }
 
-  /** Resets the queue to an offset, and clears the delivery state from there on. Returns the effective offset. */
   reset(target: QueuePartition, offset: number): Promise<number> {
     return this.#change(target, this.#rpc.reset, [offset]);
   }
 
-  /** Redrives dead letters into this queue only. `mayAppend` means that the caller may write to the source topic. */
   async redriveMessages(name: QueueName, { mayAppend = true } = {}): Promise<RedriveResult> {
     const reports = requireReports(await this.#reportOf(name), null);
     const results = await mapConcurrently(
@@ -379,7 +459,6 @@ export class Queues {
     return { redriven: sum("redriven"), deleted: sum("deleted"), remaining: sum("remaining") };
   }
 
-  /** Redrives the dead letter at one offset of the queue's dead-letter topic. */
   async redriveSingle(
     name: QueueName,
     { deadLetterOffset, mayAppend = true }: { deadLetterOffset: number; mayAppend?: boolean },
@@ -392,7 +471,6 @@ export class Queues {
     return await this.#change(target, this.#rpc.redriveSingle, [deadLetter, { mayAppend }]);
   }
 
-  /** Returns a page of pending dead letters, starting at offset `from` of the dead-letter topic. */
   async deadLetters(name: QueueName, { from }: { from: number }): Promise<PendingDeadLetters> {
     const search = await this.#deadLetterSearchOf(name), report = await this.#reportOf(name);
     requireReports(report, null);
@@ -405,7 +483,6 @@ export class Queues {
     return { queue, topic, quotaOwner: name.owner ?? "" };
   }
 
-  /** Drops all available and delayed messages, and returns their initial count. Acquired messages are not affected. */
   async purge(name: QueueName): Promise<number> {
     const reports = requireReports(await this.#reportOf(name), null)
       .filter(({ end, start }) => start < end);
@@ -416,13 +493,6 @@ export class Queues {
     return reports.reduce((sum, { delayed, available }) => sum + available + delayed, 0);
   }
 
-  /**
-   * Seeks in one partition, or in all if `partition` is `null`. Earlier messages are completed, later ones are
-   * delivered as new, and all leases end.
-   *
-   * @throws {OffsetOutOfRangeError | UnavailableError} if nothing was changed.
-   * @throws {OutcomeUnknownError} if the seek may have been applied to some partitions.
-   */
   async seek(
     name: QueueName,
     { isDryRun, partition, to }: { to: SeekTarget; partition: number | null; isDryRun: boolean },
@@ -465,7 +535,6 @@ export class Queues {
     return (await this.#reportsOf([await this.#mustFind(name)]))[0]!;
   }
 
-  /** Lists the first available, delayed and acquired messages of one partition, or of the first few that have any. */
   async unfinished(name: QueueName, partition: number | null): Promise<PendingMessage[]> {
     const targets = (await this.#reportOf(name)).partitions
       .filter((each) => each.partition === (partition ?? each.partition))
@@ -475,7 +544,6 @@ export class Queues {
     return (await Promise.all(targets)).flat();
   }
 
-  /** Releases or rejects a pending message, regardless of its lease. Returns false if it is no longer pending. */
   decide(target: QueuePartition, offset: number, action: "release" | "reject"): Promise<boolean> {
     return this.#change(target, this.#rpc.decide, [offset, action]);
   }
@@ -499,7 +567,6 @@ export class Queues {
     return result;
   }
 
-  /** Creates the queue if it doesn't exist, even if it was deleted before. `isShareGroup` selects Kafka's defaults. */
   async create(name: QueueName, { isShareGroup }: { isShareGroup: boolean }): Promise<void> {
     await this.#deps.routes.refresh("the queue may have been deleted");
     const info = this.#find(name) ??
@@ -578,7 +645,6 @@ export class Queues {
     return () => this.#proposed.delete(key);
   }
 
-  /** Returns why a take request may not auto-create the queue, by local metadata. `null` if it may, or it exists. */
   rejectionOf(
     { queue, topic }: QueueName,
     { isShareGroup }: { isShareGroup: boolean },
@@ -587,7 +653,6 @@ export class Queues {
     return info === undefined ? null : queues.rejectionOf(info, { name: queue, isShareGroup });
   }
 
-  /** Returns the effective settings, by local metadata. `isShareGroup` selects the defaults for a missing queue. */
   settings(name: QueueName, { isShareGroup }: { isShareGroup: boolean }): QueueSettings {
     const { leader, metadata, random } = this.#deps;
     const info = this.#find(name);
@@ -599,20 +664,17 @@ export class Queues {
     });
   }
 
-  /** Returns the explicit settings of the queues with this name. */
   async explicitSettings(name: string): Promise<Readonly<Record<string, string>>> {
     await this.#deps.routes.refresh("the settings may have changed");
     return this.#deps.metadata.state.queues.settings.get(name)?.settings ?? {};
   }
 
-  /** Returns the group names that have explicit settings. */
   async configured(): Promise<string[]> {
     await this.#deps.routes.refresh("the settings may have changed");
     const all = [...this.#deps.metadata.state.queues.settings.values()];
     return all.filter(({ settings }) => Object.keys(settings).length > 0).map(({ name }) => name);
   }
 
-  /** Changes the settings of all queues with this name. `changes` is the result of `parseSettings()`. */
   async configure(
     name: string,
     changes: Readonly<Record<string, string | null>>,
@@ -639,12 +701,6 @@ export class Queues {
     });
   }
 
-  /**
-   * Deletes the queue, but not the topic's messages. Only {@link create} can re-create it.
-   *
-   * @param options `withSettings` also deletes the settings, if this is the last queue with the name. `mayRejoin` lets
-   * a new member of the empty share group auto-create the queue.
-   */
   async delete(
     name: QueueName,
     { chooser = null, mayRejoin = false, withSettings }: WithAuthorizer & {
@@ -665,7 +721,6 @@ export class Queues {
     } else if (info === undefined) throw unknownQueue(name);
   }
 
-  /** Lists queues, optionally filtered by name or topic. The result is sorted by topic and name. */
   async list(wanted: Partial<QueueName> = {}): Promise<QueueInfo[]> {
     const { metadata, routes } = this.#deps;
     await routes.refresh("the queues may have changed");
@@ -676,7 +731,6 @@ export class Queues {
       .sort((a, b) => a.topic === b.topic ? compare(a.name, b.name) : compare(a.topic, b.topic));
   }
 
-  /** Collects the reports of these queues from their leaders. Queues that don't exist are omitted. */
   reports(names: readonly QueueName[]): Promise<QueueReport[]> {
     return this.#reportsOf(names.flatMap((name) => this.#find(name) ?? []));
   }

@@ -195,8 +195,10 @@ export class Redrive {
   /** Reads once from `range.from`. `end` is where to continue, `next` the high watermark, and `stable` the LSO. */
   async #readPending(reads: DeadLetterReads, range: DeadLetterRange) {
     const { topic } = range;
-    const { first, next, stable } = await this.#partition.deps.broker().offsets(topic)
-      .catch(fallbackOn("unknownTopic", { first: 0, next: 0, stable: 0 }));
+    const empty = { logStartOffset: 0, highWatermark: 0, lastStableOffset: 0 };
+    const offsets = await this.#partition.deps.broker().listOffsets(topic)
+      .catch(fallbackOn("unknownTopic", empty));
+    const { highWatermark: next, lastStableOffset: stable, logStartOffset: first } = offsets;
     const offset = Math.max(range.from, first);
     if (offset >= stable) return { deadLetters: [], end: offset, next, stable };
     const { end, deadLetters } = await findDeadLetters(reads, this.#source, { topic, offset });

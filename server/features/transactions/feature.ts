@@ -13,16 +13,32 @@ import { OneShotTransactions } from "./one_shot_transactions.ts";
 import { serveTransactions, TransactionCalls } from "./transaction_calls.ts";
 import { TransactionCoordinator } from "./transaction_coordinator.ts";
 
+type TransactionsNeeds = Pick<
+  NodeContext,
+  | "broker"
+  | "bugs"
+  | "clock"
+  | "clusterId"
+  | "jobs"
+  | "logger"
+  | "memory"
+  | "nodeId"
+  | "random"
+  | "routes"
+  | "settings"
+  | "storageQuotas"
+>;
+
 /** The transactions feature. */
 export type TransactionsFeature = Feature<{
   readonly transactions: TransactionCoordinator;
-  readonly transactionCalls: TransactionCalls;
+  readonly transactionAdmin: TransactionCalls;
   commitTransaction: OneShotTransactions["commit"];
 }>;
 
 /** Creates the transaction coordinator. It shares the offsets topic with the group coordinator. */
 export function transactionsFeature(
-  context: NodeContext,
+  context: TransactionsNeeds,
   { calls: { committedOffsets, groups }, ensureOffsetsTopic }: GroupsFeature,
 ): TransactionsFeature {
   const { broker, bugs, clock, clusterId, memory, random, routes, settings } = context;
@@ -46,12 +62,13 @@ export function transactionsFeature(
     calls,
     timeoutMsMax,
     append: (partition, batch, write) => broker().openAppends().append(partition, batch, write),
-    endOf: async (partition, topicId) => (await broker().offsets(partition, topicId)).next,
+    endOf: async (partition, topicId) =>
+      (await broker().listOffsets(partition, topicId)).highWatermark,
   });
   return {
     calls: {
       transactions: coordinator,
-      transactionCalls: calls,
+      transactionAdmin: calls,
       commitTransaction: (transaction) => oneShot.commit(transaction),
     },
     endpoints: [serveTransactions(coordinator)],

@@ -77,11 +77,32 @@ export interface TransactionCallsDeps {
   readonly ensureOffsetsTopic: () => Promise<void>;
 }
 
+/** Transaction queries and administration. Any node serves them. */
+export interface TransactionAdminApi {
+  /** Lists the 1,000 oldest open or completing transactions, each with up to ten partitions and groups. */
+  list(): Promise<readonly TransactionReport[]>;
+  /** Describes a transactional id. Returns `null` if it doesn't exist. */
+  describe(transactionalId: string): Promise<TransactionReport | null>;
+  /** Returns the partitions in which the group has pending transactional offsets. ⛔ Call it before reading offsets. */
+  pendingOf(groupId: string): Promise<readonly string[]>;
+  /** Describes the producers of a partition. */
+  producers(partition: string): Promise<readonly ProducerDescription[]>;
+  /** Aborts the id's open transaction, and fences its producer. Returns false if none is open. */
+  abort(transactionalId: string): Promise<boolean>;
+  /**
+   * Aborts a hanging transaction in one partition, which a recovery with data loss can leave behind. ⛔ Rejects a
+   * transaction that the coordinator still tracks, because it may be committed in other partitions.
+   *
+   * @throws {InvalidTransactionStateError | ProducerFencedError}
+   */
+  abortHanging(partition: string, producer: ProducerEpoch): Promise<void>;
+}
+
 /**
  * The client side of the transaction RPCs. See the methods with the same names in {@link TransactionCoordinator}. If the
  * offsets topic is unknown, no transaction ever ran, so queries return an empty result.
  */
-export class TransactionCalls {
+export class TransactionCalls implements TransactionAdminApi {
   readonly #deps: TransactionCallsDeps;
   readonly #rpc: ReturnType<typeof serveTransactions>;
 
@@ -126,12 +147,10 @@ export class TransactionCalls {
     return this.#call(this.#rpc.end, producer, decision);
   }
 
-  /** Aborts the id's open transaction, and fences its producer. Returns false if none is open. */
   abort(transactionalId: string): Promise<boolean> {
     return this.#call(this.#rpc.abort, transactionalId).catch(fallbackOn("unknownTopic", false));
   }
 
-  /** Describes a transactional id. Returns `null` if it doesn't exist. */
   describe(transactionalId: string): Promise<TransactionReport | null> {
     return this.#call(this.#rpc.describe, transactionalId).catch(fallbackOn("unknownTopic", null));
   }
@@ -141,27 +160,18 @@ export class TransactionCalls {
     return this.#call(this.#rpc.idOf, transaction).catch(fallbackOn("unknownTopic", null));
   }
 
-  /** Lists the 1,000 oldest open or completing transactions, each with up to ten partitions and groups. */
   list(): Promise<readonly TransactionReport[]> {
     return this.#call(this.#rpc.unfinished).catch(fallbackOn("unknownTopic", []));
   }
 
-  /** Returns the partitions in which the group has pending transactional offsets. ⛔ Call it before reading offsets. */
   pendingOf(groupId: string): Promise<readonly string[]> {
     return this.#call(this.#rpc.pendingOf, groupId).catch(fallbackOn("unknownTopic", []));
   }
 
-  /** Describes the producers of a partition. */
   producers(partition: string): Promise<readonly ProducerDescription[]> {
     return this.#deps.partitions.producers(partition);
   }
 
-  /**
-   * Aborts a hanging transaction in one partition, which a recovery with data loss can leave behind. ⛔ Rejects a
-   * transaction that the coordinator still tracks, because it may be committed in other partitions.
-   *
-   * @throws {InvalidTransactionStateError | ProducerFencedError}
-   */
   async abortHanging(partition: string, { epoch, producerId }: ProducerEpoch): Promise<void> {
     const { partitions, routes } = this.#deps;
     const { topicEpoch } = await routes.mustFindPartition(partition);

@@ -177,11 +177,40 @@ class Term {
   }
 }
 
+/** The requests that transactional producers send to the coordinator. */
+export interface TransactionApi {
+  /** See {@link TransactionalId.start}. @throws {InvalidTimeoutError | RejectedError | LimitExceededError} */
+  init(
+    transactionalId: string,
+    start: ProducerStart,
+  ): Promise<Producer & { result: string | null }>;
+  /**
+   * Handles AddPartitionsToTxn of the pre-KIP-890 protocol. Begins a transaction if none is open, and adds either all
+   * partitions or none. Returns an error or `null` per partition.
+   */
+  addPartitions(producer: Producer, names: readonly string[]): Promise<(unknown | null)[]>;
+  /**
+   * Adds offsets to the transaction, and returns an error or `null` per offset. The last commit in the log wins,
+   * regardless of the order in which transactions complete. So each pending offset records its position in the log.
+   *
+   * @throws {OffsetMismatchError | UnstableOffsetCommitError} if `from` is stale or a commit is pending. The caller must abort.
+   * @throws {GroupError} if the member may not commit.
+   */
+  addOffsets(producer: Producer, request: TransactionOffsets): Promise<(unknown | null)[]>;
+  /**
+   * See {@link TransactionalId.end}. Resolves when the decision is committed. With `isAwaited`, it also waits briefly
+   * for the markers, so that the caller can read its own writes.
+   */
+  end(producer: Producer, decision: Decision & { readonly isAwaited?: boolean }): Promise<Producer>;
+  /** Lists all ids, without partitions and groups. Returns an empty list if this node is not the coordinator. */
+  list(): Promise<TransactionReport[]>;
+}
+
 /**
  * Owns all transactional ids while this node is the coordinator. The broker and `TransactionCalls` call it. Calls fail
  * with {@link NotLeaderError} on other nodes.
  */
-export class TransactionCoordinator {
+export class TransactionCoordinator implements TransactionApi {
   readonly #deps: TransactionCoordinatorDeps;
   readonly #log: SegmentOwner;
   readonly #writer: OffsetWriter;
@@ -224,7 +253,6 @@ export class TransactionCoordinator {
     return this.#term.ids.shares.total;
   }
 
-  /** See {@link TransactionalId.start}. @throws {InvalidTimeoutError | RejectedError | LimitExceededError} */
   async init(
     transactionalId: string,
     start: ProducerStart,
@@ -259,10 +287,6 @@ export class TransactionCoordinator {
     return Math.floor(RESERVED_DELAY_MS_MAX * excess ** 3);
   }
 
-  /**
-   * Handles AddPartitionsToTxn of the pre-KIP-890 protocol. Begins a transaction if none is open, and adds either all
-   * partitions or none. Returns an error or `null` per partition.
-   */
   async addPartitions(producer: Producer, names: readonly string[]): Promise<(unknown | null)[]> {
     const { routes } = this.#deps;
     const found = await Promise.all(names.map((name) =>
@@ -309,13 +333,6 @@ export class TransactionCoordinator {
     };
   }
 
-  /**
-   * Adds offsets to the transaction, and returns an error or `null` per offset. The last commit in the log wins,
-   * regardless of the order in which transactions complete. So each pending offset records its position in the log.
-   *
-   * @throws {OffsetMismatchError | UnstableOffsetCommitError} if `from` is stale or a commit is pending. The caller must abort.
-   * @throws {GroupError} if the member may not commit.
-   */
   async addOffsets(producer: Producer, request: TransactionOffsets): Promise<(unknown | null)[]> {
     const { groups } = this.#deps;
     const { groupId, isOldProtocol = false, member, offsets, owner: caller = "" } = request;
@@ -386,10 +403,6 @@ export class TransactionCoordinator {
     }
   }
 
-  /**
-   * See {@link TransactionalId.end}. Resolves when the decision is committed. With `isAwaited`, it also waits briefly
-   * for the markers, so that the caller can read its own writes.
-   */
   async end(
     producer: Producer,
     decision: Decision & { readonly isAwaited?: boolean },
@@ -463,7 +476,6 @@ export class TransactionCoordinator {
     );
   }
 
-  /** Lists all ids, without partitions and groups. Returns an empty list if this node is not the coordinator. */
   async list(): Promise<TransactionReport[]> {
     const ids = await this.#log.serveList(() => [...this.#term.ids.all()]);
     const reports: TransactionReport[] = [];

@@ -5,22 +5,59 @@
  */
 
 import { ShortLivedMap } from "../../../world/mod.ts";
-import { InvalidTransactionStateError, type TransactionalWrite } from "../../common/mod.ts";
-import { decodeBatchHeader, isTransactionalBatch } from "../../records/mod.ts";
+import {
+  InvalidTransactionStateError,
+  type Owned,
+  type TransactionalWrite,
+} from "../../common/mod.ts";
+import { decodeBatchHeader, isTransactionalBatch, setWriterTag } from "../../records/mod.ts";
 import { logStartOffsetOf } from "../../metadata/mod.ts";
 import type { Routes } from "../routing/routes.ts";
 import type { Accumulator } from "./accumulator.ts";
 import { BatchChecks } from "./batch_checks.ts";
 import { PartitionQueue, type QueueContext } from "./partition_queue.ts";
 import type { BatchWaiter, TransactionalProducer } from "./pending_append.ts";
+import { writerTagOf } from "./writer_tag.ts";
+
+/**
+ * Appends the record batches of one connection. ⛔ Batches for one partition enter the log in call order, even if they
+ * are forwarded or a segment rolls over between them. If one batch fails, all later pending batches fail too.
+ */
+export interface OrderedAppends {
+  /** Promise version of {@link begin}. Resolves with the base offset when the batch is committed. */
+  append(partition: string, batch: Uint8Array, write?: TransactionalWrite): Promise<number>;
+  /** Returns the partition's log start offset according to local metadata. */
+  startOffset(partition: string): number;
+  /**
+   * Appends one batch. The caller must have validated its header and checksum. The bytes are copied before this method
+   * returns. `write` is required for a transactional batch.
+   */
+  begin(
+    partition: string,
+    batch: Uint8Array,
+    waiter: BatchWaiter,
+    write?: TransactionalWrite,
+  ): void;
+  /**
+   * ⛔ Call this after rejecting a batch unread, with a retriable error. The batches behind it must not overtake its
+   * retry. Call the returned function once the response is sent.
+   */
+  postpone(partition: string): () => void;
+}
 
 /** Owns the partition queues of one connection. Sessions create it with `Broker.openAppends()`. */
-export class ConnectionAppends {
+export class ConnectionAppends implements OrderedAppends {
   readonly #routes: Routes;
   readonly #checks: BatchChecks;
   readonly #context: QueueContext;
+  /** `null` for the node's own appends. */
+  readonly #writerTag: number | null;
 
-  constructor({ accumulator, routes }: { routes: Routes; accumulator: Accumulator }) {
+  constructor(
+    { accumulator, routes }: { routes: Routes; accumulator: Accumulator },
+    { owner }: Owned = {},
+  ) {
+    this.#writerTag = owner === undefined ? null : writerTagOf(owner);
     this.#routes = routes;
     this.#checks = new BatchChecks(routes);
     this.#context = {
@@ -31,29 +68,24 @@ export class ConnectionAppends {
     };
   }
 
-  /** Promise version of {@link begin}. Resolves with the base offset when the batch is committed. */
   append(partition: string, batch: Uint8Array, write?: TransactionalWrite): Promise<number> {
     return new Promise((resolve, reject) =>
       this.begin(partition, batch, { resolve, reject }, write)
     );
   }
 
-  /** Returns the partition's log start offset according to local metadata. */
   startOffset(partition: string): number {
     const info = this.#routes.partitionNow(partition);
     return info === undefined ? 0 : logStartOffsetOf(info);
   }
 
-  /**
-   * Appends one batch. The caller must have validated its header and checksum. The bytes are copied before this method
-   * returns. `write` is required for a transactional batch.
-   */
   begin(
     partition: string,
     batch: Uint8Array,
     waiter: BatchWaiter,
     write?: TransactionalWrite,
   ): void {
+    if (this.#writerTag !== null) setWriterTag(batch, this.#writerTag);
     const info = this.#routes.partitionNow(partition);
     // Use the string from metadata, which map lookups can compare by identity.
     const queue = this.#queueOf(info?.name ?? partition);
@@ -70,10 +102,6 @@ export class ConnectionAppends {
     else queue.enqueueUnchecked(batch, waiter, { producer, checks: this.#checks });
   }
 
-  /**
-   * ⛔ Call this after rejecting a batch unread, with a retriable error. The batches behind it must not overtake its
-   * retry. Call the returned function once the response is sent.
-   */
   postpone(partition: string): () => void {
     return this.#queueOf(partition).onOmitted();
   }

@@ -74,7 +74,7 @@ function setUp(
   };
   const parts = { routes: fake<Routes>(routes), clock };
   const accumulator = new Accumulator(parts.routes);
-  const connect = () => new ConnectionAppends({ ...parts, accumulator });
+  const connect = (options = {}) => new ConnectionAppends({ ...parts, accumulator }, options);
   const settled = (appended: Promise<number>[]) =>
     clock.settle(Promise.all(appended.map((one) => one.catch((error: unknown) => error))), {
       maxMs: 1000,
@@ -368,4 +368,15 @@ Deno.test("ConnectionAppends.append() rejects an old timestamp anywhere in a bat
     const [recent, old] = await settled([append([0, 30_000, 0]), append([0, 90_000, 0])]);
     assert.deepEqual([recent, (old as RecordBatchError).code], [0, "INVALID_TIMESTAMP"]);
   }
+});
+
+Deno.test("ConnectionAppends tags each batch with its owner, overwriting the client's value", async () => {
+  const { connect, settled } = setUp((_, messages) => messages.map(() => 0));
+  const tags = new Set([decodeBatchHeader(producedBatch()).leaderEpoch]);
+  for (const owner of ["ann", "ann", "bob"]) {
+    const batch = producedBatch();
+    await settled([connect({ owner }).append("t", batch)]);
+    tags.add(decodeBatchHeader(batch).leaderEpoch);
+  }
+  assert.equal(tags.size, 3);
 });

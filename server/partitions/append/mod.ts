@@ -9,6 +9,8 @@
  * 5. On the leader, `BatchAppender` assigns the offsets. `SegmentWriter.appendAtomically` passes the records to the log
  *    and the followers, and reports the commit to `PendingAppend.resolve`. Both classes are in `replication/leader/`.
  *
+ * The outcome returns by callbacks: from `AcceptedAppend` to `PendingAppend`, and then to each batch's `BatchWaiter`.
+ *
  * `PutProducer` encodes `PUT` values as record batches, which enter at step 3.
  *
  * ⛔ An append is atomic and is never split across segments, so no response has to report a partial write.
@@ -18,7 +20,7 @@
 
 export { Accumulator } from "./accumulator.ts";
 export { validateTimestamp } from "./batch_checks.ts";
-export { ConnectionAppends } from "./connection_appends.ts";
+export { ConnectionAppends, type OrderedAppends } from "./connection_appends.ts";
 export { serveAppends } from "./forward.ts";
 export type { BatchWaiter } from "./pending_append.ts";
 export { PutProducer, ValueTooLargeError } from "./put_producer.ts";

@@ -9,7 +9,7 @@ import { createHash } from "node:crypto";
 import { partitionOfKey } from "../../../client/wire/mod.ts";
 import { type Crc32c, TooLargeError } from "../../../storage/mod.ts";
 import { type Clock, readLines } from "../../../world/mod.ts";
-import type { Broker, OrderedAppends } from "../../broker/mod.ts";
+import type { Broker } from "../../broker/mod.ts";
 import { errorCodeOf, explicitValueOf, UnknownTopicError } from "../../common/mod.ts";
 import {
   type BatchProducer,
@@ -24,7 +24,7 @@ import {
   partitionName,
   TOPIC_SETTINGS,
 } from "../../metadata/mod.ts";
-import { validateTimestamp } from "../../partitions/mod.ts";
+import { type OrderedAppends, validateTimestamp } from "../../partitions/mod.ts";
 import { problemWithHeaders } from "../../features/queues/mod.ts";
 import { HttpError, invalidRequest, problemOf, withDetail } from "./problems.ts";
 import type { RouteCall } from "./routes.ts";

@@ -174,7 +174,7 @@ export const BATCH_ROUTES: readonly Route[] = [
       clock,
       memory: session.admission,
       waitMs,
-      startWait: (targets, leftMs) => broker.growth(targets, leftMs),
+      startWait: (targets, leftMs) => broker.waitForData(targets, leftMs),
       wait: (dataWait) => untilAborted(stopSignals, dataWait.done).then(() => dataWait.cancel()),
       shouldStop: () => stopSignals.some(({ aborted }) => aborted),
     });

@@ -471,7 +471,7 @@ Deno.test("HttpSession continues reading in newly added partitions", async () =>
   const never = () => ({ done: new Promise<void>(() => {}), cancel: () => {} });
   let growth = (): DataWait => never();
   const broker = fake<Broker>(Object.assign(memory, {
-    growth: () => growth(),
+    waitForData: () => growth(),
     partitions: { forKey: () => Promise.resolve("logs") },
   }));
   const connect = () => new TestClient({ broker: () => broker });
@@ -553,7 +553,7 @@ Deno.test("HttpSession stops polling for a live stream after the client disconne
     return wait;
   };
   const client = new TestClient({
-    broker: () => fake<Broker>(Object.assign(memory, { growth })),
+    broker: () => fake<Broker>(Object.assign(memory, { waitForData: growth })),
   });
   await client.send("GET /v1/topics/logs/messages/live?offset=0 HTTP/1.1\nHost: localhost\n\n");
   await until(() => waits.length === 1);
@@ -633,7 +633,7 @@ for (const route of ["batches?offset=0&waitMs=60000", "messages/live?offset=0"])
     const others = Array.from({ length: 4 }, () => new TestClient({}, undefined, undefined, first));
     const clients = [first, ...others];
     await memory.describeTopic("logs", { create: true });
-    const fetch = memory.fetch.bind(memory), growth = memory.growth.bind(memory);
+    const fetch = memory.fetch.bind(memory), growth = memory.waitForData.bind(memory);
     const limits: number[] = [], disk = Promise.withResolvers<void>();
     let waits = 0;
     memory.fetch = async (name, spec) => {
@@ -641,7 +641,7 @@ for (const route of ["batches?offset=0&waitMs=60000", "messages/live?offset=0"])
       await disk.promise;
       return await fetch(name, spec);
     };
-    memory.growth = (...wait) => (waits++, growth(...wait));
+    memory.waitForData = (...wait) => (waits++, growth(...wait));
     for (const client of clients) {
       await client.send(`GET /v1/topics/logs/${route} HTTP/1.1\nHost: localhost\n\n`);
     }
@@ -669,10 +669,15 @@ Deno.test("GET offsets yields to the event loop between many partitions", async 
     queues: {},
     tables: {},
     partitions: { allOf: () => Promise.resolve(names) },
-    offsets: (name: string) => {
+    listOffsets: (name: string) => {
       turnsWithLookups.add(turn);
       const next = parsePartitionName(name).index;
-      return Promise.resolve({ first: 0, next, stable: next, topicId: "id" });
+      return Promise.resolve({
+        logStartOffset: 0,
+        highWatermark: next,
+        lastStableOffset: next,
+        topicId: "id",
+      });
     },
   });
   const client = new TestClient({ broker: () => broker });

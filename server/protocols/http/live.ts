@@ -26,7 +26,7 @@ const ENCODER = new TextEncoder();
 
 /** Dependencies and parameters of a live stream. */
 export interface LiveDeps {
-  readonly broker: Pick<Broker, "describeTopic" | "growth">;
+  readonly broker: Pick<Broker, "describeTopic" | "waitForData">;
   readonly clock: Clock;
   readonly reader: Pick<MergedReader, "dropReadAhead" | "next" | "places">;
   readonly topic: TopicDescription;
@@ -91,7 +91,7 @@ async function* eventsOf(
     const waits = [...reader.places].map(([partition, offset]) => (
       { partition: partitionName(topic.name, partition), offset }
     ));
-    const growth = broker.growth(waits, KEEPALIVE_MS);
+    const growth = broker.waitForData(waits, KEEPALIVE_MS);
     await untilAborted([ended], growth.done);
     if (ended.aborted) growth.cancel();
   }

@@ -5,7 +5,7 @@
  */
 
 import type { Scheduler } from "../../../world/mod.ts";
-import type { Broker } from "../../broker/mod.ts";
+import type { Broker, TopicOffsets } from "../../broker/mod.ts";
 import { errorCodeOf, READ_BYTES_MAX, UnavailableError } from "../../common/mod.ts";
 import { partitionName } from "../../metadata/mod.ts";
 import { type DecompressionBudget, MessageReader, type StoredRecords } from "../../records/mod.ts";
@@ -38,7 +38,7 @@ export interface OffsetBounds {
 
 /** Options of a {@link MergedReader}. */
 export interface ReaderOptions {
-  readonly broker: Pick<Broker, "fetch" | "offsets">;
+  readonly broker: Pick<Broker, "fetch" | "listOffsets">;
   readonly topic: { readonly name: string; readonly topicId: string };
   readonly places: ReadonlyMap<number, number>;
   /** By partition. Default: all offsets. */
@@ -231,7 +231,7 @@ class PartitionSource {
 
   /** Reads the messages before the current offset. The oldest are dropped if they exceed the byte limit. */
   async #readBefore(count: number): Promise<void> {
-    const { first, stable } = await this.#offsets();
+    const { lastStableOffset: stable, logStartOffset: first } = await this.#offsets();
     const start = Math.max(first, this.#bounds.start, this.position - count);
     let ready: ReadyMessage[] = [];
     // Track the start of a gap to skip it in one step, because it can span millions of offsets.
@@ -283,7 +283,7 @@ class PartitionSource {
         broker.fetch(this.#name, spec).then(({ release }) => release?.()).catch(() => {});
       }
       if (errorCodeOf(error) !== "offsetOutOfRange") throw error;
-      const { first, stable } = await this.#offsets();
+      const { lastStableOffset: stable, logStartOffset: first } = await this.#offsets();
       // The messages were deleted in the meantime, or never existed.
       return { bytes: new Uint8Array(0), count: 0, firstOffset: offset < first ? first : stable };
     });
@@ -393,8 +393,8 @@ class PartitionSource {
     return { offset, endOffset, timestampMs, unreadable: null, sizeBytes, found, isLarge };
   }
 
-  #offsets(): Promise<{ first: number; stable: number }> {
-    return this.#options.broker.offsets(this.#name, this.#options.topic.topicId);
+  #offsets(): Promise<TopicOffsets> {
+    return this.#options.broker.listOffsets(this.#name, this.#options.topic.topicId);
   }
 }
 

@@ -81,7 +81,7 @@ Deno.test("MergedReader returns control to its caller during a long run of abort
   const broker = {
     fetch: (_: string, { offset }: { offset: number }) =>
       Promise.resolve({ bytes: gap.bytes, count: 1, firstOffset: offset }),
-    offsets: () => assert.fail("it reads forwards"),
+    listOffsets: () => assert.fail("it reads forwards"),
   };
   const clock = new RealClock();
   const { scheduler } = testBudgets(clock);

@@ -8,7 +8,7 @@
  * - `api.ts` exports the request and response types for the console, the CLI and tests.
  *
  * To add a route, add its schema and handler here, a broker method that owns the state, and that method's ACL and audit
- * rule in `auth/call_rules.ts`.
+ * rule in `auth/authorized_broker.ts`.
  *
  * The HTTP libraries are loaded when the first HTTP client connects. Uses `broker/`, `auth/`, `records/` and the limits
  * that all protocols share.

@@ -69,7 +69,7 @@ export const LIST_OFFSETS_ROUTE: Route = route("GET /v1/topics/{topic}/offsets",
   const topicId = ranges[0]!.topicId ?? (await requireTopic(broker, topic)).topicId;
   const commits = group === undefined ? null : await broker.groups.fetchOffsets(group, names);
   const partitions = names.map((name, i) => {
-    const { first: logStartOffset, next: endOffset, stable: lastStableOffset } = ranges[i]!,
+    const { logStartOffset, highWatermark: endOffset, lastStableOffset } = ranges[i]!,
       commit = commits?.get(name);
     if (commit instanceof Error) throw commit;
     const committedOffset = commit?.offset ?? null;
@@ -97,7 +97,7 @@ export const COMMIT_OFFSETS_ROUTE: Route = route("POST /v1/groups/{group}/offset
   for (const [index, offset] of new Map(offsets.map((each) => [each.partition, each.offset]))) {
     const partition = await partitions.onlyOf(partitionIn(topic, index));
     // Fail the request for an unknown partition. The coordinator would still commit the other partitions.
-    if (!partitions.isKnown(partition)) await broker.firstOffset(partition);
+    if (!partitions.isKnown(partition)) await broker.logStartOffset(partition);
     commits.push({
       partition,
       offset,
@@ -118,9 +118,14 @@ export const COMMIT_OFFSETS_ROUTE: Route = route("POST /v1/groups/{group}/offset
  */
 async function findRanges(broker: Broker, names: readonly string[], scheduler: Scheduler) {
   const findRange = (name: string) =>
-    broker.offsets(name).catch(async (error) => {
+    broker.listOffsets(name).catch(async (error) => {
       if (errorCodeOf(error) !== "unavailable") throw error;
-      return { first: await broker.firstOffset(name), next: null, stable: null, topicId: null };
+      return {
+        logStartOffset: await broker.logStartOffset(name),
+        highWatermark: null,
+        lastStableOffset: null,
+        topicId: null,
+      };
     });
   const groups = [];
   for (let start = 0; start < names.length; start += LOOKUPS_PER_TURN) {

@@ -93,8 +93,8 @@ export async function startOf(
   const cursor = after ?? before;
   if (cursor !== undefined) return parsePageCursor(cursor, topic);
   const startOffsetOf = async (name: string) => {
-    const found = time === undefined ? null : await broker.offsetAt(name, parseTime(time));
-    return found?.offset ?? (await broker.offsets(name, topic.topicId)).stable;
+    const found = time === undefined ? null : await broker.offsetForTime(name, parseTime(time));
+    return found?.offset ?? (await broker.listOffsets(name, topic.topicId)).lastStableOffset;
   };
   const places = partitionsOf(topic, partition).map(async (index) =>
     [index, offset ?? await startOffsetOf(partitionName(topic.name, index))] as const
@@ -118,11 +118,11 @@ export async function boundsOf(
     throw invalidRequest(`the time range from ${since} to ${until} is empty: choose a later end`);
   }
   const offsetAt = async (name: string, time: string) =>
-    (await broker.offsetAt(name, parseTime(time)))?.offset;
+    (await broker.offsetForTime(name, parseTime(time)))?.offset;
   const bounds = [...places.keys()].map(async (index) => {
     const name = partitionName(topic.name, index);
     // Get the last stable offset first. Otherwise a message that arrives between two lookups is on the wrong side.
-    const { stable } = await broker.offsets(name, topic.topicId);
+    const { lastStableOffset: stable } = await broker.listOffsets(name, topic.topicId);
     const start = since === undefined ? 0 : await offsetAt(name, since) ?? stable;
     const end = until === undefined ? Infinity : await offsetAt(name, until) ?? stable;
     return [index, { start: Math.min(start, stable), end }] as const;

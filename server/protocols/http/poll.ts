@@ -1,5 +1,5 @@
 /**
- * The long poll for many partitions of a topic. It reads only the partitions that `Broker.growth` reports, so an idle
+ * The long poll for many partitions of a topic. It reads only the partitions that `Broker.waitForData` reports, so an idle
  * partition costs no read, and an unavailable leader delays no other partition.
  *
  * @module
@@ -141,14 +141,14 @@ class Poll {
 
   async #startWait(): Promise<DataWait> {
     const { broker } = this.#call, { offsets, partitions, topic, waitMs } = this.#options;
-    // ⛔ Check the ACL, the partition count and the topic id, because `growth` reports no errors. Pin the topic id, so
+    // ⛔ Check the ACL, the partition count and the topic id, because `waitForData` reports no errors. Pin the topic id, so
     // that the offsets don't apply to a recreated topic of the same name.
     this.#topicId = (await this.#localOffsets(Math.max(...partitions))).topicId!;
     const names = await broker.partitions.allOf(topic);
     const targets = partitions.map((partition, i) => (
       { partition: names[partition] ?? partitionName(topic, partition), offset: offsets[i]! }
     ));
-    return broker.growth(targets, waitMs, { onReadiness: this.#onReadiness });
+    return broker.waitForData(targets, waitMs, { onReadiness: this.#onReadiness });
   }
 
   readonly #onReadiness = (index: number, readiness: Readiness): void => {

@@ -203,7 +203,7 @@ export const QUEUE_ROUTES: readonly Route[] = [
     // Check the ACLs first, so that a denied request changes nothing.
     access.must("read", "group", name.queue);
     access.must("read", "topic", name.topic);
-    await broker.firstOffset(name.topic);
+    await broker.logStartOffset(name.topic);
     if (settingEntries.length > 0) await broker.queues.configure(name.queue, changes);
     await broker.queues.create(name, HTTP_QUEUE);
     return await detailsOf(broker, name);

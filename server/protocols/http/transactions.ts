@@ -124,12 +124,12 @@ export const TRANSACTION_ROUTES: readonly Route[] = [
     const row = mustFind(await broker.openTransactions(), producerId);
     if (row.transactionalId === null) {
       for (const name of row.partitions) {
-        const open = (await broker.transactionCalls.producers(name))
+        const open = (await broker.transactionAdmin.producers(name))
           .find((each) => `${each.producerId}` === producerId && each.openFrom !== null);
         if (open === undefined) continue;
-        await broker.transactionCalls.abortHanging(name, { ...open, epoch: open.producerEpoch });
+        await broker.transactionAdmin.abortHanging(name, { ...open, epoch: open.producerEpoch });
       }
-    } else if (!await broker.transactionCalls.abort(row.transactionalId)) {
+    } else if (!await broker.transactionAdmin.abort(row.transactionalId)) {
       const detail = `transaction ${row.transactionalId} is already committing or aborting`;
       throw new HttpError(409, "invalidTransactionState", detail);
     }

@@ -100,12 +100,12 @@ async function byPartition(
 /** Returns the offsets to delete from one partition. */
 async function rangeOf(broker: Broker, name: string, trim: PartitionTrim) {
   // ⛔ Read the end before the time lookup. Otherwise a message that arrives in between would be deleted.
-  const { first, next, topicId } = await broker.offsets(name);
+  const { logStartOffset: first, highWatermark: next, topicId } = await broker.listOffsets(name);
   if (topicId !== (trim.topicId ?? topicId)) throw new TopicRecreatedError(name);
   let to = next;
   if ("time" in trim) {
     const offsetAt = async (timeMs: number) =>
-      Math.min(next, (await broker.offsetAt(name, timeMs))?.offset ?? next);
+      Math.min(next, (await broker.offsetForTime(name, timeMs))?.offset ?? next);
     to = await offsetAt(Date.parse(trim.time));
     // ⛔ A lookup skips messages without a timestamp. Delete nothing unless some message is known to be older.
     if (to > first && await offsetAt(0) >= to) to = first;

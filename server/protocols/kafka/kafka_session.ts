@@ -11,10 +11,10 @@
 
 import { FrameReader, type FrameStatus } from "../../../client/wire/mod.ts";
 import { hostOf } from "../../../world/mod.ts";
-import type { Broker, OrderedAppends } from "../../broker/mod.ts";
+import type { Broker } from "../../broker/mod.ts";
 import { isBug } from "../../common/mod.ts";
 import type { HeldRequest } from "../../features/groups/mod.ts";
-import type { DataWait } from "../../partitions/mod.ts";
+import type { DataWait, OrderedAppends } from "../../partitions/mod.ts";
 import {
   type AcceptedClient,
   Admission,

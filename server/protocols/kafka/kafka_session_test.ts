@@ -54,7 +54,9 @@ Deno.test("KafkaSession handles Produce requests concurrently and responds in or
   const behind = client.ask("ListOffsets", 7, {
     topics: [{ name: "t", partitions: [{ partitionIndex: 0, timestamp: -1 }] }],
   });
-  while ((await broker.offsets("t")).next < 2) await new Promise((resolve) => setTimeout(resolve));
+  while ((await broker.listOffsets("t")).highWatermark < 2) {
+    await new Promise((resolve) => setTimeout(resolve));
+  }
   commit();
   assert.deepEqual([(await first).baseOffset, (await second).baseOffset], [0, 1]);
   assert.equal((await behind).topics[0]?.partitions[0]?.offset, 2);
@@ -87,8 +89,8 @@ Deno.test("KafkaSession cancels a waiting Fetch when the client disconnects", as
   const { broker } = await clientWithTopic();
   const client = new TestClient(broker);
   let waits = 0;
-  const growth = broker.growth.bind(broker);
-  broker.growth = (...wanted) => (waits++, growth(...wanted));
+  const growth = broker.waitForData.bind(broker);
+  broker.waitForData = (...wanted) => (waits++, growth(...wanted));
   const request = { maxWaitMs: 60_000, minBytes: 1, topics: [fetchFrom(0)] };
   const ask = () => client.ask("Fetch", 11, request).catch(() => "unanswered");
   const startMs = performance.now();
@@ -438,7 +440,9 @@ Deno.test("KafkaSession disconnects its client while the node isn't serving", as
   let commit = () => {};
   broker.committing = new Promise((resolve) => commit = resolve);
   const produced = produce(client, batchOf("a"));
-  while ((await broker.offsets("t")).next < 1) await new Promise((resolve) => setTimeout(resolve));
+  while ((await broker.listOffsets("t")).highWatermark < 1) {
+    await new Promise((resolve) => setTimeout(resolve));
+  }
   broker.isNotServing = true;
   const rejected = assert.rejects(produce(client, batchOf("b")));
   await new Promise((resolve) => setTimeout(resolve, 5));
@@ -469,7 +473,9 @@ Deno.test("KafkaSession.finish() responds to the requests that were already read
   let commit = () => {};
   broker.committing = new Promise((resolve) => commit = resolve);
   const produced = produce(client, batchOf("a"));
-  while ((await broker.offsets("t")).next < 1) await new Promise((resolve) => setTimeout(resolve));
+  while ((await broker.listOffsets("t")).highWatermark < 1) {
+    await new Promise((resolve) => setTimeout(resolve));
+  }
   client.session.finish();
   commit();
   assert.equal((await produced).baseOffset, 0);
@@ -479,11 +485,13 @@ Deno.test("KafkaSession.finish() responds to the requests that were already read
 Deno.test("KafkaSession.finish() also responds to requests that it reads while waiting for appends", async () => {
   const { broker, client } = await clientWithTopic();
   const produceLater = async (value: string) => {
-    const { next } = await broker.offsets("t");
+    const { highWatermark: next } = await broker.listOffsets("t");
     let commit = () => {};
     broker.committing = new Promise((resolve) => commit = resolve);
     const answered = produce(client, batchOf(value));
-    while ((await broker.offsets("t")).next === next) await new Promise((done) => setTimeout(done));
+    while ((await broker.listOffsets("t")).highWatermark === next) {
+      await new Promise((done) => setTimeout(done));
+    }
     return { answered, commit };
   };
   const first = await produceLater("a");

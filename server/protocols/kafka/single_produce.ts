@@ -11,7 +11,7 @@
 
 import type { AppendWaiter } from "../../../storage/mod.ts";
 import { getInt16, getInt32, wrapU32 } from "../../../world/mod.ts";
-import type { OrderedAppends } from "../../broker/mod.ts";
+import type { OrderedAppends } from "../../partitions/mod.ts";
 import type { KafkaDeps } from "./apis/api.ts";
 import type { PartitionNames } from "./apis/names.ts";
 import { checkBatch, errorResult, PRODUCE } from "./apis/produce.ts";

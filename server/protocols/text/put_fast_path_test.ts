@@ -35,7 +35,7 @@ class SlowBroker implements Partial<Broker> {
   }
 
   /** Waits until the test calls {@link grow}. */
-  growth(): DataWait {
+  waitForData(): DataWait {
     return { done: new Promise((resolve) => this.#onGrown = resolve), cancel: () => {} };
   }
 

@@ -94,7 +94,7 @@ const PROBES = {
   append: (site, hex) =>
     call(site, (broker) => broker.openAppends().append("orders", Uint8Array.fromHex(hex))),
   commit: (site, transactionalId) =>
-    call(site, async ({ transactionCalls: calls }) => {
+    call(site, async ({ transactionAdmin: calls }) => {
       const open = (await calls.describe(transactionalId))!;
       await calls.end(open, { isCommit: true, isAwaited: true });
       return open.partitions;
@@ -123,12 +123,12 @@ async function awaitLeaders(site: Site): Promise<void> {
   );
   await site.settle(
     "the coordinator responds",
-    site.insist(site.random, (broker) => broker.transactionCalls.list()),
+    site.insist(site.random, (broker) => broker.transactionAdmin.list()),
   );
   for (const { name } of site.broker.describeTopics()) {
     await site.settle(
       `${name} has a leader`,
-      site.insist(site.random, (broker) => broker.offsets(name)),
+      site.insist(site.random, (broker) => broker.listOffsets(name)),
     );
   }
 }

@@ -10,7 +10,6 @@ import {
   type Broker,
   type ClusterDescription,
   type NewTopic,
-  type OrderedAppends,
   type TopicDescription,
   type TopicOffsets,
   unavailableBroker,
@@ -35,6 +34,7 @@ import type {
   DataWaitTarget,
   FetchedMessages,
   FetchSpec,
+  OrderedAppends,
   TimedOffset,
 } from "../../../server/partitions/mod.ts";
 
@@ -173,7 +173,7 @@ export class MemoryBroker implements Partial<Broker> {
     };
   }
 
-  growth(waits: readonly DataWaitTarget[], waitMs: number): DataWait {
+  waitForData(waits: readonly DataWaitTarget[], waitMs: number): DataWait {
     assert(waits.length > 0, "a wait for no partition never ends");
     let end = () => {};
     const done = new Promise<void>((resolve) => {
@@ -185,22 +185,22 @@ export class MemoryBroker implements Partial<Broker> {
     return { done: done.finally(() => this.#waiting.delete(end)), cancel: () => end() };
   }
 
-  async offsets(name: string): Promise<TopicOffsets> {
+  async listOffsets(name: string): Promise<TopicOffsets> {
     await Promise.resolve();
     const { first, next } = this.#partition(name);
     return {
-      first,
-      next,
-      stable: next,
+      logStartOffset: first,
+      highWatermark: next,
+      lastStableOffset: next,
       topicId: this.#topics.get(parsePartitionName(name).topic)!.topicId,
     };
   }
 
-  async firstOffset(name: string): Promise<number> {
-    return (await this.offsets(name)).first;
+  async logStartOffset(name: string): Promise<number> {
+    return (await this.listOffsets(name)).logStartOffset;
   }
 
-  async offsetAt(name: string, time: number | "largest"): Promise<TimedOffset | null> {
+  async offsetForTime(name: string, time: number | "largest"): Promise<TimedOffset | null> {
     await Promise.resolve();
     const { batches } = this.#partition(name);
     const wantedMs = time === "largest" ? Math.max(...batches.map((it) => it.timestampMs)) : time;
@@ -213,7 +213,7 @@ export class MemoryBroker implements Partial<Broker> {
     return Promise.reject(new UnknownLeaderEpochError(`${partition} has no epoch ${leaderEpoch}`));
   }
 
-  async epochEnd(name: string): Promise<EpochEnd> {
+  async offsetForLeaderEpoch(name: string): Promise<EpochEnd> {
     await Promise.resolve();
     return { leaderEpoch: EPOCH, endOffset: this.#partition(name).next };
   }

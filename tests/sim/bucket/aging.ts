@@ -199,11 +199,11 @@ export class Aging {
 
   /** Aborts a transaction. Its message must still be filtered after its segment is folded. */
   async #abortTransaction(topic: string): Promise<void> {
-    const { broker: { transactionCalls }, clients } = this.#site;
-    const producer = await transactionCalls.init(topic, { timeoutMs: 10_000 });
+    const { broker: { transactionAdmin }, clients } = this.#site;
+    const producer = await transactionAdmin.init(topic, { timeoutMs: 10_000 });
     const content = { writer: topic, transaction: { sentMs: Infinity, doneMs: Infinity } };
     await this.#untilDone(() => clients.append(topic, [content], this.#random, producer));
-    await transactionCalls.end(producer, { isCommit: false });
+    await transactionAdmin.end(producer, { isCommit: false });
   }
 
   /** Retries a call, which fails if it picks a node that has not been added yet. */

@@ -217,8 +217,8 @@ export class Clients {
     beforeEnd?: () => Promise<unknown>,
   ): Promise<boolean> {
     const site = this.#site, { name, source } = job;
-    const call = <T>(ask: (calls: ClusterBroker["transactionCalls"]) => Promise<T>) =>
-      site.call(random, ({ transactionCalls }) => ask(transactionCalls));
+    const call = <T>(ask: (calls: ClusterBroker["transactionAdmin"]) => Promise<T>) =>
+      site.call(random, ({ transactionAdmin }) => ask(transactionAdmin));
     const producer = this.#producerOf.get(name) ??
       await call((calls) => calls.init(name, { timeoutMs: 10_000 }));
     this.#become(producer);
@@ -335,7 +335,7 @@ export class Clients {
         await broker.changeSettings(ORDERS, { "max.message.bytes": `${9000 + number}` });
       }
       if (choice === 2) {
-        const { next } = await broker.offsets(BRIEF);
+        const { highWatermark: next } = await broker.listOffsets(BRIEF);
         await broker.deleteRecords(BRIEF, this.#changesFolded ? Math.max(0, next - 30) : next);
       }
       if (choice === 4 && this.#changesFolded) {

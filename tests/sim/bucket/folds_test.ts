@@ -100,7 +100,7 @@ async function folding(
     keys: (offset = 0) =>
       call(async (broker) => {
         const found: unknown[] = [];
-        for (const { next } = await broker.offsets("t"); offset < next;) {
+        for (const { highWatermark: next } = await broker.listOffsets("t"); offset < next;) {
           const spec = { offset, count: 100, maxBytes: 100_000 };
           const some = await broker.fetch("t", spec).catch((error) => void found.push(error.name));
           if (some === undefined) break;
@@ -132,7 +132,7 @@ Deno.test("Folded segments are found by offset, timestamp and leader epoch, and 
   await untilEntries("1-4 5-8 9 10");
   assert.deepEqual(await keys(6), upTo(36, 6));
   const offsetAt = async (time: number | "largest") =>
-    (await call((broker) => broker.offsetAt("t", time)))?.offset;
+    (await call((broker) => broker.offsetForTime("t", time)))?.offset;
   assert.deepEqual([await offsetAt(0), await offsetAt(1026), await offsetAt("largest")], [
     0,
     26,
@@ -288,7 +288,7 @@ Deno.test("Repeated timestamp lookups read the manifest from the cache", async (
   const calls = () => call((broker) => metricValue(broker, "walrus_bucket_operations_total"));
   const before = await calls();
   for (let left = 200; left > 0; left--) {
-    assert.equal((await call((broker) => broker.offsetAt("t", 1009)))?.offset, 9);
+    assert.equal((await call((broker) => broker.offsetForTime("t", 1009)))?.offset, 9);
   }
   assert.ok(await calls() - before < 50);
   finish();

@@ -48,9 +48,9 @@ async function readPartition(
   { history, mayHaveHoles }: { history: BucketHistory; mayHaveHoles: boolean },
 ): Promise<ObservedPartition> {
   const { topicEpoch, name, segments } = partition, { random } = site;
-  const offsets = await site.insist(random, (broker) => broker.offsets(name));
+  const offsets = await site.insist(random, (broker) => broker.listOffsets(name));
   const messages = new Map<number, ObservedMessage>();
-  for (let offset = offsets.first; offset < offsets.stable;) {
+  for (let offset = offsets.logStartOffset; offset < offsets.lastStableOffset;) {
     const found = await site.insist(
       random,
       (broker) =>
@@ -70,7 +70,16 @@ async function readPartition(
     if (found.next === offset) await sleep(site.clock, PAUSE_MS);
     offset = found.next;
   }
-  return { ...offsets, topicEpoch, leaderEpoch: leaderEpochOf(partition), messages };
+  const { highWatermark: next, lastStableOffset: stable, logStartOffset: first, ...rest } = offsets;
+  return {
+    ...rest,
+    first,
+    next,
+    stable,
+    topicEpoch,
+    leaderEpoch: leaderEpochOf(partition),
+    messages,
+  };
 }
 
 /** Acquires all messages that the queue delivers. */

@@ -473,19 +473,19 @@ test(
   "A hole that contains an abort: earlier read_committed reads fail permanently, with a clear error",
   {},
   async (site) => {
-    const { broker: { transactionCalls }, clients } = site;
+    const { broker: { transactionAdmin }, clients } = site;
     const fill = () =>
       site.times(2, (random) => clients.append(OUTPUTS, Array(8).fill({ writer: "x" }), random));
     const producer = await site.settle(
       "a start",
-      transactionCalls.init("x", { timeoutMs: 10_000 }),
+      transactionAdmin.init("x", { timeoutMs: 10_000 }),
     );
     const aborted = [{ writer: "x", transaction: { sentMs: Infinity, doneMs: Infinity } }];
     await site.times(1, (random) => clients.append(OUTPUTS, aborted, random, producer));
     await fill();
     await site.settle(
       "an abort",
-      transactionCalls.end(producer, { isCommit: false, isAwaited: true }),
+      transactionAdmin.end(producer, { isCommit: false, isAwaited: true }),
     );
     await fill();
     await site.until("all is stored", () => site.segmentsOf(OUTPUTS).at(-2)!.stored !== null);

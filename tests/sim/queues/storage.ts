@@ -48,7 +48,7 @@ export async function bloat({ call }: Pick<Cluster, "call">, offset: number): Pr
 export function readAll({ call }: Cluster): Promise<number[]> {
   return call(async (broker) => {
     const offsets: number[] = [];
-    for (let offset = await broker.firstOffset("t");;) {
+    for (let offset = await broker.logStartOffset("t");;) {
       const found = await broker.fetch("t", { offset, count: 1e9, maxBytes: 1e6 });
       if (found.count === 0) return offsets;
       const records = { bytes: found.bytes, firstOffset: found.firstOffset! };

@@ -100,8 +100,42 @@ export interface TablePage {
   readonly hasLargeKeys: boolean;
 }
 
+/** Key lookups in compacted topics. */
+export interface TableApi {
+  /**
+   * Looks up a key in all partitions, because clients use different partitioners. The latest timestamp wins.
+   *
+   * @throws {RejectedError} if the topic is not compacted or has too many keys, or if the key is too long.
+   * @throws {UnavailableError} while the key index is being built.
+   */
+  newest(topic: string, key: Uint8Array, options?: Caller): Promise<KeyLookupResult>;
+  /** Resolves when the key's stamp differs from `stamp`, when `waitMs` has elapsed, or when the signal aborts. */
+  changed(
+    topic: string,
+    key: Uint8Array,
+    options: Caller & {
+      stamp: string;
+      waitMs: number;
+      signal: AbortSignal;
+    },
+  ): Promise<void>;
+  /**
+   * Returns, for each key, the partitions in which it has a value or may get one from an open transaction. Returns all
+   * partitions if the index does not fit into memory, and `null` for a single-partition or uncompacted topic.
+   *
+   * @throws {UnavailableError} while the key index is being built.
+   */
+  partitionsWith(
+    name: string,
+    keys: readonly Uint8Array[],
+    options?: Caller,
+  ): Promise<(readonly number[])[] | null>;
+  /** Lists keys with their values. Scans all keys in memory, and reads only the messages on the page. */
+  page(topic: string, selection: KeySelection): Promise<TablePage>;
+}
+
 /** Serves the node's key lookups. Each result reflects every message acknowledged before the request. */
-export class Tables {
+export class Tables implements TableApi {
   readonly #deps: TablesDeps;
   readonly #cache: TableCache;
   /** The watches that have waiters, by topic name. */
@@ -113,12 +147,6 @@ export class Tables {
     memory.observe("tables", () => this.#cache.usedBytes);
   }
 
-  /**
-   * Looks up a key in all partitions, because clients use different partitioners. The latest timestamp wins.
-   *
-   * @throws {RejectedError} if the topic is not compacted or has too many keys, or if the key is too long.
-   * @throws {UnavailableError} while the key index is being built.
-   */
   async newest(
     topic: string,
     key: Uint8Array,
@@ -133,7 +161,6 @@ export class Tables {
     return await this.#lookup(table, key, new KeyScan(this.#deps.clock.scheduler));
   }
 
-  /** Resolves when the key's stamp differs from `stamp`, when `waitMs` has elapsed, or when the signal aborts. */
   async changed(
     topic: string,
     key: Uint8Array,
@@ -167,12 +194,6 @@ export class Tables {
     return watch;
   }
 
-  /**
-   * Returns, for each key, the partitions in which it has a value or may get one from an open transaction. Returns all
-   * partitions if the index does not fit into memory, and `null` for a single-partition or uncompacted topic.
-   *
-   * @throws {UnavailableError} while the key index is being built.
-   */
   async partitionsWith(
     name: string,
     keys: readonly Uint8Array[],
@@ -201,7 +222,6 @@ export class Tables {
     return found;
   }
 
-  /** Lists keys with their values. Scans all keys in memory, and reads only the messages on the page. */
   async page(topic: string, selection: KeySelection): Promise<TablePage> {
     const table = await this.#updatedTable(topic, [selection.owner ?? ""]);
     const scan = new KeyScan(this.#deps.clock.scheduler);

@@ -8,9 +8,9 @@
 
 import type { Crc32c } from "../../../../storage/mod.ts";
 import type { Address, Clock, Scheduler } from "../../../../world/mod.ts";
-import type { Broker, OrderedAppends } from "../../../broker/mod.ts";
+import type { Broker } from "../../../broker/mod.ts";
 import type { HeldRequest } from "../../../features/groups/mod.ts";
-import type { DataWait } from "../../../partitions/mod.ts";
+import type { DataWait, OrderedAppends } from "../../../partitions/mod.ts";
 import type { Access } from "../../../auth/mod.ts";
 import type { Admission, SessionBudgets } from "../../mod.ts";
 import { type ApiSchema, type Decoded, ELEMENTS_PER_STEP, type Encodable } from "../codec/mod.ts";

@@ -388,7 +388,7 @@ Deno.test("Fetch returns a leader epoch's records only to clients with that epoc
     timeoutMs: 1000,
     topicData: [{ name: "t", partitionData: [{ index: 0, records: producedBatch() }] }],
   });
-  const { leaderEpoch } = await broker.epochEnd("t");
+  const { leaderEpoch } = await broker.offsetForLeaderEpoch("t");
   const fetch = async (currentLeaderEpoch: number) => {
     const place = { lastFetchedEpoch: -1, logStartOffset: -1, partitionMaxBytes: 1000 };
     const partition = { ...place, partition: 0, fetchOffset: 0, currentLeaderEpoch };

@@ -40,7 +40,7 @@ export const DeleteRecords = api({
       const { broker } = call;
       const partition = partitionOf(name, partitionIndex);
       if (offset < ALL) throw new KafkaError("OFFSET_OUT_OF_RANGE", `invalid offset ${offset}`);
-      const end = offset === ALL ? (await broker.offsets(partition)).next : offset;
+      const end = offset === ALL ? (await broker.listOffsets(partition)).highWatermark : offset;
       return { lowWatermark: await broker.deleteRecords(partition, end) };
     }, "produce"),
   })),

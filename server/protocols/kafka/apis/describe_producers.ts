@@ -44,7 +44,7 @@ export const DescribeProducers = api({
       ...await outcomeOf(async () => {
         // The tool queries all topics. The offsets topic has no producer state in Walrus.
         if (isInternalTopic(name)) return { activeProducers: [] };
-        const found = await call.broker.transactionCalls.producers(
+        const found = await call.broker.transactionAdmin.producers(
           partitionOf(name, partitionIndex),
         );
         const wallMs = call.clock.wallMs();

@@ -41,7 +41,7 @@ export const DescribeTransactions = api({
   transactionStates: await mapAll([...new Set(transactionalIds)], scheduler, async (id) => ({
     transactionalId: id,
     ...await outcomeOf(async () => {
-      const found = await broker.transactionCalls.describe(id);
+      const found = await broker.transactionAdmin.describe(id);
       if (found === null) {
         throw new KafkaError("TRANSACTIONAL_ID_NOT_FOUND", `transactional id ${id} not found`);
       }

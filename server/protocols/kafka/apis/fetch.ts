@@ -28,7 +28,10 @@ export const Fetch = api(FETCH, async (request, call) => {
     waitMs: Math.min(request.maxWaitMs, WAIT_MS_MAX),
     startWait: (targets, waitMs) => {
       if (session !== null) last.arrivals.add(session.changed);
-      return endOnArrival(broker.growth(targets, waitMs, { followsLeaders: true }), last.arrivals);
+      return endOnArrival(
+        broker.waitForData(targets, waitMs, { followsLeaders: true }),
+        last.arrivals,
+      );
     },
     wait: call.wait,
     shouldStop: call.isFinishing,

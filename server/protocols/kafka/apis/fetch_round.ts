@@ -197,7 +197,9 @@ export class FetchRound implements PollResult {
     const { broker } = this.#call;
     // This rejects an offset below the log start offset. Only the leader knows whether one is beyond the end.
     const { highWatermark = 0 } = await broker.fetch(partition, { offset, count: 0, maxBytes: 0 });
-    if (offset <= highWatermark || offset <= (await broker.offsets(partition)).next) return;
+    if (offset <= highWatermark || offset <= (await broker.listOffsets(partition)).highWatermark) {
+      return;
+    }
     throw new OffsetOutOfRangeError(`offset ${offset} is beyond the end of ${partition}`);
   }
 

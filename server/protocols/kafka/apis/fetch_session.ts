@@ -37,7 +37,7 @@ const EPOCH_MAX = 0x7fff_ffff;
 
 /** The part of a request's context that a session uses. */
 export interface SessionCall extends Pick<Access, "may" | "mustLogIn"> {
-  readonly broker: Pick<Broker, "emptyFetchFrom" | "growth">;
+  readonly broker: Pick<Broker, "emptyFetchFrom" | "waitForData">;
   readonly clock: Pick<Clock, "nowMs">;
 }
 
@@ -165,7 +165,7 @@ export class FetchSession {
     const partition = partitionName(entry.topic, result.partitionIndex);
     const position = positionOf(partition, entry.request, request);
     if (idleAtLeader(broker, position)?.highWatermark !== result.highWatermark) return;
-    const wait = broker.growth([position], RECHECK_MS + WAIT_MS_MAX);
+    const wait = broker.waitForData([position], RECHECK_MS + WAIT_MS_MAX);
     this.#active.delete(entry);
     this.#parked.set(entry, { wait, sinceMs: clock.nowMs() });
     this.#guard.detach(

@@ -86,18 +86,22 @@ async function findOffset(
 ): Promise<{ offset?: number; timestamp?: number }> {
   const isCommitted = isolationLevel === READ_COMMITTED;
   if (timestamp === LATEST) {
-    return { offset: (await broker.offsets(name))[isCommitted ? "stable" : "next"] };
+    const { highWatermark, lastStableOffset } = await broker.listOffsets(name);
+    return { offset: isCommitted ? lastStableOffset : highWatermark };
   }
   // This needs no leader, so a consumer can read existing data while a majority of the nodes is down.
-  if (timestamp === EARLIEST) return { offset: await broker.firstOffset(name) };
+  if (timestamp === EARLIEST) return { offset: await broker.logStartOffset(name) };
   if (timestamp === EARLIEST_LOCAL) return { offset: (await broker.tierOffsets(name)).firstLocal };
-  if (timestamp === LATEST_TIERED) return { offset: (await broker.tierOffsets(name)).lastStored };
+  if (timestamp === LATEST_TIERED) return { offset: (await broker.tierOffsets(name)).lastUploaded };
   if (timestamp < LATEST_TIERED) {
     throw new KafkaError("UNSUPPORTED_VERSION", `unsupported sentinel timestamp ${timestamp}`);
   }
   const time = timestamp === LARGEST_TIMESTAMP ? "largest" : timestamp;
-  const found = await broker.offsetAt(name, time);
-  if (found === null || (isCommitted && found.offset >= (await broker.offsets(name)).stable)) {
+  const found = await broker.offsetForTime(name, time);
+  if (
+    found === null ||
+    (isCommitted && found.offset >= (await broker.listOffsets(name)).lastStableOffset)
+  ) {
     return {};
   }
   return { offset: found.offset, timestamp: found.timestampMs };

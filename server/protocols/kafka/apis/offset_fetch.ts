@@ -103,7 +103,7 @@ async function fetchGroup(
   try {
     if (member !== null) await broker.groups.mustBeMember(groupId, member);
     // ⛔ Read pending offsets first. A transaction that is no longer pending has then already committed its offsets.
-    const pending = new Set(requireStable ? await broker.transactionCalls.pendingOf(groupId) : []);
+    const pending = new Set(requireStable ? await broker.transactionAdmin.pendingOf(groupId) : []);
     const found = await broker.groups.fetchOffsets(groupId, names ?? null);
     const resultOf = (name: string) =>
       pending.has(name) ? new UnstableOffsetCommitError(groupId, name) : found.get(name);

@@ -43,7 +43,7 @@ export const OffsetForLeaderEpoch = api({
       const { currentLeaderEpoch, leaderEpoch, partition } = requested;
       const name = readablePartitionOf(topic, partition);
       await checkEpoch(call, name, currentLeaderEpoch);
-      return await call.broker.epochEnd(name, leaderEpoch);
+      return await call.broker.offsetForLeaderEpoch(name, leaderEpoch);
     }, "read"),
   })),
 }));

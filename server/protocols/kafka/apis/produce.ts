@@ -10,9 +10,8 @@ import {
   UnavailableError,
   wireMessage,
 } from "../../../common/mod.ts";
-import type { OrderedAppends } from "../../../broker/mod.ts";
 import { checkProducedBatch, RecordBatchError } from "../../../records/mod.ts";
-import type { BatchWaiter } from "../../../partitions/mod.ts";
+import type { BatchWaiter, OrderedAppends } from "../../../partitions/mod.ts";
 import { DisconnectError } from "../../mod.ts";
 import type { ApiSchema } from "../codec/mod.ts";
 import {

@@ -155,8 +155,8 @@ Deno.test("A client whose password has changed is disconnected without a fatal e
       // This request is handled after the first one completes.
       client.ask("Metadata", 9, { topics: [{ name: "t" }] }),
     ]);
-    const { next } = await broker.offsets("t");
-    while ((await broker.offsets("t")).next < next + partitions) {
+    const { highWatermark: next } = await broker.listOffsets("t");
+    while ((await broker.listOffsets("t")).highWatermark < next + partitions) {
       await new Promise((resolve) => setTimeout(resolve));
     }
     await users.put(USER.user, { password: "another" });

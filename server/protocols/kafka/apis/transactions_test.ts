@@ -147,7 +147,7 @@ Deno.test("OffsetFetch reports a pending transactional offset only if requireSta
 
 Deno.test("OffsetFetch returns no stale offset if a transaction commits concurrently", () =>
   withProducer(async (kafka, producer, broker) => {
-    const calls = (broker as ClusterBroker).transactionCalls;
+    const calls = (broker as ClusterBroker).transactionAdmin;
     assert.equal(await commitOffset(kafka, 5, producer), "NONE");
     const pendingOf = calls.pendingOf.bind(calls);
     calls.pendingOf = async (groupId) => {

@@ -35,7 +35,7 @@ export const WriteTxnMarkers = api({
       if (transactionResult) {
         throw invalidRequest("WriteTxnMarkers supports only abort markers");
       }
-      return call.broker.transactionCalls.abortHanging(partitionOf(topic, index), {
+      return call.broker.transactionAdmin.abortHanging(partitionOf(topic, index), {
         producerId,
         epoch,
       });

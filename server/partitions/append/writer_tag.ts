@@ -5,9 +5,9 @@
  * @module
  */
 
-import { crc32cByTables } from "../../storage/mod.ts";
-import { wrapInt32 } from "../../world/mod.ts";
-import { ANONYMOUS } from "../metadata/mod.ts";
+import { crc32cByTables } from "../../../storage/mod.ts";
+import { wrapInt32 } from "../../../world/mod.ts";
+import { ANONYMOUS } from "../../metadata/mod.ts";
 
 const ENCODER = new TextEncoder();
 
