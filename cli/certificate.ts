@@ -56,7 +56,7 @@ export interface Identity {
 /**
  * Extracts a node's certificate chain and key from two PEM files. As in HAProxy, one file may hold both, in any order.
  *
- * ⛔ Rejects a key that doesn't match the certificate. With such a key, every new connection would fail.
+ * Rejects a key that doesn't match the certificate. With such a key, every new connection would fail.
  *
  * @throws {FailureError}
  */

@@ -116,7 +116,7 @@ export function unmapLargeBuffers(): void {
 }
 
 /**
- * Runs `work` while a ballast is allocated. ⛔ Free the ballast immediately, and never use a large one during a
+ * Runs `work` while a ballast is allocated. Free the ballast immediately, and never use a large one during a
  * collection. If V8 is far above its limit while marking, it finishes the collection in one long pause.
  */
 function withBallast(bytes: number, work: () => void): void {

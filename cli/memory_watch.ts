@@ -40,7 +40,7 @@ const EVICTION = { threshold: 0.82, pauseMs: 5000 } as const;
 /** Growth, as a fraction of the budget, that triggers an incremental collection while there is no headroom. */
 const NO_HEADROOM_GROWTH = 0.025;
 /**
- * Time without headroom after which a full collection runs, which also shrinks the V8 heap. ⛔ It must be shorter than
+ * Time without headroom after which a full collection runs, which also shrinks the V8 heap. It must be shorter than
  * the longest delay in `LARGE_STEP_PAUSES`. Otherwise a large step would start at the limit.
  */
 const NO_HEADROOM_MS_MAX = 28_000;
@@ -157,7 +157,7 @@ export class MemoryPressure {
       this.#isFollowUpDue = false;
       if (isThrottling) return "incremental";
     }
-    // ⛔ Let throttled work run for one interval before the next collection. Otherwise garbage from other work could
+    // Let throttled work run for one interval before the next collection. Otherwise garbage from other work could
     // trigger one collection after another, and the throttled work would starve.
     return (isYoungDue || isIncrementalDue) && !this.#wasStopped ? "young" : null;
   }

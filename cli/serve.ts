@@ -209,7 +209,7 @@ async function serveFrom(
   const certificateWatch = watchCertificate({ clock, endMs: () => endMs ?? Infinity, logger });
   try {
     logger.log("info", `Walrus ${VERSION}`, { node: plan.config.nodeId, dataDir });
-    // ⛔ UP4. Refuse the directory of a newer release before its owner token is replaced.
+    // UP4. Refuse the directory of a newer release before its owner token is replaced.
     await readIdentity(disk);
     const memoryBytes = chooseMemoryBytes(plan.memoryBytes, { ...readMemoryLimits(), logger });
     const collector = new GarbageCollector();
@@ -245,7 +245,7 @@ async function serveFrom(
     certificateWatch.cancel();
     fileWatch.cancel();
     objectStore?.close();
-    // ⛔ Remove the socket while the directory is locked. Afterwards it may belong to the next process.
+    // Remove the socket while the directory is locked. Afterwards it may belong to the next process.
     await ownerListener?.[Symbol.asyncDispose]();
     await disk.close();
     reactor?.close();

@@ -1,5 +1,5 @@
 /**
- * Sends job results in batches, and retries them until a node confirms them. ⛔ Every result is counted in the worker's
+ * Sends job results in batches, and retries them until a node confirms them. Every result is counted in the worker's
  * report, and any result that is lost or unconfirmed is reported to the application as an error.
  *
  * Results that arrive while a request is in flight are sent together in the next request, as in a group commit.

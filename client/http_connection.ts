@@ -94,7 +94,7 @@ export class HttpConnection {
     const clock = this.#clock, sinceMs = this.#progressMs, atMs = sinceMs + timeoutMs;
     const expire = () => this.#progressMs === sinceMs ? this.close() : this.#armTimeout(timeoutMs);
     this.#timer = clock.after(Math.max(0, atMs - clock.nowMs()), () => {
-      // ⛔ A late timer means that this process was blocked, for example by a handler. Check for a response first.
+      // A late timer means that this process was blocked, for example by a handler. Check for a response first.
       if (clock.nowMs() - atMs <= PROCESS_PAUSED_MS) expire();
       else this.#timer = clock.after(PROCESS_PAUSED_MS, expire);
     });
@@ -115,7 +115,7 @@ export class HttpConnection {
   /** Reads more data into the buffer. Returns false at the end of the stream. */
   async #receive(): Promise<boolean> {
     const count = await this.#connection.read(this.#buffer);
-    // ⛔ A timeout also ends the stream. Don't mistake that for the end of a close-delimited body.
+    // A timeout also ends the stream. Don't mistake that for the end of a close-delimited body.
     if (!this.#isOpen) throw new Error("The connection is closed.");
     if (count === null) return false;
     this.#unread = this.#buffer.subarray(0, count);

@@ -29,7 +29,7 @@ const BULK_REQUESTS_MAX = 1024;
 /** Maximum number of bulk requests that are not stalled. With a healthy cluster, this limits the connection count. */
 const ACTIVE_BULK_REQUESTS_MAX = 128;
 /**
- * A bulk request counts as stalled after this time. ⛔ A request for an offline partition waits for seconds. If it
+ * A bulk request counts as stalled after this time. A request for an offline partition waits for seconds. If it
  * stayed active, such requests would starve those for healthy partitions.
  */
 const STALL_THRESHOLD_MS = 250;

@@ -42,7 +42,7 @@ interface TopicMetadata {
   readonly response: Promise<
     { producerId: string; partitionCount: number; leaders?: (number | null)[] }
   >;
-  /** ⛔ Infinite while the request is in flight. With a second request, later calls could overtake earlier calls. */
+  /** Infinite while the request is in flight. With a second request, later calls could overtake earlier calls. */
   expiresMs: number;
 }
 

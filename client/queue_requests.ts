@@ -49,7 +49,7 @@ export class QueueRequests {
     this.#query = `${query}`;
   }
 
-  /** Acquires jobs. ⛔ Never cancel this request: each job in an unread response would use up a delivery attempt. */
+  /** Acquires jobs. Never cancel this request: each job in an unread response would use up a delivery attempt. */
   acquire(count: number): Promise<AcquireResponse> {
     return this.#transport.send(`POST ${this.path}/acquire?limit=${count}&${this.#query}`);
   }

@@ -151,7 +151,7 @@ export class QueueWorker {
       if (this.#pause?.jobs.delete(running) && this.#pause.jobs.size === 0) this.#resume();
       else this.#advance();
     };
-    // ⛔ Wait for the result. If the next job crashed the process first, this completed job would be dead-lettered.
+    // Wait for the result. If the next job crashed the process first, this completed job would be dead-lettered.
     if (taken.isLastAttempt) return result.then(remove);
     remove();
   }
@@ -201,7 +201,7 @@ export class QueueWorker {
     if (this.#prefetched.length === 0) this.#endHold();
     const isBlocked = this.#isTaking || this.#pause !== null ||
       this.#acknowledger.unsettled >= UNSETTLED_MAX;
-    // ⛔ Acquire only if a handler is idle, because the response may contain a final attempt, which must start at once.
+    // Acquire only if a handler is idle, because the response may contain a final attempt, which must start at once.
     if (this.#idle.length > 0 && !isBlocked) this.#acquire();
   }
 
@@ -272,7 +272,7 @@ export class QueueWorker {
   }
 
   /**
-   * ⛔ Keeps final retries isolated, because any job can crash the process. New retries go back to the queue if a final
+   * Keeps final retries isolated, because any job can crash the process. New retries go back to the queue if a final
    * retry is running, or if they include a final retry and another job has started recently.
    */
   #separateRetries(retries: readonly AcquiredJob[]): void {

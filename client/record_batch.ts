@@ -19,7 +19,7 @@ const CODEC_BITS = 7;
 const APPEND_TIME_BIT = 8;
 /** Maximum overhead of a record: length, attributes, timestamp delta, offset delta and header count. */
 const RECORD_HEAD_BYTES_MAX = 26;
-/** Header limits per record and per batch, as on the nodes. ⛔ A few kilobytes can decompress to millions of headers. */
+/** Header limits per record and per batch, as on the nodes. A few kilobytes can decompress to millions of headers. */
 const HEADERS_MAX = 10_000;
 const BATCH_HEADERS_MAX = 1_000_000;
 const NO_HEADERS: readonly MessageHeader[] = [];

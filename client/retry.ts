@@ -35,7 +35,7 @@ export async function retry<T>(send: () => Promise<T>, options: RetryOptions): P
       if (error instanceof OffsetMismatchError) throw error;
       if (error instanceof OutcomeUnknownError) unknown = error;
       const failingMs = clock.nowMs() - (sinceMs ??= clock.nowMs());
-      // ⛔ Prefer an earlier unknown outcome. Other errors guarantee only that their own attempt had no effect.
+      // Prefer an earlier unknown outcome. Other errors guarantee only that their own attempt had no effect.
       if (!isRetriable(error) || failingMs + backoffMs > timeoutMs) throw unknown ?? error;
       onRetry?.(error as Error, failingMs);
     }

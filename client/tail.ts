@@ -76,7 +76,7 @@ interface Position {
 
 /** A set of partitions that share one poll. */
 interface Fetcher {
-  /** The positions by partition. ⛔ The least recently served is first, so that no partition starves. */
+  /** The positions by partition. The least recently served is first, so that no partition starves. */
   readonly positions: Map<number, Position>;
   /** Cancels the poll. Set until the loop consumes the poll's result. */
   poll: AbortController | null;
@@ -166,7 +166,7 @@ class Tail {
       const start = all.some((each) => each.committedOffset !== null) ? "earliest" : from;
       return all.map((listed) => {
         const { partition } = listed, offset = listed.committedOffset ?? startOf(start, listed);
-        // ⛔ Don't commit an out-of-range start offset: mark it as already committed. A committed offset would take
+        // Don't commit an out-of-range start offset: mark it as already committed. A committed offset would take
         // precedence over a corrected `from` on the next run.
         const isInRange = offset >= listed.logStartOffset &&
           offset <= (listed.lastStableOffset ?? listed.logStartOffset);

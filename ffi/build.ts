@@ -120,7 +120,7 @@ function runCompiler(command: string, args: string[]): Promise<Deno.CommandOutpu
  */
 async function chmodAndSync(path: string): Promise<void> {
   await Deno.chmod(path, 0o755);
-  // ⛔ No `using` here: the package imports this file, and Node 20 can't parse that syntax.
+  // No `using` here: the package imports this file, and Node 20 can't parse that syntax.
   const file = await Deno.open(path);
   try {
     await file.sync();

@@ -3,7 +3,7 @@
  *
  * The kernel normally buffers 256 KiB of unsent data per socket. A larger response needs several system calls, and the
  * node waits between them. If the kernel accepts the entire response, the node can already read the next one.
- * ⛔ The number of such sockets must be bounded, because a client that stops reading pins the data in kernel memory.
+ * The number of such sockets must be bounded, because a client that stops reading pins the data in kernel memory.
  *
  * @module
  */

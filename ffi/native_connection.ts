@@ -112,7 +112,7 @@ export class NativeConnection implements Connection, DirectConnection {
     const vectors = new BigUint64Array(2 * count); // one `struct iovec` per part
     let lengthBytes = 0, last: ArrayBuffer | null = null, address = 0n;
     for (let index = 0; index < count; index++) {
-      // ⛔ Take the address from `buffer`. Until it is accessed, V8 keeps a small array on the heap, where it can move.
+      // Take the address from `buffer`. Until it is accessed, V8 keeps a small array on the heap, where it can move.
       const { buffer, byteOffset, length } = parts[index] as Uint8Array<ArrayBuffer>;
       if (buffer !== last) address = Deno.UnsafePointer.value(Deno.UnsafePointer.of(last = buffer));
       vectors[2 * index] = address + BigInt(byteOffset);

@@ -61,7 +61,7 @@ export class NativeNetwork implements Network {
     let result: number | "late" = found === "late" ? found : found.count;
     for (let index = 0; found !== "late" && index < found.count; index++) {
       const at = index * ADDRESS_BYTES;
-      // ⛔ Divide the timeout among the addresses. A stale DNS record must leave time to try the others.
+      // Divide the timeout among the addresses. A stale DNS record must leave time to try the others.
       const limitMs = (deadlineMs - this.#clock.nowMs()) / (found.count - index);
       const next = await this.#connectTo(found.addresses.subarray(at, at + ADDRESS_BYTES), limitMs);
       if (typeof next === "object") return next;
@@ -91,7 +91,7 @@ export class NativeNetwork implements Network {
     const addresses = new Uint8Array(ADDRESSES_MAX * ADDRESS_BYTES);
     const { walrus_find: find } = this.#reactor.sockets;
     const count = await find(host, address.port, addresses, ADDRESSES_MAX);
-    // ⛔ Returning both buffers keeps them alive while the thread uses them, even after the caller has timed out.
+    // Returning both buffers keeps them alive while the thread uses them, even after the caller has timed out.
     return { host, addresses, count };
   }
 

@@ -34,7 +34,7 @@ const EVENTS_MAX = 256;
 const RUNTIME = 0xffffffff;
 const RUNTIME_THREADS = 0xfffffffe;
 /**
- * ⛔ Must be 1. After filling the buffer, the runtime reads again, gets EAGAIN, and must then poll its epoll set to
+ * Must be 1. After filling the buffer, the runtime reads again, gets EAGAIN, and must then poll its epoll set to
  * receive the next wakeup. With a larger buffer, it would read the next byte without polling.
  */
 const WAKEUP_BYTES = 1;

@@ -690,7 +690,7 @@ export class RunningNode implements Node {
     this.#broker = localReadsOnlyBroker(this.#services!.broker, wireMessage(error), { isOnlyNode });
   }
 
-  /** ⛔ After this call the node sends nothing to its peers, and returns no result that needs their confirmation. */
+  /** After this call the node sends nothing to its peers, and returns no result that needs their confirmation. */
   #disconnectPeers(): void {
     this.#rpcServer?.close();
     this.#peers?.close();

@@ -9,7 +9,7 @@
  * | `--results FILE` | also writes the results as JSON |
  *
  * It prints one line per step, then the skipped and failed tests, and finally the totals. Each step's output is written
- * to `.cache/tests/SUITE/`. ⛔ A test that fails once fails the run: nothing is retried.
+ * to `.cache/tests/SUITE/`. A test that fails once fails the run: nothing is retried.
  *
  * @module
  */

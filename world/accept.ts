@@ -15,7 +15,7 @@ import { type Connection, formatAddress, type Listener } from "./network.ts";
  */
 const ACCEPT_BACKOFF_MS = 100;
 /**
- * Minimum interval between logged failures, in milliseconds. ⛔ It applies even if some accepts succeed in between, as
+ * Minimum interval between logged failures, in milliseconds. It applies even if some accepts succeed in between, as
  * old connections close. Ten lines per second could fill the disk.
  */
 const FAILURE_LOG_MS = 60_000;
@@ -25,7 +25,7 @@ export const CONNECTION_STEP_MS = 0.25;
 /**
  * Admission control for accepting a connection, handling its first request, or closing it. See `Scheduler.admit()`.
  *
- * ⛔ Accepts share a scheduler lane with first requests, so they cannot outpace them. Connections that wait for their
+ * Accepts share a scheduler lane with first requests, so they cannot outpace them. Connections that wait for their
  * first request are unauthenticated, and the number of those is limited.
  */
 export function admitConnection(scheduler: Scheduler): Promise<void> | undefined {
@@ -130,7 +130,7 @@ export function hostOf({ remote }: Pick<Connection, "remote">): string {
 }
 
 /**
- * Returns the key for per-host limits: the IPv4 address, or the /64 prefix of an IPv6 address. ⛔ Every ISP customer has
+ * Returns the key for per-host limits: the IPv4 address, or the /64 prefix of an IPv6 address. Every ISP customer has
  * a /64, and therefore a practically unlimited number of addresses.
  */
 export function networkOf(connection: Pick<Connection, "remote">): string {

@@ -103,7 +103,7 @@ export interface Disk {
    * Sets the file's length to `sizeBytes` and reserves its blocks. New bytes read as zeroes. A smaller size truncates
    * the file. `tail` is written at the new end. On success, the length, the directory entry and `tail` are durable.
    *
-   * ⛔ On failure, `file.sizeBytes` is the actual length. That is usually the old one, but a truncation is not undone,
+   * On failure, `file.sizeBytes` is the actual length. That is usually the old one, but a truncation is not undone,
    * and rolling back an extension can also fail. The tail is then undefined. A retry with any size is safe.
    *
    * @throws {DiskError} `NoSpace`.

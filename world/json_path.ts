@@ -4,7 +4,7 @@
  * @module
  */
 
-/** ⛔ Maximum number of array elements that one lookup visits, because a lookup is a single step. */
+/** Maximum number of array elements that one lookup visits, because a lookup is a single step. */
 const ELEMENTS_MAX = 10_000;
 
 /**

@@ -73,7 +73,7 @@ export interface ObjectHead extends ObjectInfo {
 }
 
 /**
- * The range of a read. ⛔ U1: every form has a size limit, because the bucket is not trusted.
+ * The range of a read. U1: every form has a size limit, because the bucket is not trusted.
  *
  * - `start`, `length`: that range, clipped at the end of the object. `length` is at least 1.
  * - `last`: that number of bytes at the end, at least 1.

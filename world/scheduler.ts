@@ -163,7 +163,7 @@ export class Scheduler {
   /** End of the recovery period, in which only urgent lanes are served, or `null`. */
   #recoveryEndMs: number | null = null;
   #hasRecoveryTimer = false;
-  /** Whether a lane has waited for a recovery period. ⛔ No new period starts before one is served, or all could starve. */
+  /** Whether a lane has waited for a recovery period. No new period starts before one is served, or all could starve. */
   #isLaneDelayed = false;
 
   constructor(clock: EventLoop) {

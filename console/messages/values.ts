@@ -17,7 +17,7 @@ export const TEXT_CHARACTERS_MAX = 100_000;
 const HEX_COLUMNS = 8;
 /** Longer values are not parsed, because that would freeze the browser. */
 const JSON_CHARACTERS_MAX = 2_000_000;
-/** ⛔ Deeper values are shown as text. Otherwise one value could overflow the stack and break the topic's page. */
+/** Deeper values are shown as text. Otherwise one value could overflow the stack and break the topic's page. */
 const JSON_DEPTH_MAX = 100;
 
 /** Returns the size of a value in bytes. */

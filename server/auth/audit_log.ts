@@ -65,7 +65,7 @@ export class AuditLog {
   }
 
   /**
-   * Records a failed login. ⛔ Count the failure against `anonymous`. Otherwise an attacker would get a separate rate
+   * Records a failed login. Count the failure against `anonymous`. Otherwise an attacker would get a separate rate
    * limit for each username that it tries.
    */
   recordFailedLogin(name: string, { remote: client }: Pick<Connection, "remote">): void {
@@ -79,7 +79,7 @@ export class AuditLog {
     });
   }
 
-  /** Records a failed action. ⛔ Rate-limit and truncate it. Otherwise an unauthenticated client could fill the disk. */
+  /** Records a failed action. Rate-limit and truncate it. Otherwise an unauthenticated client could fill the disk. */
   recordFailure(action: string, { user, ...fields }: LogFields & { user: string }): void {
     const nowMs = this.#clock.nowMs();
     if (nowMs >= this.#windowEndMs) {

@@ -21,7 +21,7 @@ import type { Authorizer } from "./authorizer.ts";
  */
 const WAIT_MS_MAX = 2 * OVERDRAFT_MS;
 /**
- * Maximum throttle delay of a coordinator call, in milliseconds. ⛔ Keep it short: the member's heartbeats queue behind
+ * Maximum throttle delay of a coordinator call, in milliseconds. Keep it short: the member's heartbeats queue behind
  * the delayed call, and its session timeout can be as low as 6 s.
  */
 const COORDINATOR_WAIT_MS_MAX = 1000;
@@ -66,7 +66,7 @@ function free<const Name extends string>(...names: Name[]): Record<Name, typeof 
 }
 
 /**
- * ⛔ L3: a large offset commit is split into chunks. Chunks after the first are throttled but never rejected. Otherwise
+ * L3: a large offset commit is split into chunks. Chunks after the first are throttled but never rejected. Otherwise
  * the client would retry the entire commit and never succeed. Each chunk renews the member's session.
  */
 function costOfCommit(offsets: readonly OffsetToCommit[]): CallCost {
@@ -125,7 +125,7 @@ const COMPONENT_COSTS: {
   >;
 } = {
   partitions: free("allOf", "onlyOf", "isKnown", "forConnection", "forKey", "recentCounts"),
-  // ⛔ Never reject a heartbeat. The coordinator throttles the writes that heartbeats cause.
+  // Never reject a heartbeat. The coordinator throttles the writes that heartbeats cause.
   groups: {
     ...free("coordinator", "list", "fetchOffsets", "mustBeMember"),
     // A classic group writes its state when the last member leaves, and a share group writes nothing.
@@ -151,7 +151,7 @@ const COMPONENT_COSTS: {
     ...free("list", "reports", "unfinished", "deadLetters"),
     take: START,
     acknowledge: FINISH,
-    // ⛔ L3: these calls are never retried, so a rejection would waste a delivery attempt. They need no throttling,
+    // L3: these calls are never retried, so a rejection would waste a delivery attempt. They need no throttling,
     // because each one reverts a `take` that was already throttled.
     ...free("giveBack", "releaseAll"),
   },

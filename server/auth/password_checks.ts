@@ -18,7 +18,7 @@ import { isPasswordOf, keyedHash } from "./scram.ts";
 const CONCURRENCY = 2;
 /**
  * Maximum number of queued checks per host, about one or two seconds of work. Above it, a random check is rejected.
- * ⛔ Without the limit, a host could keep the CPU busy for hours after it disconnects. Rejecting the newest check
+ * Without the limit, a host could keep the CPU busy for hours after it disconnects. Rejecting the newest check
  * instead of a random one would let an attacker lock out all users behind the same address.
  */
 export const WAITING_MAX = 200;

@@ -75,7 +75,7 @@ import type { PartitionChooser } from "./partition_chooser.ts";
 export interface Broker {
   /**
    * Whether clients should use another node, because this one is starting, stopping or permanently disconnected. Most
-   * calls then fail with `unavailable`. ⛔ Disconnect clients that don't handle that error.
+   * calls then fail with `unavailable`. Disconnect clients that don't handle that error.
    */
   readonly isNotServing: boolean;
   readonly partitions: PartitionChooser;
@@ -108,7 +108,7 @@ export interface Broker {
   zoneFetch(rack: string, mayRead?: (partition: string) => boolean): ZoneFetch | null;
   /**
    * Returns an empty result synchronously if `offset` is the end of the partition. Returns `null` if it isn't, or if
-   * only `fetch` can determine that. ⛔ The result is valid only after {@link confirmLeadership} succeeds.
+   * only `fetch` can determine that. The result is valid only after {@link confirmLeadership} succeeds.
    */
   emptyFetchFrom(partition: string, offset: number, isolation?: Isolation): FetchedMessages | null;
   /** Starts a leadership check, which confirms that this node still leads its partitions. */
@@ -127,7 +127,7 @@ export interface Broker {
    */
   consume(topic: string, count: number): Promise<ConsumedEntries>;
   /**
-   * Whether consumers of the offsets topic receive this record. ⛔ A record is filtered out if its topic has since been
+   * Whether consumers of the offsets topic receive this record. A record is filtered out if its topic has since been
    * re-created, because consumers would mistake it for an offset in the new topic.
    */
   isOffsetVisible(key: OffsetRecordKey): boolean;

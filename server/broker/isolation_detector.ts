@@ -45,7 +45,7 @@ export class IsolationDetector {
   }
 
   /**
-   * Like {@link fallbackLeader}, for the group coordinator and the controller. ⛔ Both need a majority, which only the
+   * Like {@link fallbackLeader}, for the group coordinator and the controller. Both need a majority, which only the
    * unreachable nodes can have. This node would reject such requests, and some clients exit on that error.
    */
   get fallbackCoordinator(): number | null {

@@ -52,7 +52,7 @@ export interface PartitionChooser {
   ): Promise<string>;
   /**
    * Returns the partition counts with which the first attempt of a request may have been routed, starting with the
-   * current one. Returns none if `name` is not a topic. ⛔ Refreshes metadata, because another node may have used a
+   * current one. Returns none if `name` is not a topic. Refreshes metadata, because another node may have used a
    * newer count.
    *
    * @throws {UnavailableError}

@@ -54,7 +54,7 @@ export function topicDescriptionOf(
 /**
  * Returns the replica list for Kafka clients: the open segment's replicas, and a placeholder for each missing one.
  *
- * ⛔ The list doesn't shrink while a node is replaced. Tools read its length as the replication factor, and some
+ * The list doesn't shrink while a node is replaced. Tools read its length as the replication factor, and some
  * re-create a topic whose factor differs from their configuration.
  *
  * An explicit assignment keeps its order, because tools wait until they read back exactly the list that they sent.

@@ -282,7 +282,7 @@ export class TopicImports implements ImportApi {
     throw new OutcomeUnknownError(`node ${node} stopped: check whether ${creation.topic} exists`);
   }
 
-  /** Deletes the logs of imports that a restart interrupted. ⛔ Call only after this node epoch is registered. */
+  /** Deletes the logs of imports that a restart interrupted. Call only after this node epoch is registered. */
   async deleteLeftovers(): Promise<void> {
     await Promise.all(this.#leftoverLogs.splice(0).map((name) => this.#deleteUnlessUsed(name)));
   }
@@ -326,7 +326,7 @@ interface LogSpan {
 
 /**
  * Converts the records of a request to plain batches and gap records, and splits them across the partition's last log
- * and new logs. ⛔ A log ends after {@link LOG_OFFSETS_MAX} offsets, even within a gap. Updates the partition's
+ * and new logs. A log ends after {@link LOG_OFFSETS_MAX} offsets, even within a gap. Updates the partition's
  * `baseOffset` until its first message arrives.
  *
  * @param options.bytesMax Payload size at which the next request starts a new log.

@@ -31,7 +31,7 @@ const SECRET_BYTES = 32;
 /** Maximum salt length, in bytes. Kafka clients use 26. Metadata stores the salt, and each login transmits it. */
 const SALT_BYTES_MAX = 256;
 
-/** Maximum SCRAM iteration count. ⛔ Each login pays this cost, and a few slow logins would block all others. */
+/** Maximum SCRAM iteration count. Each login pays this cost, and a few slow logins would block all others. */
 const ITERATIONS_MAX = 1_000_000;
 
 /** A change to a user. Omitted fields are unchanged. */

@@ -21,7 +21,7 @@ import { counter, defineRowMetrics, gauge, type Metrics } from "../metrics/mod.t
 /** Default grace period, in milliseconds. It exceeds the duration of a failover or a node restart. */
 const GRACE_MS_DEFAULT = 60_000;
 const STALLED_AFTER_MS_DEFAULT = 600_000;
-/** Minimum interval between warnings about one job, in milliseconds. ⛔ The log may be on the disk that is full. */
+/** Minimum interval between warnings about one job, in milliseconds. The log may be on the disk that is full. */
 const WARNING_INTERVAL_MS = 300_000;
 /** Shorter minimum interval that applies after a recovery, so that a new problem is logged sooner. */
 const WARNING_INTERVAL_AFTER_RECOVERY_MS = 30_000;

@@ -71,7 +71,7 @@ export interface NodeConfig
   maxSegmentBytes: number;
   /** A smaller message limit for segments that `PUT` appends to, as in the original Walrus. Default: none. */
   maxTextSegmentEntries?: number;
-  /** The cluster settings given at startup. ⛔ The values in effect are in metadata (cluster_settings.ts). */
+  /** The cluster settings given at startup. The values in effect are in metadata (cluster_settings.ts). */
   clusterSettings?: SettingValues;
   /** Memory budget of the process, in bytes (memory_budget.ts). Default: 4 GiB. */
   memoryBytes?: number;

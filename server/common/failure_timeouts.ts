@@ -2,7 +2,7 @@
  * The timeouts that decide when a node, a connection or a disk has failed (docs/internals/failure-detection.md). All are
  * multiples of the setting `failure.timeout.ms`, so they keep their order.
  *
- * ⛔ Safety never depends on them. They only decide when a failover starts.
+ * Safety never depends on them. They only decide when a failover starts.
  *
  * @module
  */

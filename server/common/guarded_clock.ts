@@ -16,7 +16,7 @@ type ClusterAwareClock = Clock & { earliestWallMs?(): number };
 
 /**
  * Reports an exception in a timer task as a bug, and retries the task. A task that throws has not scheduled its next
- * timer, so leases and sessions would otherwise never expire. ⛔ Each task must check whether it is still due.
+ * timer, so leases and sessions would otherwise never expire. Each task must check whether it is still due.
  */
 export class GuardedClock implements Clock {
   readonly #clock: ClusterAwareClock;

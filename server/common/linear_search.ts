@@ -1,7 +1,7 @@
 /**
  * Substring search in linear time (Knuth, Morris and Pratt, 1977).
  *
- * ⛔ Use it wherever a client controls both the text and the pattern. In the worst case, `String.includes()` and a naive
+ * Use it wherever a client controls both the text and the pattern. In the worst case, `String.includes()` and a naive
  * search take time proportional to the product of both lengths, which can be seconds for one message.
  *
  * @module

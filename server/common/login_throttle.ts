@@ -161,7 +161,7 @@ export class LoginThrottle {
     });
   }
 
-  /** ⛔ Removes a random waiting attempt. With a fixed order, an attacker with many connections could starve others. */
+  /** Removes a random waiting attempt. With a fixed order, an attacker with many connections could starve others. */
   #takeRandom({ waiting }: Attempts): Attempts["waiting"][number] {
     return waiting.splice(this.#random.below(waiting.length), 1)[0]!;
   }

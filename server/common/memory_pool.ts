@@ -88,14 +88,14 @@ interface Entry {
  *
  * - An account may hold three quarters of what the other accounts leave free. The account that holds the fewest bytes
  *   is served first, and each account's requests are served in order.
- * - ⛔ Y2: an account that holds nothing is granted any size if a quarter of the pool is free. Otherwise the largest
+ * - Y2: an account that holds nothing is granted any size if a quarter of the pool is free. Otherwise the largest
  *   message would wait forever on a small node. The pool can therefore be exceeded by one reservation, and by one
  *   more for each of the {@link URGENT_CLASSES}.
- * - ⛔ Y2: a reservation starts or grows only if its entire claim fits, and its growth bypasses all queues. The one that
+ * - Y2: a reservation starts or grows only if its entire claim fits, and its growth bypasses all queues. The one that
  *   grew last can therefore always complete, and then the one before it (Dijkstra's banker's algorithm).
- * - ⛔ Y3: while there are waiters, stalled holders are evicted, starting with the top consumer. Otherwise a client
+ * - Y3: while there are waiters, stalled holders are evicted, starting with the top consumer. Otherwise a client
  *   that stops reading would block all others.
- * - ⛔ A caller must not wait for a second reservation while it holds one of that pool. Two such callers deadlock.
+ * - A caller must not wait for a second reservation while it holds one of that pool. Two such callers deadlock.
  */
 export class MemoryPool {
   readonly capacityBytes: number;
@@ -201,7 +201,7 @@ export class MemoryPool {
     return Math.floor(ACCOUNT_FRACTION_MAX * (this.capacityBytes - othersBytes)) - heldBytes;
   }
 
-  /** Whether the entry's entire claim fits. ⛔ The result must not depend on how much of it the entry already holds. */
+  /** Whether the entry's entire claim fits. The result must not depend on how much of it the entry already holds. */
   #fits({ account: { heldBytes, trafficClass }, bytes, claimBytes }: Entry): boolean {
     if (trafficClass < URGENT_CLASSES && this.#urgentBytes[trafficClass] === bytes) return true;
     if (heldBytes > bytes) return claimBytes - bytes <= this.#availableTo(heldBytes);

@@ -157,7 +157,7 @@ export function integer(min: number, max = Number.MAX_SAFE_INTEGER): SettingType
   return {
     name: "long",
     validValues: `an integer from ${min} to ${max === Infinity ? LONG_MAX : max}`,
-    // ⛔ Bound the length, because every node stores the string in memory and in its snapshots.
+    // Bound the length, because every node stores the string in memory and in its snapshots.
     isValid: (text) => /^(0|-?[1-9]\d{0,18})$/.test(text) && +text >= min && +text <= max,
     decode: (text) => text === LONG_MAX ? Infinity : Number(text),
     encode: (value) => value === Infinity ? LONG_MAX : `${value}`,

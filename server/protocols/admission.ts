@@ -11,7 +11,7 @@
  * | {@link Admission.suspend} | `connections` | what it retains while it waits, instead of all the above |
  * | {@link Admission.respond} | the last pool that it used | the response's size, until the client has read it |
  *
- * ⛔ Y2: to prevent deadlock, a request waits for the pools only in this order. No request waits for `responses` or
+ * Y2: to prevent deadlock, a request waits for the pools only in this order. No request waits for `responses` or
  * `connections`.
  *
  * @module
@@ -89,7 +89,7 @@ export class Admission implements PollMemory {
   #backoffMs = 0;
   /** Reservation for the request's largest message. Page and fetch limits bound the other messages. */
   #message: Reservation | null = null;
-  /** Number of finished requests. ⛔ A read that outlives its request must not keep a reservation. */
+  /** Number of finished requests. A read that outlives its request must not keep a reservation. */
   #ended = 0;
   #admitted: { inner: Broker; broker: Broker } | null = null;
 
@@ -132,7 +132,7 @@ export class Admission implements PollMemory {
   }
 
   /**
-   * ⛔ Y6: call this before the request waits for messages. It releases all memory that other requests wait for.
+   * Y6: call this before the request waits for messages. It releases all memory that other requests wait for.
    *
    * @param waitMs The intended wait, in milliseconds.
    * @returns false if there is no room for what the request retains. It must then respond without waiting.
@@ -152,7 +152,7 @@ export class Admission implements PollMemory {
     return this.begin(this.#estimate);
   }
 
-  /** ⛔ Y6: releases the body and the state of a request that waits. The caller has charged what the request retains. */
+  /** Y6: releases the body and the state of a request that waits. The caller has charged what the request retains. */
   onCharged(): void {
     this.#isConsuming = true;
     this.body?.detachReservation()?.();

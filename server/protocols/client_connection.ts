@@ -180,7 +180,7 @@ export class ClientConnection implements Connection {
   }
 
   /**
-   * Like {@link claimant}, for a large request or message. ⛔ Y7: the traffic class depends on its size and on the speed of
+   * Like {@link claimant}, for a large request or message. Y7: the traffic class depends on its size and on the speed of
    * the previous one, so that it doesn't queue behind much longer transfers.
    */
   transferClaimant(bytes: number, copies = 1): Claimant {
@@ -277,7 +277,7 @@ export class ClientConnection implements Connection {
 
   /**
    * Ends the exemption before a request that is subject to the quota. Returns the delay that its read bypassed, if any.
-   * ⛔ L3: otherwise a client could evade its quota by sending a heartbeat or a login before each request.
+   * L3: otherwise a client could evade its quota by sending a heartbeat or a login before each request.
    */
   endExemption(): Promise<void> | undefined {
     if (!this.#isExempt) return undefined;
@@ -287,7 +287,7 @@ export class ClientConnection implements Connection {
 
   /**
    * Throttles a lookup, which is a quota-exempt request whose response can be much larger than the request. Returns the
-   * delay, if any. ⛔ L3: otherwise a user over quota could send unlimited lookups.
+   * delay, if any. L3: otherwise a user over quota could send unlimited lookups.
    */
   awaitLookup(requestBytes: number): Promise<void> | undefined {
     this.countLookup(requestBytes);

@@ -370,7 +370,7 @@ export class ClientListener {
   }
 
   /**
-   * Calls `visit` for each session. ⛔ An error closes only that session's connection. This runs in timers, where an
+   * Calls `visit` for each session. An error closes only that session's connection. This runs in timers, where an
    * uncaught error would terminate the process.
    */
   #forEachSession(

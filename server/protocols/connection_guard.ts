@@ -1,7 +1,7 @@
 /**
  * Confines an exception to the client connection that caused it.
  *
- * An exception in a timer, an event listener or an unawaited promise terminates the process. ⛔ Sessions must therefore
+ * An exception in a timer, an event listener or an unawaited promise terminates the process. Sessions must therefore
  * wrap these callbacks and promises with their guard. A lint rule enforces this (`tests/lint_rules/request_rules.ts`).
  *
  * @module

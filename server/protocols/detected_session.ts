@@ -20,7 +20,7 @@ import {
 const FIRST_READ_BYTES = 256;
 /**
  * Size of the first read while the node is not serving. It is enough to detect the protocol, but leaves bytes unread.
- * ⛔ Closing a socket with unread bytes resets the connection, which makes Kafka clients try another node. After a clean
+ * Closing a socket with unread bytes resets the connection, which makes Kafka clients try another node. After a clean
  * close, franz-go and KafkaJS assume a configuration error and drop their messages.
  */
 const NOT_SERVING_READ_BYTES = 6;

@@ -124,7 +124,7 @@ export class LargeMessages {
     }
   }
 
-  /** Rejects the reads that wait for memory. ⛔ Otherwise each request could leave one behind in the pool's queue. */
+  /** Rejects the reads that wait for memory. Otherwise each request could leave one behind in the pool's queue. */
   cancelWaits(): void {
     this.#waits?.abort(new UnavailableError("the request has ended"));
     this.#waits = null;

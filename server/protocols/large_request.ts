@@ -69,7 +69,7 @@ export class LargeRequest {
     const { bufferedBytes, nextBufferBytes } = request;
     this.#recordProgress(bufferedBytes);
     if (this.bytes < Math.min(claimBytes, nextBufferBytes)) {
-      // ⛔ Y7: reserve ahead only what arrives soon. A fast client thereby gets its entire request in one step.
+      // Y7: reserve ahead only what arrives soon. A fast client thereby gets its entire request in one step.
       const aheadBytes = Math.max(nextBufferBytes, bufferedBytes + this.#window.bytes);
       const reserving = this.#reserve(Math.min(claimBytes, aheadBytes), claimBytes);
       if (reserving !== undefined) return this.#awaitMemory(reserving);
@@ -96,7 +96,7 @@ export class LargeRequest {
     const isLarge = claimBytes >= LARGE_REQUEST_BYTES_MIN;
     const immediate = isLarge ? null : this.#pool.tryReserve(bytes, claimant);
     if (immediate !== null) return void this.#onReserved(immediate);
-    // ⛔ Throttle before reserving. The quota may delay the next read for minutes, and the reservation would block others.
+    // Throttle before reserving. The quota may delay the next read for minutes, and the reservation would block others.
     return (isLarge ? connection.awaitQuota() : Promise.resolve())
       .then(() => this.#pool.reserve(bytes, { ...claimant, ...wait }))
       .then((reservation) => this.#onReserved(reservation));

@@ -12,13 +12,13 @@ import { TransferWindow } from "./transfer_window.ts";
 
 /** Size limit of a read without a reservation, in bytes. The connection limit bounds the total of such reads. */
 export const UNRESERVED_READ_BYTES: number = 16 * 1024;
-/** Fraction of the pool that any client may fill. ⛔ Y7: beyond it, a client gets at most its transfer window. */
+/** Fraction of the pool that any client may fill. Y7: beyond it, a client gets at most its transfer window. */
 const UNCONDITIONAL_FRACTION = 1 / 3;
 /** An owner with less than this fraction of the pool available is short of memory. */
 const SHORTAGE_FRACTION = 1 / 8;
 
 /**
- * Owns the reservation for the response that one connection is preparing. ⛔ Reserve before each read: thousands of
+ * Owns the reservation for the response that one connection is preparing. Reserve before each read: thousands of
  * waiting requests can wake up simultaneously, and all would pass a check that reserves nothing.
  */
 export class ResponseMemory {

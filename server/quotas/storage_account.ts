@@ -12,7 +12,7 @@ import { RateLimit } from "./rate_limit.ts";
  *
  * - `start`: starts new work. It waits while the balance is negative.
  * - `finish`: renews or completes existing work, such as a lease or a membership. It may overdraw the account by
- *   {@link OVERDRAFT_MS}. ⛔ So a throttled worker acquires fewer messages, but doesn't lose its leases.
+ *   {@link OVERDRAFT_MS}. So a throttled worker acquires fewer messages, but doesn't lose its leases.
  */
 export type Priority = "start" | "finish";
 

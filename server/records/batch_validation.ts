@@ -65,7 +65,7 @@ export function validateBatchRecords(
       workBytes = DECOMPRESSED_BYTES_MAX;
       throw tooLargeError();
     }
-    // ⛔ CORRUPT_MESSAGE means corruption in transit and is retriable, so clients would resend the batch for minutes.
+    // CORRUPT_MESSAGE means corruption in transit and is retriable, so clients would resend the batch for minutes.
     throw new RecordBatchError("INVALID_RECORD", `The batch is malformed. ${error.message}`);
   } finally {
     decompression.spendSince(startMs, workBytes);

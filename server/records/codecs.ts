@@ -66,7 +66,7 @@ function decompressWithZlib(
   // Add one byte, because the runtime allocates another chunk as soon as one is full.
   const options = { maxOutputLength: bytesMax, chunkSize: declaredBytes + 1 };
   const records = bytesOf(decompress(compressed, options));
-  // ⛔ Copy if the frame overstated its size. Callers account for the length of the result, not of its buffer.
+  // Copy if the frame overstated its size. Callers account for the length of the result, not of its buffer.
   return 2 * records.length < records.buffer.byteLength ? records.slice() : records;
 }
 

@@ -41,7 +41,7 @@ export interface CommittedBatches {
  * Returns the batches without markers, gaps and aborted batches. A batch that fails to decompress is returned as it is,
  * so that the client can report it.
  *
- * @param records The result of a `read_committed` fetch. ⛔ Its bytes are modified in place.
+ * @param records The result of a `read_committed` fetch. Its bytes are modified in place.
  */
 export async function committedBatchesOf(
   { bytes, firstOffset, leaderEpoch }: StoredRecords & { leaderEpoch: number },

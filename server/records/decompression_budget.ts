@@ -20,7 +20,7 @@ const SMALL_BYTES_MAX = 128 * 1024;
 /** After a batch of this size, the next batch waits while memory is low, because readers copy a batch several times. */
 const LARGE_BYTES_MIN = 8 * 1024 * 1024;
 
-/** ⛔ Maximum stored bytes that a reader may hold while it waits for a turn. The number of waiters is unbounded. */
+/** Maximum stored bytes that a reader may hold while it waits for a turn. The number of waiters is unbounded. */
 const HELD_BYTES_MAX = 2 * 1024 * 1024;
 /** Records of up to this many bytes are copied out of their read buffer before the reader waits for the scheduler. */
 const COPIED_BYTES_MAX = 128 * 1024;
@@ -117,7 +117,7 @@ export class DecompressionBudget {
   /** Like {@link spend}, but charges the time since `startMs` if that is more. It covers slow codecs and failures. */
   spendSince(startMs: number, workBytes: number = 0): void {
     const bytes = Math.max(workBytes, (this.nowMs() - startMs) * BYTES_PER_MS);
-    // ⛔ A batch may understate its size to qualify as small work, so charge the reserve too.
+    // A batch may understate its size to qualify as small work, so charge the reserve too.
     if (this.isSpent) this.#clock.scheduler.spend("short", bytes / BYTES_PER_MS);
     if (workBytes >= LARGE_BYTES_MIN) this.#clock.scheduler.reportLargeStep("decompress");
     this.spend(bytes, 0);
@@ -136,7 +136,7 @@ export class DecompressionBudget {
   }
 
   /**
-   * Acquires the lock for retaining a large decompressed batch across turns. ⛔ Only one scan may hold it. Otherwise a
+   * Acquires the lock for retaining a large decompressed batch across turns. Only one scan may hold it. Otherwise a
    * thousand scans could each retain 32 MiB while they wait for their turn.
    *
    * @returns `undefined` if the lock was free. Otherwise the caller must drop its batch, wait, and reopen the batch.

@@ -1,7 +1,7 @@
 /**
  * Filters the records of a produced batch, to build the batches of a compacted segment.
  *
- * ⛔ The results have no producer id and are not transactional, because compaction removes transaction markers. A
+ * The results have no producer id and are not transactional, because compaction removes transaction markers. A
  * consumer that learns of a producer's aborted transaction would otherwise drop its committed batches too.
  *
  * @module
@@ -36,7 +36,7 @@ const FIELDS_PER_RECORD = 5;
  * Returns a batch with the messages for which `stays` is true, or `null` if there are none. It preserves offsets,
  * timestamps, keys, values, headers and the codec.
  *
- * ⛔ The first and last offsets both have a message. Some clients skip trailing empty offsets one request at a time.
+ * The first and last offsets both have a message. Some clients skip trailing empty offsets one request at a time.
  *
  * @throws {RecordBatchError} if the batch is unreadable.
  */

@@ -27,7 +27,7 @@ export interface KafkaRecords {
   /** Non-empty slices that contain complete batches. */
   readonly records: Uint8Array[];
   /**
-   * One entry per abort marker or aborted batch in `records`. ⛔ Each entry's `firstOffset` is the offset of that batch.
+   * One entry per abort marker or aborted batch in `records`. Each entry's `firstOffset` is the offset of that batch.
    * KafkaJS consumes one entry per message. With earlier offsets, it would reach a marker before the marker's entry,
    * and drop committed messages.
    */
@@ -39,7 +39,7 @@ export interface KafkaRecords {
 /**
  * Converts log records to Kafka batches.
  *
- * @param records ⛔ Modified in place, so the caller must have exclusive access to the bytes.
+ * @param records Modified in place, so the caller must have exclusive access to the bytes.
  * @param options.sliceBytesMin A batch of at least this size starts a new slice instead of being moved.
  */
 export function kafkaRecordsOf(
@@ -54,7 +54,7 @@ export function kafkaRecordsOf(
   let start = 0, end = 0;
   let hidden: { at: number; end: number; baseOffset: number } | null = null;
   for (let baseOffset = firstOffset; reader.next(); baseOffset += reader.offsets) {
-    // ⛔ Send a gap record only if it contains a Kafka batch. Don't synthesize one for an empty gap, because kafka-go
+    // Send a gap record only if it contains a Kafka batch. Don't synthesize one for an empty gap, because kafka-go
     // passes every control batch to the application.
     if ((reader.isBatch || reader.isBlank) && reader.start < reader.end) {
       const { start: at } = reader;

@@ -31,7 +31,7 @@ export interface PackedValues {
  * Encodes message values, starting at an offset. Stops at an offset gap, and may stop at a compressed batch. Call it
  * again for the following messages.
  *
- * @param records ⛔ Modified in place.
+ * @param records Modified in place.
  */
 export function encodeValues(records: StoredRecords, range: ValueRange): PackedValues {
   const packed = encodeInPlace(records, range);

@@ -56,12 +56,12 @@ const RECORD_COUNT_AT = 57;
 /** Minimum size of a record: seven one-byte fields. */
 const RECORD_BYTES_MIN = 7;
 /**
- * ⛔ Maximum number of headers per message. A decoded header uses many times its encoded size, so the request size
+ * Maximum number of headers per message. A decoded header uses many times its encoded size, so the request size
  * limit alone does not bound the memory.
  */
 const HEADERS_MAX = 10_000;
 /**
- * Maximum number of headers per batch. ⛔ A few kilobytes can decompress to millions of headers. A producer that fills
+ * Maximum number of headers per batch. A few kilobytes can decompress to millions of headers. A producer that fills
  * 16 MiB with messages of ten headers stays below this limit.
  */
 const BATCH_HEADERS_MAX = 1_000_000;
@@ -419,7 +419,7 @@ export function encodeBatchHeader(
 
 /**
  * Clears the producer fields and the transactional flag of a batch. The caller must recompute the checksum.
- * ⛔ O2: {@link SERVER_EPOCH} is retained. Otherwise a message redriven for one queue would reach all queues.
+ * O2: {@link SERVER_EPOCH} is retained. Otherwise a message redriven for one queue would reach all queues.
  */
 export function clearProducerFields(batch: Uint8Array): void {
   const isFromServer = getInt16(batch, 51) === SERVER_EPOCH;

@@ -144,7 +144,7 @@ export class BatchReader {
     this.#skip(1);
     const { baseTimestampMs, hasAppendTime, maxTimestampMs } = this.header;
     const timestampMs = baseTimestampMs + this.#varint();
-    // ⛔ Only the timestamps in the batch header were validated on produce. A record's own may be invalid.
+    // Only the timestamps in the batch header were validated on produce. A record's own may be invalid.
     const recordMs = isTimestamp(timestampMs) ? timestampMs : NO_TIMESTAMP;
     this.timestampMs = hasAppendTime ? maxTimestampMs : recordMs;
     this.offsetAt = this.#at;

@@ -128,7 +128,7 @@ function hangingRow({ openMs, producerId }: WaitingPartition): Row {
   };
 }
 
-/** ⛔ Query the partition again after the coordinator. Otherwise a transaction that just completed seems to hang. */
+/** Query the partition again after the coordinator. Otherwise a transaction that just completed seems to hang. */
 async function isHanging({ calls }: TransactionsView, waiting: WaitingPartition): Promise<boolean> {
   const transaction = BigInt(waiting.transaction);
   if (waiting.openMs < OLD_TRANSACTION_MS || await calls.idOf(transaction) !== null) return false;

@@ -28,7 +28,7 @@ export function json<T>(): Codec<T> {
   };
 }
 
-/** Slower JSON that encodes a `bigint` as `{"$bigint": "digits"}`. ⛔ Clients must not control its object keys. */
+/** Slower JSON that encodes a `bigint` as `{"$bigint": "digits"}`. Clients must not control its object keys. */
 export function jsonWithBigints<T>(): Codec<T> {
   const replace = (_: string, value: unknown) =>
     typeof value === "bigint" ? { [BIGINT]: `${value}` } : value;

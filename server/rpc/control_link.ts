@@ -47,7 +47,7 @@ export class ControlLink {
     return null;
   }
 
-  /** Closes the connection if its `hello` matches. ⛔ It may use an older cluster secret than the main connection. */
+  /** Closes the connection if its `hello` matches. It may use an older cluster secret than the main connection. */
   disconnect(matches: (hello: Hello) => boolean, reason: string): void {
     if (this.#open !== null && matches(this.#open.hello)) this.#open.rpc.close(reason);
   }

@@ -59,7 +59,7 @@ interface Buffer {
  * Frames with a {@link LargeBody} are sent one at a time, and other queued frames go before each of them. A large
  * response for a client therefore does not delay an acknowledgement.
  *
- * ⛔ If more than one buffer is queued, one-way messages and pings take priority. Otherwise Raft heartbeats would wait
+ * If more than one buffer is queued, one-way messages and pings take priority. Otherwise Raft heartbeats would wait
  * behind up to 64 MiB of records, and on a slow network heavy replication would cost the cluster its leader.
  */
 export class FrameQueue {
@@ -105,7 +105,7 @@ export class FrameQueue {
   /** Copies and queues a frame. Returns false if the queue is full or closed. */
   push(header: FrameHeader, body: Uint8Array): boolean {
     const mayOvertake = isOneWay(header.kind);
-    // ⛔ Reserve capacity, or client requests could fill the queue and block heartbeats.
+    // Reserve capacity, or client requests could fill the queue and block heartbeats.
     const maxBytes = this.#maxBytes + (mayOvertake ? ONE_WAY_BYTES : 0);
     if (!this.hasCapacityFor(body.length, maxBytes)) return false;
     const isUrgent = this.#full.length > 0 && mayOvertake;

@@ -29,7 +29,7 @@ export interface PastNodeEpochs {
 /** The initial value for a data directory without recorded epochs. */
 export const NO_PAST_NODE_EPOCHS: PastNodeEpochs = { confirmed: null, pending: [] };
 /**
- * Maximum number of pending epochs, so that they fit in a handshake. ⛔ An epoch that may have been registered is never
+ * Maximum number of pending epochs, so that they fit in a handshake. An epoch that may have been registered is never
  * dropped. Instead, further starts get an epoch without a number.
  */
 export const PENDING_NODE_EPOCHS_MAX = 40;

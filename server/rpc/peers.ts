@@ -267,7 +267,7 @@ export class Peers {
    * Returns a node's epoch if its port is closed, or `null`. The port is closed if the host has closed the node's
    * connections and refuses new ones. This suggests that the process has exited, but does not prove it.
    *
-   * ⛔ A refused connection counts only if this process was previously connected to the node, the attempt started after
+   * A refused connection counts only if this process was previously connected to the node, the attempt started after
    * the last contact, and the node's incoming connection has closed too. A load balancer may refuse new connections to
    * a healthy node.
    */

@@ -28,7 +28,7 @@ export class PortProbe {
     const { clock, lifeMs, network } = options;
     this.#clock = clock;
     this.#awaitAccept(WAITS_MAX);
-    // ⛔ Do not use TLS. A paused process cannot complete a handshake, and would appear to be down.
+    // Do not use TLS. A paused process cannot complete a handshake, and would appear to be down.
     network.connect(address, { timeoutMs: lifeMs, isPlain: true })
       .then((connection) => this.#hold(connection, lifeMs))
       .catch(() => {})

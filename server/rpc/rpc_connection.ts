@@ -273,7 +273,7 @@ export class RpcConnection {
   }
 
   /**
-   * Whether to defer requests because the peer is not reading its responses. ⛔ One-way messages and pings are never
+   * Whether to defer requests because the peer is not reading its responses. One-way messages and pings are never
    * deferred. Otherwise a slow network would cost this node its lease while the Raft leader's clients read heavily.
    */
   get #shouldDefer(): boolean {
@@ -366,10 +366,10 @@ export class RpcConnection {
   }
 
   /**
-   * ⛔ If the queue is full, the response waits, because the peer's clients may legitimately request that much. Closing
+   * If the queue is full, the response waits, because the peer's clients may legitimately request that much. Closing
    * the connection instead would leave the outcome of all other calls unknown.
    *
-   * ⛔ The waiting responses are bounded, because on a slow network calls time out and are retried while their responses
+   * The waiting responses are bounded, because on a slow network calls time out and are retried while their responses
    * still wait. Excess responses are dropped, as if the network had lost them. An error response would wrongly imply
    * that the request had no effect, although a `GET` has already consumed its messages.
    */

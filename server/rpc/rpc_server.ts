@@ -83,7 +83,7 @@ export class RpcServer {
   readonly #options: RpcServerOptions;
   readonly #listener: Listener;
   /**
-   * ⛔ Connections that may be evicted for a new one. One-shot connections are included, because otherwise any host
+   * Connections that may be evicted for a new one. One-shot connections are included, because otherwise any host
    * that may request to join could lock out all nodes.
    */
   readonly #pending = new PendingConnections(MAX_PENDING_CONNECTIONS);
@@ -91,7 +91,7 @@ export class RpcServer {
   /** The persistent connection of each node. A newer one replaces it, so that messages stay in order. */
   readonly #streams = new Map<number, { nodeEpoch: string; rpc: RpcConnection }>();
   /**
-   * The control connection of each node. ⛔ It ends with the main connection, so that only one process of a node can
+   * The control connection of each node. It ends with the main connection, so that only one process of a node can
    * send Raft messages.
    */
   readonly #controls = new Map<number, RpcConnection>();
@@ -192,7 +192,7 @@ export class RpcServer {
     const reason = error.message.replaceAll(remote, "");
     if (this.#failuresLogged.has(reason)) return;
     if (this.#failuresLogged.size >= FAILURES_LOGGED_MAX) {
-      // ⛔ An attacker can produce any number of distinct failures, and would fill the disk with log lines.
+      // An attacker can produce any number of distinct failures, and would fill the disk with log lines.
       const nowMs = this.#options.clock.nowMs();
       if (nowMs < this.#nextResetMs) return;
       this.#nextResetMs = nowMs + FAILURES_RESET_MS;
@@ -214,7 +214,7 @@ export class RpcServer {
     const caller: Caller = { ...hello, remote: connection.remote };
     const isStream = hello.purpose === "stream";
     const onContact = () => {
-      // ⛔ A node without a cluster may have a member's id after losing that member's disk. If it counted as contact,
+      // A node without a cluster may have a member's id after losing that member's disk. If it counted as contact,
       // the member would appear alive and would never be replaced.
       if (hello.clusterId === NO_CLUSTER) return;
       this.#options.onContact(
@@ -249,7 +249,7 @@ export class RpcServer {
       const older = this.#streams.get(hello.nodeId);
       this.#streams.set(hello.nodeId, { nodeEpoch: hello.nodeEpoch, rpc });
       older?.rpc.close(`Node ${hello.nodeId} opened a newer connection.`);
-      // ⛔ Only persistent connections reset the set of logged failures. In a cluster without authentication, any host
+      // Only persistent connections reset the set of logged failures. In a cluster without authentication, any host
       // could alternate one-shot connections with failures, and fill the disk with log lines.
       this.#failuresLogged.clear();
     } else if (hello.purpose === "control") {

@@ -439,7 +439,7 @@ Deno.test("RpcServer buffers a bounded number of responses for a slow reader", a
   const done = call(2);
   const lost = (await world.settle(calls)).filter(({ status }) => status === "rejected");
   assert.ok(lost.length > 10 && lost.length < 30, `${lost.length} of 40`);
-  // ⛔ The calls were handled. Any other error would imply that they had no effect.
+  // The calls were handled. Any other error would imply that they had no effect.
   for (const outcome of lost) {
     assert.ok((outcome as PromiseRejectedResult).reason instanceof CallTimeoutError);
   }

@@ -3,7 +3,7 @@
  * also its client stubs.
  *
  * A method's id is a hash of `service.method`, so there is no central list of ids. The dispatcher detects collisions at
- * startup. ⛔ The names are part of the protocol: an older node treats a renamed method as unknown.
+ * startup. The names are part of the protocol: an older node treats a renamed method as unknown.
  *
  * @example
  * ```ts

@@ -59,7 +59,7 @@ class ResponseError extends Error {
 }
 
 /**
- * Errors after which a commit definitely had no effect. ⛔ NOT_COORDINATOR isn't one of them. A coordinator that loses
+ * Errors after which a commit definitely had no effect. NOT_COORDINATOR isn't one of them. A coordinator that loses
  * its segment also returns it for writes in flight, so that clients retry (protocols/kafka/apis/error_table.ts).
  */
 const DEFINITE_REJECTIONS: ReadonlySet<number> = new Set(

@@ -55,7 +55,7 @@ async function call(port: number, method: number, { as, keys, purpose }: NonMemb
         nodeEpoch: crypto.randomUUID(),
         raftAddress: here,
         clientAddress: here,
-        // ⛔ Regression: this value once made a single node conclude that its data directory was rolled back.
+        // Regression: this value once made a single node conclude that its data directory was rolled back.
         pastNodeEpochs: { confirmed: null, pending: [] },
         rollbackCounter: 2 ** 40,
       }),

@@ -75,7 +75,7 @@ export async function withCluster(
     try {
       return await tryWithCluster(environment, begin, options);
     } catch (error) {
-      // ⛔ Retry on a port conflict: a port appears free while the node of a concurrent test is down.
+      // Retry on a port conflict: a port appears free while the node of a concurrent test is down.
       if (hasBegun || !/exited: .*the port is in use/s.test(`${error}`)) throw error;
     }
   }

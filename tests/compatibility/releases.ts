@@ -1,7 +1,7 @@
 /**
  * The frozen test data of each release: `releases/<version>/<part>.json.gz`. `freeze.ts` writes it.
  *
- * ⛔ Never change the folder of a published release.
+ * Never change the folder of a published release.
  *
  * @module
  */

@@ -4,9 +4,9 @@ import { readSourceTree } from "../lint_rules/mod.ts";
 
 const FILES = await readSourceTree(fileURLToPath(new URL("../..", import.meta.url)));
 
-/** The ids in the rule headings of docs/internals, such as `⛔ **T4. …` and `⛔ **S1, S5. …`. */
+/** The ids in the rule headings of docs/internals, such as `**T4. …` and `**S1, S5. …`. */
 const DEFINED = FILES.filter(({ path }) => path.startsWith("docs/internals/"))
-  .flatMap(({ text }) => [...text.matchAll(/⛔ \*\*((?:Rule \d+|[A-Z]+\d+)(?:, [A-Z]+\d+)*)\. /g)])
+  .flatMap(({ text }) => [...text.matchAll(/\*\*((?:Rule \d+|[A-Z]+\d+)(?:, [A-Z]+\d+)*)\. /g)])
   .flatMap((match) => match[1]!.split(", "));
 
 /** Names that look like rule ids. */

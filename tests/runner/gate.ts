@@ -1,7 +1,7 @@
 /**
  * The suites of the everyday tasks, and the CI gate that `.ci/run` runs. `nightly.ts` has all other tests.
  *
- * ⛔ The gate must take less than 15 minutes on two cores, and give the same result twice. A test belongs here only if
+ * The gate must take less than 15 minutes on two cores, and give the same result twice. A test belongs here only if
  * its seeds and counts are fixed, and a stall of the host can't fail it.
  *
  * @module

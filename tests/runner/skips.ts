@@ -6,7 +6,7 @@
 
 import type { TestResult } from "./results.ts";
 
-/** The accepted reasons. ⛔ A program that `.ci/install` installs is never among them. */
+/** The accepted reasons. A program that `.ci/install` installs is never among them. */
 const ACCEPTED_SKIPS: readonly RegExp[] = [
   // Limitations of the host.
   /io_uring is not permitted|this kernel does not support io_uring/,

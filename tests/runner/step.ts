@@ -1,7 +1,7 @@
 /**
  * Runs one step of a test run in a child process, and reads its results.
  *
- * ⛔ A step passes only if its process exits with 0 and its report has no failed test. Nothing is retried.
+ * A step passes only if its process exits with 0 and its report has no failed test. Nothing is retried.
  *
  * @module
  */

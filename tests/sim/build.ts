@@ -58,7 +58,7 @@ async function loadBuild(name: string, root: string): Promise<Build> {
     storage: await load("storage"),
     world: await load("world"),
   };
-  // ⛔ The simulated world throws the working tree's classes. The build must recognize them, or it would not handle a
+  // The simulated world throws the working tree's classes. The build must recognize them, or it would not handle a
   // full disk or a refused connection.
   for (const error of WORLD_ERRORS) {
     const own = build.world[error];

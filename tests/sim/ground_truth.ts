@@ -78,7 +78,7 @@ export class GroundTruth {
   readonly #lives = new Map<string, TopicLife[]>();
   readonly #segments = new Map<string, SegmentHistory>();
   readonly #options: GroundTruthOptions;
-  /** The number of each topic's oldest retained segment. ⛔ It never decreases. */
+  /** The number of each topic's oldest retained segment. It never decreases. */
   readonly #firstLeft = new Map<string, number>();
   #index = 0;
   #trimmed = 0;

@@ -522,7 +522,7 @@ export class Nemesis {
     if (victim?.state === "refused") this.#parts.operator.replace(victim);
   }
 
-  /** ⛔ Replaces only nodes that can't start. A node that lost acknowledged data must detect that and exit by itself. */
+  /** Replaces only nodes that can't start. A node that lost acknowledged data must detect that and exit by itself. */
   async #repairCorrupt(): Promise<void> {
     const { clock } = this.#parts;
     while (this.#corruption.victim !== null && this.#corruption.victim.state !== "up") {

@@ -48,7 +48,7 @@ export class Operator {
     this.#isBusy = false;
   }
 
-  /** Starts a node with an empty disk and its old id. ⛔ The cluster must reject it. */
+  /** Starts a node with an empty disk and its old id. The cluster must reject it. */
   async loseDisk(machine: Machine): Promise<void> {
     if (this.#isBusy) return;
     this.#isBusy = true;
@@ -69,7 +69,7 @@ export class Operator {
     while (!this.#others(machine).some((other) => other.node !== null && isGone(other))) {
       try {
         const via = this.#other(machine);
-        // Only needed if another node has lost power in the meantime and has a torn tail. ⛔ Even then, no acknowledged
+        // Only needed if another node has lost power in the meantime and has a torn tail. Even then, no acknowledged
         // message is lost.
         const isDeclaredLost = machine.state === "refused" && clock.nowMs() > acceptLossAtMs &&
           this.#others(machine).some(hasNoVote);

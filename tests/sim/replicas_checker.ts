@@ -24,7 +24,7 @@ import { concatBytes } from "../../world/mod.ts";
 
 const READ_BYTES = 1024 * 1024;
 
-/** The seal of a segment as it was first observed. ⛔ It never changes. */
+/** The seal of a segment as it was first observed. It never changes. */
 interface Seal {
   count: number;
   length: number;

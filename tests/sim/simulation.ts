@@ -670,7 +670,7 @@ class Simulation {
   }
 
   /**
-   * ⛔ Checks every step against spec/Walrus.tla, until the first violation. After that the checker's state is wrong.
+   * Checks every step against spec/Walrus.tla, until the first violation. After that the checker's state is wrong.
    */
   #onSpecEvent(event: TraceEvent): void {
     this.#groundTruth.onEvent(event);

@@ -183,7 +183,7 @@ export class TopicAdmin {
     }
   }
 
-  /** ⛔ A segment may only be trimmed by `DeleteRecords` or by the topic's retention. */
+  /** A segment may only be trimmed by `DeleteRecords` or by the topic's retention. */
   onTrim({ topic, firstOffset, removed }: TrimmedSegments): void {
     const asked = this.#asked.get(`${topic.name} ${topic.topicEpoch}`) ?? 0;
     if (firstOffset <= asked) return;

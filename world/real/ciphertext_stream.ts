@@ -75,7 +75,7 @@ export class CiphertextStream extends Duplex {
     }
   }
 
-  /** Decrypts what has already arrived. ⛔ It counts ciphertext, because records may contain almost no plaintext. */
+  /** Decrypts what has already arrived. It counts ciphertext, because records may contain almost no plaintext. */
   #receiveBurst(): void {
     let leftBytes = Math.min(this.#tls.wantedBytes(), BURST_READ_BYTES_MAX);
     for (; leftBytes > 0; leftBytes -= this.#sharedBuffer.length) {

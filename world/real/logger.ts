@@ -75,7 +75,7 @@ export function stderrSink(): LogSink {
 }
 
 /**
- * Like {@link stderrSink}, but drops lines instead of blocking. ⛔ A container's log driver can stall, and a pipe
+ * Like {@link stderrSink}, but drops lines instead of blocking. A container's log driver can stall, and a pipe
  * buffers only 64 KiB. Blocking writes could then freeze every node of a cluster.
  *
  * A hung terminal can still block the process, because it may have space for only part of a line.

@@ -35,7 +35,7 @@ export function openOutputCapacity(descriptor: number): () => boolean {
 }
 
 /**
- * Returns a function that blocks briefly until the pipe is writable. ⛔ Without the wait, any burst would lose lines
+ * Returns a function that blocks briefly until the pipe is writable. Without the wait, any burst would lose lines
  * even with a healthy reader, because the reader needs time to wake up.
  *
  * @param awaitCapacity Waits up to `waitMs` for the pipe to become writable, and returns whether it is.

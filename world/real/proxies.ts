@@ -91,7 +91,7 @@ export class ProxiedListener implements Listener {
     return this.#tcp.address;
   }
 
-  /** ⛔ Headers are read concurrently, so that a slow proxy does not block other connections. */
+  /** Headers are read concurrently, so that a slow proxy does not block other connections. */
   async accept(): Promise<Connection | null> {
     while (this.#ready.length === 0) {
       if (this.#isClosed) return null;
@@ -115,7 +115,7 @@ export class ProxiedListener implements Listener {
     else this.#add(connection);
   }
 
-  /** ⛔ Always resolves `#wake`. Each `accept` races on that promise, which retains every result until it resolves. */
+  /** Always resolves `#wake`. Each `accept` races on that promise, which retains every result until it resolves. */
   #add(connection: Connection): void {
     this.#ready.push(connection);
     this.#wakeUp();
@@ -153,7 +153,7 @@ async function readProxyHeader(connection: Connection): Promise<Connection> {
     if (count !== null) header = concatBytes([header, more.subarray(0, count)]);
     return count !== null;
   };
-  // ⛔ Never wait for bytes beyond the header, because the client may send only one small request.
+  // Never wait for bytes beyond the header, because the client may send only one small request.
   while (missingBytes(header) > 0 && await readMore(missingBytes(header)));
   const client = header[0] === TEXT_PREFIX[0] ? parseTextHeader(header) : parseBinaryHeader(header);
   return new ProxiedConnection(connection, {
@@ -201,7 +201,7 @@ function parseBinaryHeader(header: Uint8Array): string | null {
 
 function formatHost(address: Uint8Array): string {
   if (address.length === 4) return address.join(".");
-  // ⛔ Use dotted notation. In hexadecimal, `networkOf()` would count all IPv4 clients as one network.
+  // Use dotted notation. In hexadecimal, `networkOf()` would count all IPv4 clients as one network.
   if (isPrefix(address, MAPPED_IPV4)) return `::ffff:${address.subarray(12).join(".")}`;
   const groups = Array.from({ length: 8 }, (_, i) => address[2 * i]! * 256 + address[2 * i + 1]!);
   // Use the system's canonical form, with `::` for zeros.

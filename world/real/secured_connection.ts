@@ -148,7 +148,7 @@ export class SecuredConnection implements Connection {
         },
       });
       const tls = new TLSSocket(stream as Socket, { isServer: true, secureContext });
-      // ⛔ Without a `tls.Server`, only this event reports an invalid record. TLS would buffer all later input.
+      // Without a `tls.Server`, only this event reports an invalid record. TLS would buffer all later input.
       tls.once("_tlsError", (error: Error) => tls.destroy(error));
       avoidOutputCopy(tls);
       this.#tls = tls;
@@ -160,7 +160,7 @@ export class SecuredConnection implements Connection {
 }
 
 /**
- * Waits while the socket is paused, and returns whether it still reads. ⛔ TLS buffers its input without limit during a
+ * Waits while the socket is paused, and returns whether it still reads. TLS buffers its input without limit during a
  * pause, and after the peer's `close_notify`.
  */
 async function awaitDemand(socket: Socket): Promise<boolean> {
@@ -169,7 +169,7 @@ async function awaitDemand(socket: Socket): Promise<boolean> {
 }
 
 /**
- * Reads the ClientHello, or returns `null` if the client disconnects. ⛔ It waits for the complete record. Otherwise a
+ * Reads the ClientHello, or returns `null` if the client disconnects. It waits for the complete record. Otherwise a
  * client that sends a partial one would occupy the handshake queue and delay all other handshakes.
  *
  * @throws {NetworkError} if it is not TLS.

@@ -87,7 +87,7 @@ export class ServerClock extends RealClock {
     const roundTrip = pair.then(({ near, far }) =>
       Promise.all([far.read(this.#byte), near.write(this.#byte)])
     ).then(() => true, () => false);
-    // ⛔ A timeout is essential, because all tasks wait for this and a firewall may silently drop loopback traffic.
+    // A timeout is essential, because all tasks wait for this and a firewall may silently drop loopback traffic.
     const { promise: timeout, resolve } = Promise.withResolvers<null>();
     // The second timer lets a process that was itself busy or paused read the byte before the timeout fires.
     const timer = this.after(POLL_TIMEOUT_MS, () => this.after(1, () => resolve(null)));

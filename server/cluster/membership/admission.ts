@@ -54,7 +54,7 @@ export function admit(
 ): Admission {
   const admission = admitByIdentity(view, hello, side);
   if ("reject" in admission || !hello.isOutdated) return admission;
-  // ⛔ Check this last, so that a removed or rolled-back node receives the rejection that stops it.
+  // Check this last, so that a removed or rolled-back node receives the rejection that stops it.
   return {
     reject:
       `node ${hello.nodeId} has an outdated cluster secret. If this persists, it cannot decrypt the new secret: ` +

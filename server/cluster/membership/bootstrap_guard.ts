@@ -74,7 +74,7 @@ export class BootstrapGuard {
   /**
    * Resolves as soon as no existing cluster claims this node as a member.
    *
-   * ⛔ An empty node cannot authenticate callers, so a connection attempt must never make it exit. The node only waits
+   * An empty node cannot authenticate callers, so a connection attempt must never make it exit. The node only waits
    * until the attempts stop.
    *
    * @throws the signal's reason if it aborts.

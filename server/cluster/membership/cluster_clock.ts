@@ -52,7 +52,7 @@ export class ClusterClock implements Clock {
   }
 
   /**
-   * Returns the range of the local time and the median, ignoring times from before a jump. ⛔ O7: due times use this
+   * Returns the range of the local time and the median, ignoring times from before a jump. O7: due times use this
    * range, so that a clock's old value cannot delay a queue message after the clock has been corrected.
    */
   currentWallTimes(): WallTimeRange {

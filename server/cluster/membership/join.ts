@@ -262,7 +262,7 @@ export async function admitNewNode(deps: AdmitDeps, node: NodeInfo): Promise<Joi
   };
   const { clusterId, random, secret } = cluster, { generation } = secret;
   const { publicKey = "" } = node;
-  // ⛔ An invalid key in metadata would make every rotation fail.
+  // An invalid key in metadata would make every rotation fail.
   if (!isPublicKey(publicKey)) throw new RejectedError(`node ${node.id} has no valid public key`);
   // Check reachability first, because it is slow and the membership may change meanwhile.
   if (!metadata.state.nodes.has(node.id)) await requireReachable(deps.peers, node);
@@ -281,7 +281,7 @@ export async function admitNewNode(deps: AdmitDeps, node: NodeInfo): Promise<Joi
     throw new UnavailableError("the cluster secret has just been rotated: retry");
   }
   await metadata.propose({ kind: "registerNode", ...node }, { timeoutMs: JOIN_TIMEOUT_MS });
-  // ⛔ Add the learner even if it is already a member, because that configuration may be uncommitted. If this leader
+  // Add the learner even if it is already a member, because that configuration may be uncommitted. If this leader
   // failed, the next leader would not know the node, and the node does not retry after a successful response.
   await raft.addLearner(node.id, { timeoutMs: JOIN_TIMEOUT_MS });
   return {

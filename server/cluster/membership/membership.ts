@@ -149,7 +149,7 @@ export class Membership {
     const { voters } = raft.status.config;
     const { demote, promote } = this.#voterChange((id) => this.#isCaughtUp(id));
     const staying = voters.filter((id) => !demote.includes(id));
-    // ⛔ Z4. Do not demote a live voter while another voter is down or draining. Two votes would be lost at once.
+    // Z4. Do not demote a live voter while another voter is down or draining. Two votes would be lost at once.
     const isSafe = () =>
       [...staying, ...promote].every((id) => this.#mayVote(id) && this.#isLive(id));
     if (demote.length > 0 && isSafe()) {
@@ -164,7 +164,7 @@ export class Membership {
     }
     const [learner] = promote;
     if (learner === undefined || voters.length >= MAX_VOTERS) return;
-    // ⛔ The promotion may wait, and the node may be removed meanwhile. It would then stop and never vote, so a
+    // The promotion may wait, and the node may be removed meanwhile. It would then stop and never vote, so a
     // two-node cluster could never commit again.
     const isWanted = () => this.#mayVote(learner);
     await raft.promote(learner, { timeoutMs: CHANGE_TIMEOUT_MS, isWanted });

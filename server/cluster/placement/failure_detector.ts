@@ -7,7 +7,7 @@
  * | no contact, and the host does not keep a probe connection open | `failoverMs` |
  * | no contact, but the host keeps the probe connection open, so the process is paused | `processPauseMs` |
  *
- * ⛔ None of these observations proves a failure. For example, a firewall can refuse connections to a live node. They
+ * None of these observations proves a failure. For example, a firewall can refuse connections to a live node. They
  * only decide when segment recovery starts, and recovery never skips a step.
  *
  * @module
@@ -84,7 +84,7 @@ export class FailureDetector {
   }
 
   /**
-   * Handles a peer's closed port. ⛔ A Raft follower treats its leader as down only if it has found the port closed
+   * Handles a peer's closed port. A Raft follower treats its leader as down only if it has found the port closed
    * itself, never because of a peer's report.
    */
   onPeerPortClosed(node: number): void {
@@ -120,7 +120,7 @@ export class FailureDetector {
     }
     outage.probe ??= peers.probe(node, processPauseMs);
     if (noContactMs < failoverMs) return failoverMs - noContactMs;
-    // ⛔ Wait until the host has had time to respond. A newly elected leader may have only just started the probe.
+    // Wait until the host has had time to respond. A newly elected leader may have only just started the probe.
     if (outage.probe?.state === "pending") return PROBE_POLL_MS;
     if (outage.probe?.state !== "open") return 0;
     if (noContactMs > longPauseMs) this.#lastLongPauseAtMs.set(node, clock.nowMs());
@@ -138,7 +138,7 @@ export class FailureDetector {
     const previous = this.#outages.get(node);
     if (previous?.sinceMs === sinceMs) return previous;
     previous?.probe?.close();
-    // ⛔ Without probation, a swapping node that repeatedly pauses for two seconds would never be failed over.
+    // Without probation, a swapping node that repeatedly pauses for two seconds would never be failed over.
     const isOnProbation = sinceMs - (this.#lastLongPauseAtMs.get(node) ?? -Infinity) < PROBATION_MS;
     const processPauseMs = isOnProbation ? timeouts.failoverMs : timeouts.processPauseMs;
     const outage = { sinceMs, confirmingVoters: null, probe: null, processPauseMs };
@@ -146,7 +146,7 @@ export class FailureDetector {
     return outage;
   }
 
-  /** ⛔ Requires a majority. If one voter sufficed, restarting a firewall between two nodes would cause a failover. */
+  /** Requires a majority. If one voter sufficed, restarting a firewall between two nodes would cause a failover. */
   #hasMajority(node: number, { confirmingVoters }: Outage): boolean {
     if (confirmingVoters === null || this.#processWithClosedPort(node) === null) return false;
     const { voters } = this.#deps.raft.status.config;

@@ -45,7 +45,7 @@ export class LeaderBalancer {
   #overloadedSinceMs = Infinity;
   #lastPlan: LeaderMoves | null = null;
   /**
-   * Number of consecutive plans that failovers have reverted. Each one doubles the backoff. ⛔ A target may be reachable
+   * Number of consecutive plans that failovers have reverted. Each one doubles the backoff. A target may be reachable
    * from this node but not from the Raft leader. Every transferred partition would then fail over immediately, and
    * without the backoff the transfers would create new segments indefinitely.
    */

@@ -82,7 +82,7 @@ export class LeaderMoves {
   }
 
   /**
-   * Whether most partitions transferred to some node have since failed over. ⛔ Check each target separately, because
+   * Whether most partitions transferred to some node have since failed over. Check each target separately, because
    * the Raft leader may reach only some of them. A failover can choose any node, not only this one.
    */
   get wasReverted(): boolean {

@@ -53,7 +53,7 @@ export class Liveness {
    * Returns the nodes that accept new segments: this node, and connected peers with recent contact. Unavailable peers
    * are excluded. Draining nodes, and this node while it is unavailable, are used only if no other node remains.
    *
-   * ⛔ These nodes must not be assigned a segment:
+   * These nodes must not be assigned a segment:
    *
    * - A killed process, whose last contact is still recent although its connection is closed.
    * - A restarted node whose new node epoch is not registered yet. Metadata would assign the segment to the old epoch,

@@ -131,7 +131,7 @@ export class Placer {
 
   /**
    * Returns a function that places the next segments of many recovering partitions, from one snapshot of the nodes.
-   * ⛔ It chooses a different leader if possible. The current leader may be live with a stalled disk, and would
+   * It chooses a different leader if possible. The current leader may be live with a stalled disk, and would
    * otherwise lose and regain the partition indefinitely.
    */
   placeMany(): (partition: PartitionInfo) => Placement {

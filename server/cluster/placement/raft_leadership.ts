@@ -41,7 +41,7 @@ export class RaftLeadership {
 
   /**
    * Steps down because a peer rejects this node. The peer was down, and still associates this node's id with another
-   * data directory. ⛔ The rejection is correct, because in the peer's Raft configuration this node id's vote belongs to
+   * data directory. The rejection is correct, because in the peer's Raft configuration this node id's vote belongs to
    * that directory. The peer accepts no entries from this node, so only another leader can send it the newer
    * configuration. Step-downs are rate-limited, because the peer may reject every node until an operator removes it.
    */

@@ -153,7 +153,7 @@ export class Topology {
 
   /**
    * Returns the replica to drop from an over-replicated set: the worst by rules 1 to 3, then the one on the fullest
-   * volume, then the last by hash. ⛔ Z1. The drop reduces the number of zones only if no two replicas share a zone.
+   * volume, then the last by hash. Z1. The drop reduces the number of zones only if no two replicas share a zone.
    */
   surplus(key: SegmentKey, replicas: readonly number[]): number | undefined {
     const hash = hashOf(key);

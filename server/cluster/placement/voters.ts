@@ -37,7 +37,7 @@ export function chooseVoters(topology: Topology, candidates: readonly number[]):
     voters.push(...left.splice(costs.indexOf(Math.min(...costs)), 1));
   }
   const domainOf = [zoneOf, hostOf].find((of) => new Set(voters.map(of)).size >= DOMAINS_MIN);
-  // ⛔ Z2. Use fewer voters if one zone would otherwise contain half of them.
+  // Z2. Use fewer voters if one zone would otherwise contain half of them.
   while (domainOf !== undefined && !survivesOutage(voters, domainOf)) voters.pop();
   return voters;
 }

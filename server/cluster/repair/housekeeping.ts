@@ -150,7 +150,7 @@ export class Housekeeping {
     return (partition, replicas) => {
       if (partition.assigned !== undefined) return false;
       const hasBetter = results.getOrInsertComputed(replicas, misplacementOf) !== null;
-      // ⛔ Z3. Compare with the actual next placement. A leader that is low on space may have to remain the leader, and
+      // Z3. Compare with the actual next placement. A leader that is low on space may have to remain the leader, and
       // every check would otherwise seal its segments again.
       return hasBetter && topology.isBetter(placer.placeNext(partition).replicas, replicas);
     };

@@ -59,7 +59,7 @@ export interface RepairDeps extends Pick<RepairView, "isLive" | "isLost"> {
 export class Repair {
   readonly #deps: RepairDeps;
   /**
-   * The repair lists, in order of priority. ⛔ Rehydration from the bucket comes last. It can take days, and must not
+   * The repair lists, in order of priority. Rehydration from the bucket comes last. It can take days, and must not
    * delay replacing the replicas of a lost node.
    */
   readonly #lists = [
@@ -292,7 +292,7 @@ export class Repair {
     // A joining node is registered in metadata before it is added to Raft, so an unregistered Raft member has been
     // removed. The removal was at least one check ago, so the node has had time to learn of it.
     //
-    // ⛔ Refresh metadata first. Raft uses the newest configuration in the log, but a newly elected leader may have
+    // Refresh metadata first. Raft uses the newest configuration in the log, but a newly elected leader may have
     // applied only part of the log, and its metadata may not contain any node yet.
     if (this.#unregisteredMembers().length > 0) await metadata.refresh();
     for (const id of this.#unregisteredMembers()) {
@@ -308,7 +308,7 @@ export class Repair {
   }
 
   /**
-   * ⛔ A node stops as soon as it learns of its removal, so it must lose its vote first. Otherwise a two-node cluster
+   * A node stops as soon as it learns of its removal, so it must lose its vote first. Otherwise a two-node cluster
    * could never commit again. The node remains a learner, so that it does learn of its removal.
    */
   async #demoteToLearner(id: number): Promise<void> {

@@ -134,7 +134,7 @@ export function stepFor(
   // Fast path for healthy segments. After a failover, thousands of them are checked.
   const isKept = (id: number) => isStaying(state, id, view);
   if (segment.replicas.length === wanted && segment.replicas.every(isKept)) return null;
-  // ⛔ Rehydrate only if the topic has no local retention. Otherwise copying and offloading would alternate forever.
+  // Rehydrate only if the topic has no local retention. Otherwise copying and offloading would alternate forever.
   if (isOffloaded(segment) && localRetentionOf(partition.topic) !== null) return null;
   const target = { partition: partition.name, segment: segment.number };
   const survivors = segment.replicas.filter(isKept);
@@ -152,7 +152,7 @@ export function stepFor(
   const gone = goneReplica(state, { partition, segment, survivors }, view);
   const node = gone ?? surplusReplica({ ...subject, segment, survivors }, view);
   if (node === undefined) return null;
-  // ⛔ Include the unresponsive replicas. After an undetected process pause, this node may wrongly consider all other
+  // Include the unresponsive replicas. After an undetected process pause, this node may wrongly consider all other
   // nodes lost.
   const others = segment.replicas.filter((id) => id !== node);
   const drop = { kind: "drop" as const, ...target, node, survivors: others };
@@ -267,7 +267,7 @@ export function sourceFor(
   const { attempt, node, segment, slots } = subject;
   // Cross-zone traffic is billed, but traffic from a bucket in the same region is not.
   const zoneOf = (id: number) => state.nodes.get(id)?.zone;
-  // ⛔ Try a failing bucket last. Otherwise thousands of segments would each wait for it before trying a node.
+  // Try a failing bucket last. Otherwise thousands of segments would each wait for it before trying a node.
   const bucketCost = view.bucket === "good" ? 1 : 3;
   const costOf = (id: number) => id === BUCKET ? bucketCost : zoneOf(id) === zoneOf(node) ? 0 : 2;
   // Retries need a stable order, so that every source is tried.

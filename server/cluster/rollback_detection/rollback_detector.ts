@@ -102,7 +102,7 @@ export class RollbackDetector {
   }
 
   /**
-   * Starts writing counters. ⛔ Call it only after the cluster has registered this node epoch. Otherwise a copy that
+   * Starts writing counters. Call it only after the cluster has registered this node epoch. Otherwise a copy that
    * runs alongside the original directory would make the original appear rolled back.
    */
   start(deps: RollbackDetectorDeps): void {

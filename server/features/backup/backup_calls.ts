@@ -47,7 +47,7 @@ export interface BackupStatus {
    * uploads do not count. Before the first one, this is the node's uptime.
    */
   backupLagMs: number;
-  /** False after a restart, until this node learns the lag. ⛔ `backupLagMs` must not be reported meanwhile. */
+  /** False after a restart, until this node learns the lag. `backupLagMs` must not be reported meanwhile. */
   isLagKnown: boolean;
   /** The lag threshold above which `check` reports the backup. */
   lagThresholdMs: number;
@@ -93,7 +93,7 @@ export interface LogEnd {
   readonly bytes: number;
 }
 
-/** The records between two positions of a log. ⛔ All of them are committed. */
+/** The records between two positions of a log. All of them are committed. */
 export interface LogRange extends SegmentId {
   readonly from: number;
   readonly to: number;

@@ -40,7 +40,7 @@ export interface IndexedObject extends SegmentIndex {
   readonly key: string;
 }
 
-/** Adjacent blocks in one buffer. ⛔ A view of the buffer is valid only for the current event loop turn. */
+/** Adjacent blocks in one buffer. A view of the buffer is valid only for the current event loop turn. */
 export type Window = CachedRange<ReadResult[]>;
 
 /** Cache kind for indexes and manifests, keyed by object name. */

@@ -52,7 +52,7 @@ import type { ChunkId, SegmentId } from "./names.ts";
 
 /** Format version of all objects in the bucket. */
 export const BUCKET_FORMAT = 2;
-/** Target block size, in bytes. ⛔ It is part of the format, because all nodes must produce identical objects. */
+/** Target block size, in bytes. It is part of the format, because all nodes must produce identical objects. */
 export const BLOCK_BYTES = 1024 * 1024;
 /** Size of the first read of an index, in bytes. It covers the index of a segment of 1 GiB. */
 const INDEX_READ_BYTES = 96 * 1024;
@@ -154,7 +154,7 @@ const CHUNK: Field<Chunk> = struct<Chunk>({
 
 /**
  * Encodes the header and the index of one object. The caller writes the records between them, and also passes those
- * records to {@link add}. ⛔ The output does not depend on how the records are split across calls.
+ * records to {@link add}. The output does not depend on how the records are split across calls.
  */
 export class DataObjectWriter {
   /** The bytes before the first record. */

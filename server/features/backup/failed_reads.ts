@@ -20,7 +20,7 @@ export interface FailedRead {
   readonly segment: number;
   /** Whether metadata still references the object that was read. */
   readonly isCurrent: () => boolean;
-  /** Retries the read. ⛔ It must read the same range, because other blocks of a corrupt object may be intact. */
+  /** Retries the read. It must read the same range, because other blocks of a corrupt object may be intact. */
   readonly retry: () => Promise<unknown>;
 }
 

@@ -1,5 +1,5 @@
 /**
- * Adds backup and tiered storage to a node. ⛔ Every node loads this file, but only a node with a bucket may load
+ * Adds backup and tiered storage to a node. Every node loads this file, but only a node with a bucket may load
  * `mod.ts`. Import only types from it.
  *
  * @module

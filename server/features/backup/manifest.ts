@@ -63,7 +63,7 @@ const AT = {
   sha256: 68,
 } as const;
 const ROW_BYTES = AT.sha256 + SHA256_BYTES;
-/** ⛔ U1. Size limit for reading a manifest, in bytes. */
+/** U1. Size limit for reading a manifest, in bytes. */
 const MANIFEST_BYTES_MAX = HEAD_BYTES + MANIFEST_SEGMENTS_MAX * ROW_BYTES;
 
 /** A folded range and its partition. */
@@ -138,7 +138,7 @@ export class Manifest {
   readonly #rows: number;
 
   /**
-   * ⛔ U4. Validates the content. A matching digest is not enough, because a restore reads the expected digest from the
+   * U4. Validates the content. A matching digest is not enough, because a restore reads the expected digest from the
    * bucket too.
    *
    * @throws {MalformedError}

@@ -161,7 +161,7 @@ export function sharedTailName(
 }
 
 /**
- * Returns the name of a copy of a shared tail object with only `count` chunks. ⛔ The count determines the content. An
+ * Returns the name of a copy of a shared tail object with only `count` chunks. The count determines the content. An
  * obsolete chunk stays obsolete, so of any two copies, one is a subset of the other.
  */
 export function reducedTailName(name: string, count: number): string {

@@ -110,7 +110,7 @@ export class Planner {
   #isIdle = true;
   #isRestorePointDue = false;
   /**
-   * Time of the last attempted restore point. ⛔ A write that appeared to fail may still reach the bucket, so the next
+   * Time of the last attempted restore point. A write that appeared to fail may still reach the bucket, so the next
    * restore point must have a later time.
    */
   #triedMs = 0;
@@ -231,7 +231,7 @@ export class Planner {
       // The bucket failed, so do not count the failure against individual partitions.
       this.#failingSinceMs.clear();
     }
-    // ⛔ A full bucket fails every cycle until a sweep frees space.
+    // A full bucket fails every cycle until a sweep frees space.
     if (failures >= FULL_CYCLES && this.#isBucketUsable) this.#sweeper.maybeFreeSpace();
   }
 

@@ -1,5 +1,5 @@
 /**
- * Validates the content of a restore point and its metadata. ⛔ U4. A valid digest proves only integrity, because anyone
+ * Validates the content of a restore point and its metadata. U4. A valid digest proves only integrity, because anyone
  * with write access to the bucket can compute one. Downstream code asserts the invariants of these values, and a failed
  * assertion stops the node.
  *

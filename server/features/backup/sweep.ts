@@ -1,6 +1,6 @@
 /**
  * Daily garbage collection of the bucket. A sweep deletes the objects that no retained restore point needs, and
- * consolidates the tail chunks of open segments. ⛔ It deletes before it writes, because the bucket may be full.
+ * consolidates the tail chunks of open segments. It deletes before it writes, because the bucket may be full.
  *
  * ⛔ Records are deleted only if they are obsolete for all retained restore points, or are duplicated in a higher-level
  * object. The levels are minutes, then days and large chunks, then the segment object. Two concurrent sweeps therefore
@@ -342,7 +342,7 @@ export class Sweeper {
       for (const chunk of chunks) areGone.push(await oldest.isGone(chunk));
       const kept = chunks.filter((_, at) => !areGone[at]);
       if (kept.length === chunks.length || kept.length === 0) return;
-      // ⛔ A copy that retains an obsolete chunk could collide with the name of another copy. See `reducedTailName`.
+      // A copy that retains an obsolete chunk could collide with the name of another copy. See `reducedTailName`.
       if (areGone.includes(null)) {
         return onError(
           new MalformedError(`cannot erase chunks from ${name}: a segment manifest is unreadable`),

@@ -219,7 +219,7 @@ export class Uploads {
   }
 
   /**
-   * Filters out the uploads in backoff, and ranks the rest. ⛔ Rejected segments come last, preceded by the other
+   * Filters out the uploads in backoff, and ranks the rest. Rejected segments come last, preceded by the other
    * segments of their topics. A node's pass stops at its first failure, so they would otherwise block newer segments.
    */
   #selectDue(uploads: readonly Upload[]): Upload[] {
@@ -376,7 +376,7 @@ export class Uploads {
     } catch (error) {
       this.#job.failed(error, RECORDING);
     }
-    // ⛔ Clear them after a failure too. The command may still be applied, and the object may later be found missing.
+    // Clear them after a failure too. The command may still be applied, and the object may later be found missing.
     for (const { segment } of uploads) this.#uploaded.delete(segment);
   }
 

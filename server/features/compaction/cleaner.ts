@@ -223,7 +223,7 @@ function filterOrKeep(
   }
 }
 
-/** Adds gap records. ⛔ Every offset of a log must belong to a record. */
+/** Adds gap records. Every offset of a log must belong to a record. */
 export function addGap(records: RecordBatchBuilder, { gap, timestampMs }: LogEnd): void {
   for (let kept = gap; kept > 0; kept -= BATCH_MESSAGES_MAX) {
     const messages = Math.min(kept, BATCH_MESSAGES_MAX);

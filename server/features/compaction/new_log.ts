@@ -46,7 +46,7 @@ export function otherReplicasFor(context: CompactionNeeds, partition: PartitionI
   );
 }
 
-/** The log of a compacted segment. ⛔ Create it only after metadata has assigned its generation to this node. */
+/** The log of a compacted segment. Create it only after metadata has assigned its generation to this node. */
 export class NewLog {
   readonly #context: CompactionNeeds;
   readonly #target: SegmentTarget;

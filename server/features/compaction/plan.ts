@@ -42,7 +42,7 @@ export interface Plan {
   readonly cleanBefore: number;
   /** Tombstones below this offset are removed. */
   readonly purgeBefore: number;
-  /** ⛔ The last offset that consumers can read. Its record is kept, even a tombstone or a transaction marker. */
+  /** The last offset that consumers can read. Its record is kept, even a tombstone or a transaction marker. */
   readonly lastOffset: number;
   /** Size of the sealed segments that have not been cleaned, in bytes. */
   readonly dirtyBytes: number;
@@ -91,14 +91,14 @@ export function planOf(partition: PartitionInfo, view: PlanView): Plan {
   const oldBefore = lastOld === undefined ? 0 : endOf(lastOld);
   const readBefore = readableEndOf(partition, view, oldBefore);
   const unstored = firstUnstoredOf(partition, view);
-  // ⛔ The last readable offset must not become a gap. A consumer would stop before it and never reach the end.
+  // The last readable offset must not become a gap. A consumer would stop before it and never reach the end.
   const lastOffset = lastStableOffset - 1;
   const cleanableEnd = cleanableEndOf(partition, view, oldBefore);
   const cleanable = sealed.filter((segment) => endOf(segment) <= cleanableEnd);
   const cleanBefore = cleanable.length === 0 ? 0 : endOf(cleanable.at(-1)!);
   const isDirty = (segment: SegmentInfo) => endOf(segment) > compaction.cleanedBefore;
   const dirtyRatio = bytesOf(cleanable.filter(isDirty)) / Math.max(1, bytesOf(cleanable));
-  // ⛔ A tombstone's age counts from the first run that cleaned past it, because older values existed until then.
+  // A tombstone's age counts from the first run that cleaned past it, because older values existed until then.
   const dates = compaction.tombstones.filter(({ before }) => before <= cleanBefore)
     .map(({ before, ms }) => ({ before: Math.min(before, lastOffset), ms }));
   const purgeBefore = dates.findLast(({ ms }) => isOlder(ms, tombstoneMs))?.before ?? 0;

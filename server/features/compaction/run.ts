@@ -276,7 +276,7 @@ export class CompactionRun {
     return await backup.upload({ ...log, bytesPerSecond });
   }
 
-  /** Reserves the next generation. ⛔ Fails, and thereby ends this run, if another run has reserved one meanwhile. */
+  /** Reserves the next generation. Fails, and thereby ends this run, if another run has reserved one meanwhile. */
   async #reserveGeneration(segment: SegmentInfo): Promise<void> {
     const { nodeEpoch, nodeId: node } = this.#context;
     this.#generation++;

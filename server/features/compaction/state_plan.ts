@@ -41,7 +41,7 @@ export function statePlanOf(partition: PartitionInfo, view: StatePlanView): Stat
   );
   const obsoleteBytes = bloated.reduce((sum, { stateBytes }) => sum + stateBytes!, 0);
   if (obsoleteBytes === 0 || obsoleteBytes < OBSOLETE_RATIO_MIN * (liveBytes ?? 0)) return null;
-  // ⛔ A merged segment has the seal time of its last input, which would delay time-based deletion of earlier messages.
+  // A merged segment has the seal time of its last input, which would delay time-based deletion of earlier messages.
   const merges = !isCompacted(partition.topic) && retentionOf(partition.topic).ms === null;
   const groups = groupsOf(partition, { bloated: new Set(bloated), merges });
   // Wait until the leader has unfolded the range.

@@ -106,7 +106,7 @@ export interface NodeContext extends BaseContext {
   readonly grantedAclsOf: (
     user: string,
   ) => { may(what: Operation, on: "topic", name: string): boolean };
-  /** ⛔ The broker is created after the features, so a feature's factory must not call this. */
+  /** The broker is created after the features, so a feature's factory must not call this. */
   readonly broker: () => FeatureBroker;
 }
 

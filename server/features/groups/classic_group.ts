@@ -57,7 +57,7 @@ export interface Protocol {
   readonly metadata: Uint8Array;
 }
 
-/** The memory of a request that waits for other members. ⛔ The group copies any bytes that it retains at once. */
+/** The memory of a request that waits for other members. The group copies any bytes that it retains at once. */
 export interface HeldRequest {
   /** Size of the decoded request, excluding its binary fields. */
   readonly bytes: number;
@@ -487,7 +487,7 @@ export class ClassicGroup implements Group {
     this.#deps.save(this.record, () => {});
   }
 
-  /** ⛔ Members receive the assignment only after it is durable, because the next coordinator needs it. */
+  /** Members receive the assignment only after it is durable, because the next coordinator needs it. */
   #assign(assignments: SyncRequest["assignments"]): void {
     const byId = new Map(assignments.map(({ memberId, assignment }) => [memberId, assignment]));
     const lengthBytes = assignments.reduce((sum, { assignment }) => sum + assignment.length, 0);

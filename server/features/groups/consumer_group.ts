@@ -7,7 +7,7 @@
  * 3. Once the member has revoked them, it advances to the group epoch.
  * 4. A member in the group epoch receives its new partitions as soon as their previous owners have revoked them.
  *
- * ⛔ A partition has at most one owner, and only the owner commits offsets for it. So a member receives a partition only
+ * A partition has at most one owner, and only the owner commits offsets for it. So a member receives a partition only
  * after the change of ownership is durable, because the next coordinator must enforce it, too.
  *
  * Clients that don't use Kafka's wire protocol follow the same steps.
@@ -334,7 +334,7 @@ export class ConsumerGroup implements Group {
   }
 
   /**
-   * ⛔ A member may commit for a partition only if it has owned the partition continuously since the request's epoch,
+   * A member may commit for a partition only if it has owned the partition continuously since the request's epoch,
    * because the partition may have moved to another member and back. With its current epoch, a member may also commit
    * for partitions that have no owner.
    *
@@ -414,7 +414,7 @@ export class ConsumerGroup implements Group {
 
   /**
    * Validates the epoch, and returns whether the member received the last response. A lost response is sent again.
-   * ⛔ After a lost response, the request may omit partitions that the member never learned about. Those partitions must
+   * After a lost response, the request may omit partitions that the member never learned about. Those partitions must
    * not count as revoked.
    */
   #validateEpoch(member: Member, { epoch, owned }: ConsumerHeartbeat): boolean {
@@ -493,7 +493,7 @@ export class ConsumerGroup implements Group {
   /** Recomputes the target assignment, and increments the group epoch if it has changed. */
   #maybeUpdateTarget(nowMs: number): void {
     if (nowMs < this.#nextAssignmentMs) return;
-    // ⛔ Wait until all patterns are resolved. Otherwise a coordinator failover would revoke the matching topics.
+    // Wait until all patterns are resolved. Otherwise a coordinator failover would revoke the matching topics.
     if ([...this.#patterns].some((pattern) => this.#deps.topics.matching(pattern) === null)) {
       return;
     }
@@ -605,7 +605,7 @@ export class ConsumerGroup implements Group {
   }
 
   /**
-   * Checks the group's size limits. `member` is the subscriber, if it is already in the group. ⛔ All subscriptions are
+   * Checks the group's size limits. `member` is the subscriber, if it is already in the group. All subscriptions are
    * written as one record. A record that exceeds the RPC size limit would block the offsets topic for all groups.
    */
   #requireCapacity(requested: Subscription, member?: Member): void {

@@ -520,7 +520,7 @@ export class GroupCoordinator implements GroupApi {
       if (loaded !== undefined) {
         commits.push({ partition: GROUP_STATE, groupId, ...DELETED });
       }
-      // ⛔ Remove the group from memory first, so that a later join creates a new group whose state follows the
+      // Remove the group from memory first, so that a later join creates a new group whose state follows the
       // tombstone. Otherwise the member would wait in a deleted group.
       this.#removeGroup(groupId);
       await this.writer.appendCommits(commits, TOMBSTONES);
@@ -596,7 +596,7 @@ export class GroupCoordinator implements GroupApi {
   }
 
   /**
-   * Deletes the groups that are still empty, in batches. ⛔ Skips a group that was persisted since `beforeMs`, because
+   * Deletes the groups that are still empty, in batches. Skips a group that was persisted since `beforeMs`, because
    * its last member has just left and that record may still be in flight.
    */
   #expireUnused(groups: ReadonlyMap<string, StoredOffset[]>, beforeMs: number): Promise<void> {
@@ -738,7 +738,7 @@ export class GroupCoordinator implements GroupApi {
     if (entry !== undefined) this.#scheduleTick(entry);
   }
 
-  /** ⛔ Writes only if the group is still the instance that this coordinator loaded or created. */
+  /** Writes only if the group is still the instance that this coordinator loaded or created. */
   async #saveNow(groupId: string, state: string): Promise<void> {
     const entry = this.#mustFind(groupId);
     const { group, quotaOwner } = entry;

@@ -147,7 +147,7 @@ function readTopics<T>(
   try {
     for (let topics = int32(); topics > 0; topics--) {
       const nameBytes = view.getInt16(at);
-      // ⛔ The input is untrusted. A negative length would move the position backwards and block the node for hours.
+      // The input is untrusted. A negative length would move the position backwards and block the node for hours.
       if (nameBytes <= 0) return [];
       const end = at + 2 + nameBytes;
       const topic = DECODER.decode(bytes.subarray(at + 2, end));

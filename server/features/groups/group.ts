@@ -76,7 +76,7 @@ export interface Group {
   /** Removes a member. The instance id is sufficient to identify a static member. */
   leave(member: MemberIdentity, nowMs: number): void;
   /**
-   * ⛔ Allows offset commits only from members of the current generation, or from any client while the group is empty.
+   * Allows offset commits only from members of the current generation, or from any client while the group is empty.
    *
    * @throws {GroupError}
    */

@@ -163,7 +163,7 @@ export class GroupQuotas {
     group.memberBytes = memberBytes;
   }
 
-  /** Charges an assignment regardless of the limits. ⛔ Otherwise small joins could allocate unlimited memory. */
+  /** Charges an assignment regardless of the limits. Otherwise small joins could allocate unlimited memory. */
   onAssigned(group: GroupCharge, { members }: SavedConsumers): void {
     this.release(group);
     group.assignmentBytes = PARTITION_BYTES *
@@ -172,7 +172,7 @@ export class GroupQuotas {
   }
 
   /**
-   * Takes over the accounting for a request until `handle` settles. ⛔ Y6: a request that waits for other members must hold
+   * Takes over the accounting for a request until `handle` settles. Y6: a request that waits for other members must hold
    * none of the session's reservations, because the requests of those members need the same memory.
    *
    * @throws {GroupError}

@@ -9,7 +9,7 @@ import type { GroupReport } from "../../common/mod.ts";
 import type { DescribedGroup, TopicPartitions } from "./described_group.ts";
 
 /**
- * Maximum size of one group's members in a report, in characters of JSON. ⛔ The UTF-8 encoding is at most three times
+ * Maximum size of one group's members in a report, in characters of JSON. The UTF-8 encoding is at most three times
  * as large, which still fits into one RPC.
  */
 const MEMBERS_CHARS_MAX = 4 * 1024 * 1024;

@@ -50,7 +50,7 @@ export async function commitOf(
     throw new GroupError("metadataTooLarge", text);
   }
   const commit = { groupId, partition: { topicEpoch, name } };
-  // ⛔ Accept a negative offset as "no offset". KafkaJS commits such an offset after an out-of-range error, and crashes
+  // Accept a negative offset as "no offset". KafkaJS commits such an offset after an out-of-range error, and crashes
   // if the commit fails.
   if (offset < 0) return { ...commit, ...DELETED };
   const commitMetadata = { leaderEpoch: Math.max(-1, leaderEpoch), metadata, committedMs };

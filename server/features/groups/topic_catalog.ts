@@ -1,7 +1,7 @@
 /**
  * Resolves group subscriptions to topics, by name or by regular expression.
  *
- * ⛔ A client's regular expression must not block the node. RE2 runs in time linear in the input and the expression,
+ * A client's regular expression must not block the node. RE2 runs in time linear in the input and the expression,
  * whose size is bounded. Each name is matched once, and matching yields to the event loop every few milliseconds. Only
  * matching names are cached per expression, because there may be 1,000 expressions and 100,000 topics.
  *
@@ -33,7 +33,7 @@ import { GroupError } from "./group_error.ts";
  */
 const PATTERN_SIZE_MAX = 500;
 /**
- * Maximum result of {@link compileCostOf}. ⛔ RE2 reports the size of an expression only after compiling it, and
+ * Maximum result of {@link compileCostOf}. RE2 reports the size of an expression only after compiling it, and
  * compiling `(…){1000}` takes seconds.
  */
 const PATTERN_WORK_MAX = 5000;

@@ -27,7 +27,7 @@ class StepTooLargeError extends Error {
 /**
  * Runs a step that reads messages and appends copies of them, with memory from the node's dead-letter pool.
  *
- * A tiny batch may decompress to 16 MiB, so the size is known only after the read. ⛔ If the pool has too little free
+ * A tiny batch may decompress to 16 MiB, so the size is known only after the read. If the pool has too little free
  * memory, the step drops its data, waits for enough memory, and restarts. So `step` must have no side effects before
  * its last read, and must not resolve while an append is in flight.
  */

@@ -151,7 +151,7 @@ export async function sendDeadLetters(
     }
     const afterRead = decompression.maybeYieldAfterCopy(reads.decompressedBytes);
     if (afterRead !== undefined) await afterRead;
-    // ⛔ Check and charge the quota without an `await` in between. Otherwise all partitions could pass at once.
+    // Check and charge the quota without an `await` in between. Otherwise all partitions could pass at once.
     if (copyDelayMs(deps, quotaOwner) > 0) return [];
     const deadLetters = dead.map(encode);
     const encodedBytes = deadLetters.reduce((sum, { batch }) => sum + batch.length, 0);

@@ -95,7 +95,7 @@ export class DelayListReader {
     return isAwaited && nowMs < this.#busyUntilMs;
   }
 
-  /** Whether the next state record should move delayed runs to a list. ⛔ Never when the disk is almost full. */
+  /** Whether the next state record should move delayed runs to a list. Never when the disk is almost full. */
   needsList(at: CurrentTime): boolean {
     return this.#lists.needsList(at) && this.#partition.hasDiskSpace();
   }

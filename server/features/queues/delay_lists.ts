@@ -159,7 +159,7 @@ export class DelayLists {
   }
 
   /**
-   * Replaces `sources` with their merged list. ⛔ The merged list still contains messages that were pulled during the
+   * Replaces `sources` with their merged list. The merged list still contains messages that were pulled during the
    * merge. The watermark applies to it too, so they are not delivered again.
    */
   replace(sources: readonly StoredList[], merged: PartsWriter): void {

@@ -1,7 +1,7 @@
 /**
  * Forwards take requests, with which workers acquire messages, to other nodes. Cancels them if the response is lost.
  *
- * A response is lost if the connection breaks or the requesting node stops waiting. ⛔ A lost response must not count as
+ * A response is lost if the connection breaks or the requesting node stops waiting. A lost response must not count as
  * a delivery attempt (rule Q19 in docs/internals/queue-rules.md). So each forwarded request has an id, which is stored
  * in its leases. The requesting node cancels the id, and the leader releases the messages. If the cancellation is lost
  * too, the messages are redelivered when their leases expire.
@@ -141,7 +141,7 @@ export class ForwardedTakes {
     this.#cancelQueues.delete(node);
   }
 
-  /** ⛔ Registers the request synchronously, because its cancellation may be the next RPC. */
+  /** Registers the request synchronously, because its cancellation may be the next RPC. */
   #serve(request: LocalTakeRequest, from: number): Promise<LocallyAcquired> {
     const { id, quotaOwner, takeId = "" } = request, taking = this.#deps.leader.take(request);
     const served = this.#served.get(from) ?? new BoundedMap<string, ServedTake>(TAKES_MAX);

@@ -208,7 +208,7 @@ export class GapScanner {
   }
 
   #add({ end, first, messages, sizeBytes, unreadable }: ReadSpan): void {
-    // ⛔ Q22: unreadable messages are not gaps. A take request counts them as lost; a gap would hide the loss.
+    // Q22: unreadable messages are not gaps. A take request counts them as lost; a gap would hide the loss.
     const found = [...messages, ...unreadable].sort((a, b) => a.first - b.first);
     const gapsMax = this.#updateGapLimit();
     let after = first, scannedEnd = end;

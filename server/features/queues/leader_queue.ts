@@ -202,7 +202,7 @@ export class LeaderQueue {
       dateMs: before.dateMs,
       queue: this.#info.name,
     });
-    // ⛔ The requesting node stops waiting at the deadline. Messages acquired later would be stuck until lease expiry.
+    // The requesting node stops waiting at the deadline. Messages acquired later would be stuck until lease expiry.
     if (!reading || !await withLimit(partition.deps.clock, leftMs, reading)) {
       throw new UnavailableError(`timed out reading ${partition.name}`);
     }
@@ -275,7 +275,7 @@ export class LeaderQueue {
   }
 
   /**
-   * Applies acknowledgements, and returns whether each one was valid. ⛔ Resolves only when they are committed. A
+   * Applies acknowledgements, and returns whether each one was valid. Resolves only when they are committed. A
    * duplicate also waits, because the original may not be committed yet.
    *
    * @param options `isAllOrNothing` rejects all acknowledgements if one is invalid, as Kafka clients expect.
@@ -484,7 +484,7 @@ export class LeaderQueue {
       archiving,
       ({ dateMs }) => this.#deadLetterQuotaOwners.get(dateMs) ?? this.quotaOwner,
     );
-    // ⛔ Commit the failure time first. It is part of the dead letter's id, with which the next leader deduplicates.
+    // Commit the failure time first. It is part of the dead letter's id, with which the next leader deduplicates.
     if (!archiving.every((run) => this.#committedArchiving.has(run))) await partition.commit();
     this.#committedArchiving = new Set(archiving);
     const settings = this.#settings;

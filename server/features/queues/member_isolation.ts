@@ -4,7 +4,7 @@
  * A response with only that message (`delivery.ts`) is not sufficient. Kafka clients fetch from all nodes concurrently,
  * and prefetch while the application is still processing. A crash uses up an attempt of all those messages.
  *
- * ⛔ A member receives a last attempt only while it holds no message from any node, and receives nothing else until it
+ * A member receives a last attempt only while it holds no message from any node, and receives nothing else until it
  * acknowledges that attempt (rule Q23 in docs/internals/queue-rules.md).
  *
  * Each node counts the messages that it has delivered to a member. Nodes coordinate only for last attempts:
@@ -127,7 +127,7 @@ export class MemberIsolation {
     member.session = request.session;
     member.untilMs = this.#deps.clock.nowMs() + request.leaseMs;
     for (const { spans } of round.acquired) member.held += countOf(spans);
-    // ⛔ A claim may have arrived during the acquisition. The claiming node was told that the member is idle here.
+    // A claim may have arrived during the acquisition. The claiming node was told that the member is idle here.
     let mayDeliver = member.claims.size === 0;
     if (mayDeliver && first.deliveryMax === 1) {
       const { partition, spans, topic } = first;
@@ -183,7 +183,7 @@ export class MemberIsolation {
       // If two nodes have claimed the member, the one with the lower id goes first.
       const goesFirst = member.isClaimed && routes.nodeId < node;
       if (isIsolated || (isClaimed && !goesFirst && nowMs < claim.untilMs)) return;
-      // ⛔ Keep a claim that the same node has made since the query. The response says nothing about that claim.
+      // Keep a claim that the same node has made since the query. The response says nothing about that claim.
       if (member.claims.get(node) === claim) member.claims.delete(node);
     }));
     return member.claims.size > 0;

@@ -2,7 +2,7 @@
  * The queues of one partition that this node leads: their in-memory state, and the state records that persist it.
  *
  * Memory is always ahead of the log, and each record contains all changes since the previous one. After a failed write,
- * the next record is a snapshot. ⛔ The in-memory state is valid only while this process leads consecutive segments and
+ * the next record is a snapshot. The in-memory state is valid only while this process leads consecutive segments and
  * none of them may have lost data.
  *
  * A "list" is a delay list, the on-disk index of delayed messages (`delay_lists.ts`). Rules Q13, QS1 and QS2 are
@@ -179,7 +179,7 @@ export class PartitionQueues {
   readonly #clockUncertaintyMs = (): number => Math.min(this.skewMs, CLOCK_UNCERTAINTY_MS_MAX);
 
   /**
-   * Returns the open segment. ⛔ No message may be delivered once it is closed, because a new leader may exist.
+   * Returns the open segment. No message may be delivered once it is closed, because a new leader may exist.
    *
    * @throws {NotLeaderError | SegmentClosedError}
    */
@@ -380,7 +380,7 @@ export class PartitionQueues {
     throw new OutcomeUnknownError(`timed out persisting the queue state of ${this.name}`);
   }
 
-  /** ⛔ Persists leases before the segment closes. Otherwise every restart would redeliver in-flight messages. */
+  /** Persists leases before the segment closes. Otherwise every restart would redeliver in-flight messages. */
   handOver(): void {
     const changed = [...this.#states?.values() ?? []].filter((state) => state.persistLeases());
     if (changed.length > 0) this.#pendingWrite();
@@ -465,7 +465,7 @@ export class PartitionQueues {
     return appended;
   }
 
-  /** ⛔ QS2: every byte of a state record and of its new lists is charged to some user's quota. */
+  /** QS2: every byte of a state record and of its new lists is charged to some user's quota. */
   #charge(costs: ReadonlyMap<number, number>): void {
     const { metadata, storageQuotas } = this.deps;
     for (const [id, recordBytes] of costs) {

@@ -45,7 +45,7 @@ export class PendingMessageMemory {
   }
 
   /**
-   * Returns how many more messages a queue may keep in memory in a partition where it already has `held`. ⛔ A queue
+   * Returns how many more messages a queue may keep in memory in a partition where it already has `held`. A queue
    * with no messages may always add one message, so that other partitions and queues can't starve it (rule QS4 in
    * docs/internals/queue-rules.md).
    */

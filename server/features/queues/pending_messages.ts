@@ -38,7 +38,7 @@ export async function pendingMessages(
     if (end <= first) break;
     const range = { first, end, queue, bytesMax: READ_BYTES_MAX, dateMs: at.dateMs };
     const request = { ...range, aheadEnd: end, hasBatch: false, isUncommitted };
-    // ⛔ Reference records only inside callbacks. A local variable would retain a large message during the next read.
+    // Reference records only inside callbacks. A local variable would retain a large message during the next read.
     const isAdded = await reads.read(state, name, request).then((read) => {
       read.release();
       if (read.unreadable.length > 0) return false; // a take request counts these as lost

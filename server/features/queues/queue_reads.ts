@@ -96,7 +96,7 @@ interface Remainder extends StoredRecords {
   readonly readMs: number;
 }
 
-/** Cached remainders, by queue. ⛔ A read takes its remainder out of the cache, so it isn't evicted while in use. */
+/** Cached remainders, by queue. A read takes its remainder out of the cache, so it isn't evicted while in use. */
 const QUEUE_REMAINDERS: RangeKind<Remainder> = {
   isRemote: false,
   expiryMs: 1000,
@@ -177,7 +177,7 @@ export class QueueReads {
       lend: (span, onBorrowed) => {
         const { last, lastOffset, start, startOffset } = boundsOf(unread, span);
         if (last - start < BORROWED_BYTES_MIN || !this.#lend(memory, onBorrowed)) return undefined;
-        // ⛔ The worker's session modifies the borrowed records, so remove them from the remainder.
+        // The worker's session modifies the borrowed records, so remove them from the remainder.
         unread = { ...unread, bytes: bytes.subarray(last), firstOffset: lastOffset };
         return { bytes: bytes.subarray(start, last), firstOffset: startOffset, end: lastOffset };
       },

@@ -113,7 +113,7 @@ function kindOf({ cause, dateMs, lease }: Run): number {
   return cause !== null ? ARCHIVING : dateMs > 0 ? DELAYED : DUE;
 }
 
-/** ⛔ Whether two runs have the same encoding. It must compare every field that {@link writeRun} writes. */
+/** Whether two runs have the same encoding. It must compare every field that {@link writeRun} writes. */
 function isSameRun(a: Run, b: Run): boolean {
   if (a === b) return true;
   const kind = kindOf(a);

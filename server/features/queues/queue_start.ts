@@ -10,7 +10,7 @@ import type { PartitionQueues } from "./partition_queues.ts";
 
 /**
  * Time after the creation of a `latest` queue during which a partition's current end offset is used as the start
- * offset, in milliseconds. ⛔ The creating call waits this long, unless all partitions have initialized the queue.
+ * offset, in milliseconds. The creating call waits this long, unless all partitions have initialized the queue.
  */
 export const PROMPT_START_MS = 1000;
 

@@ -51,7 +51,7 @@ const READ_GAP_OFFSETS_MAX = 32;
 const OVERDUE_MAX = WAITING_MAX / 2;
 const OVERDUE_DELAY_MS_MAX = 120_000;
 
-/** Returns the wall-clock time after `ms`. ⛔ It adds the clock uncertainty, so the next leader never delivers early. */
+/** Returns the wall-clock time after `ms`. It adds the clock uncertainty, so the next leader never delivers early. */
 export function wallTimeAfter({ dateMs, clockUncertaintyMs }: CurrentTime, ms: number): number {
   return Math.ceil(dateMs + (clockUncertaintyMs?.() ?? 0) + ms);
 }
@@ -307,7 +307,7 @@ export class QueueState {
     { action, holder }: Acknowledgement,
     { history, offset, run }: { history: LeaseHistory; offset: number; run: Run | undefined },
   ): boolean {
-    // ⛔ Q20: a late acknowledgement is valid only while the message is waiting. If it is not waiting, another worker
+    // Q20: a late acknowledgement is valid only while the message is waiting. If it is not waiting, another worker
     // has acquired it, or it may have been dead-lettered.
     const isFree = run !== undefined && isWaiting(run);
     if (isFree && run.expiredLease?.holder === holder) return true;
@@ -315,7 +315,7 @@ export class QueueState {
     if (action !== "accept") return ending === action;
     if (run !== undefined) return isFree && ending === "lapse";
     if (ending !== undefined) return ending === "accept";
-    // ⛔ Q21: a message without a run may be new, in a delay list, or dead-lettered. Those can still be delivered.
+    // Q21: a message without a run may be new, in a delay list, or dead-lettered. Those can still be delivered.
     const { lists, next } = this.stored;
     const maybeInList = lists.some(({ lowestOffset }) => lowestOffset <= offset);
     return offset < next && !maybeInList && !history.mayBeDeadLettered(offset);
@@ -355,7 +355,7 @@ export class QueueState {
           lease: { ...lease, untilMs: at.nowMs + ms!, isPersistent: lease.isPortable },
         }];
       }
-      // ⛔ Q19: the worker didn't process the message, so no attempt is counted.
+      // Q19: the worker didn't process the message, so no attempt is counted.
       if (action === "return") {
         return [{ ...leasedRun, lease: null, dateMs: ms ? wallTimeAfter(at, ms) : 0 }];
       }
@@ -418,7 +418,7 @@ export class QueueState {
   /**
    * Releases the messages of a gracefully closed share session. Returns whether there were any.
    *
-   * ⛔ Q19: the protocol doesn't report which messages were processed. So after {@link FREE_CLOSES_MAX} closes, each
+   * Q19: the protocol doesn't report which messages were processed. So after {@link FREE_CLOSES_MAX} closes, each
    * further close counts as a delivery attempt of the message.
    */
   closeSession(session: string, now: { at: CurrentTime; policy: QueuePolicy }): boolean {
@@ -452,7 +452,7 @@ export class QueueState {
     }));
   }
 
-  /** Records a failed attempt. ⛔ Every started attempt counts. Otherwise a poison message is redelivered forever. */
+  /** Records a failed attempt. Every started attempt counts. Otherwise a poison message is redelivered forever. */
   #failAttempt(
     run: Run,
     { at, cause, isLast, ms, policy }: {
@@ -545,7 +545,7 @@ export class QueueState {
   }
 
   /**
-   * Removes and returns the delayed runs, for a new delay list. ⛔ All other runs stay, because a list is immutable and
+   * Removes and returns the delayed runs, for a new delay list. All other runs stay, because a list is immutable and
    * would redeliver a message that a worker accepts later.
    */
   removeDelayed(at: CurrentTime): Run[] {
@@ -570,7 +570,7 @@ export class QueueState {
     }
   }
 
-  /** Drops all available and delayed messages before `end`. ⛔ O8: acquired and archiving messages are not affected. */
+  /** Drops all available and delayed messages before `end`. O8: acquired and archiving messages are not affected. */
   purge(end: number): void {
     this.#change({ first: 0, end: Infinity }, (run) => isWaiting(run) ? [] : [run]);
     const next = Math.max(this.stored.next, end);

@@ -148,7 +148,7 @@ export interface QueueApi {
    */
   take(request: TakeRequest): Promise<Taken[]>;
   /**
-   * Releases the messages of a {@link take} whose response will not be sent. ⛔ Q19: no delivery attempt is counted.
+   * Releases the messages of a {@link take} whose response will not be sent. Q19: no delivery attempt is counted.
    * Never rejects: if a release fails, the message is redelivered when its lease expires.
    */
   giveBack(
@@ -510,7 +510,7 @@ export class Queues implements QueueApi {
     ));
   }
 
-  /** ⛔ After a partial success, throws {@link OutcomeUnknownError}, because other errors imply that nothing changed. */
+  /** After a partial success, throws {@link OutcomeUnknownError}, because other errors imply that nothing changed. */
   async #changeAll<T, R>(
     partitions: readonly T[],
     change: (partition: T) => Promise<R>,
@@ -595,7 +595,7 @@ export class Queues implements QueueApi {
     };
     validateQueueName(name);
     if (isInternal(topic)) throw new UnknownTopicError(topic);
-    // ⛔ The settings determine the start offset, and may just have been changed through another node.
+    // The settings determine the start offset, and may just have been changed through another node.
     await routes.refresh(`queue ${name} not found in local metadata`);
     const { topicEpoch, topic: topicInfo } = await routes.mustFindPartition(topic);
     const createdMs = Math.max(0, Math.floor(dates().earliestMs));

@@ -46,7 +46,7 @@ export class RecordChain {
   /**
    * Encodes the next record.
    *
-   * @param options.mayContinue ⛔ Whether the open segment's last state record is the one that was last returned.
+   * @param options.mayContinue Whether the open segment's last state record is the one that was last returned.
    */
   next(
     queues: ReadonlyMap<number, { readonly stored: StoredQueue }>,

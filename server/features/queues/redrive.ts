@@ -159,7 +159,7 @@ export class Redrive {
       );
     }
     const count = Math.max(0, range.count - 1);
-    // ⛔ O6: record the offset. Otherwise the next redrive would deliver the message again.
+    // O6: record the offset. Otherwise the next redrive would deliver the message again.
     const redriven = [...range.redriven, deadLetterOffset];
     this.#replace(range, {
       ...range,

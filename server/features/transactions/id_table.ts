@@ -1,6 +1,6 @@
 /**
  * The coordinator's in-memory table of transactional ids, which reflects committed records only. Each owner has a fair
- * share of the memory. ⛔ An id is never evicted, because it fences earlier producers and has the outcome of its last
+ * share of the memory. An id is never evicted, because it fences earlier producers and has the outcome of its last
  * transaction. When an owner has used up its share, its new ids are rejected.
  *
  * @module

@@ -106,7 +106,7 @@ export class OneShotTransactions {
     if (key !== null) return await this.#commit(`$http/${user}/${key}`, transaction);
     const number = this.#freeNumbers.pop() ?? ++this.#lastNumber;
     const result = await this.#commit(`$node/${user}/${this.#deps.nodeId}/${number}`, transaction);
-    // ⛔ Reuse the id only after a success. After a failure, its transaction may be stuck on a partition without a
+    // Reuse the id only after a success. After a failure, its transaction may be stuck on a partition without a
     // quorum, and would block the next request that uses the id.
     this.#freeNumbers.push(number);
     return result;
@@ -137,7 +137,7 @@ export class OneShotTransactions {
       await calls.end(producer, { isCommit: true, isAwaited: true, ...key !== null && { result } });
       return result;
     } catch (error) {
-      // ⛔ The outcome is unknown for any error, because it may come from a retry after the first attempt committed.
+      // The outcome is unknown for any error, because it may come from a retry after the first attempt committed.
       throw new OutcomeUnknownError(
         `the transaction may or may not have committed (${wireMessage(error)}): ` +
           "retry only if the request has an Idempotency-Key",
@@ -145,7 +145,7 @@ export class OneShotTransactions {
     }
   }
 
-  /** ⛔ Runs before the appends. If the offset check fails, even `read_uncommitted` consumers see no messages. */
+  /** Runs before the appends. If the offset check fails, even `read_uncommitted` consumers see no messages. */
   async #addOffsetCommits(
     producer: Producer,
     { group, owner = "" }: OneShotTransaction,

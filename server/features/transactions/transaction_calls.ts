@@ -83,7 +83,7 @@ export interface TransactionAdminApi {
   list(): Promise<readonly TransactionReport[]>;
   /** Describes a transactional id. Returns `null` if it doesn't exist. */
   describe(transactionalId: string): Promise<TransactionReport | null>;
-  /** Returns the partitions in which the group has pending transactional offsets. ⛔ Call it before reading offsets. */
+  /** Returns the partitions in which the group has pending transactional offsets. Call it before reading offsets. */
   pendingOf(groupId: string): Promise<readonly string[]>;
   /** Describes the producers of a partition. */
   producers(partition: string): Promise<readonly ProducerDescription[]>;

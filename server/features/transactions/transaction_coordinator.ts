@@ -342,7 +342,7 @@ export class TransactionCoordinator implements TransactionApi {
     const errors = await this.#change(producer.transactionalId, (id, now) => {
       if (isOldProtocol) id.requireOpen(producer, null);
       else id.validateProducer(producer);
-      // ⛔ Validate synchronously with the append, so that the partition's next consumer sees the offset as pending.
+      // Validate synchronously with the append, so that the partition's next consumer sees the offset as pending.
       const errors = member === null
         ? []
         : groups.validateTransactionalCommit(groupId, member, commits);
@@ -386,7 +386,7 @@ export class TransactionCoordinator implements TransactionApi {
     }
   }
 
-  /** Checks each `from`. ⛔ Call it once the offsets are pending, so that it sees every commit that precedes them. */
+  /** Checks each `from`. Call it once the offsets are pending, so that it sees every commit that precedes them. */
   async #validateCommittedOffsets(
     groupId: string,
     offsets: TransactionOffsets["offsets"],
@@ -430,7 +430,7 @@ export class TransactionCoordinator implements TransactionApi {
   }
 
   /**
-   * Returns the partitions in which the group has pending transactional offsets. ⛔ Call this before reading the
+   * Returns the partitions in which the group has pending transactional offsets. Call this before reading the
    * offsets. An offset is pending as soon as its append starts. Without these two rules:
    *
    * 1. Member 1 sends offset 100. While that is being appended, the group rebalances.
@@ -483,7 +483,7 @@ export class TransactionCoordinator implements TransactionApi {
     return reports;
   }
 
-  /** ⛔ Confirms ownership after the read. A "not found" is only valid if no other node has become coordinator. */
+  /** Confirms ownership after the read. A "not found" is only valid if no other node has become coordinator. */
   #read<T>(read: (term: Term) => T): Promise<T> {
     return this.#log.serve(async () => {
       const found = read(this.#term);
@@ -770,7 +770,7 @@ export class TransactionCoordinator implements TransactionApi {
     await clock.scheduler.forEach(ids.sort((a, b) => a.saved.usedMs - b.saved.usedMs), (id) => {
       if (id.isIdle) return this.#install(id);
       this.#term.ids.openShares.add(id, id.saved.partitions.values());
-      // ⛔ Use the lower bound of the age, so that one skewed clock can't abort a transaction early.
+      // Use the lower bound of the age, so that one skewed clock can't abort a transaction early.
       this.#install(id, Math.max(0, earliestWallMs(clock) - id.saved.startedMs));
     });
   }

@@ -313,7 +313,7 @@ export class TransactionalId {
     return this.#unwritten !== null;
   }
 
-  /** The offsets of a transaction that this copy has committed. ⛔ They must be in the same append as the state. */
+  /** The offsets of a transaction that this copy has committed. They must be in the same append as the state. */
   get committedOffsets(): readonly PendingOffset[] {
     return this.#committedOffsets;
   }
@@ -407,7 +407,7 @@ export class TransactionalId {
     const saved = this.#saved;
     this.validateProducer(producer);
     this.#requireCompleted();
-    // ⛔ A delayed request for a deleted topic must not replace the re-created partition, which would miss its marker.
+    // A delayed request for a deleted topic must not replace the re-created partition, which would miss its marker.
     const added = partitions.filter((each) => this.#topicEpochOf(each) < each.topicEpoch);
     this.#requireCapacity(added, offsets);
     if (saved.state !== "open") {
@@ -467,7 +467,7 @@ export class TransactionalId {
     const { state } = saved;
     const wasCommit = state === "committing" || state === "committed";
     const isDecided = state !== "empty" && state !== "open";
-    // ⛔ With KIP-890, a request with the current epoch is never a retry. It refers to the next transaction.
+    // With KIP-890, a request with the current epoch is never a retry. It refers to the next transaction.
     if (isDecided && isSame(producer, isOldProtocol ? saved.producer : saved.previous)) {
       if (isCommit === wasCommit) return saved.producer;
       // The coordinator has aborted the transaction. Applications restart the producer on this error.
@@ -509,7 +509,7 @@ export class TransactionalId {
     }));
   }
 
-  /** Records that a partition has committed its marker. ⛔ The next transaction can begin only after all have. */
+  /** Records that a partition has committed its marker. The next transaction can begin only after all have. */
   onEnded(partition: string): void {
     const { partitions } = this.#saved;
     this.#entriesBytes -= bytesOf([partitions.get(partition)!]);

@@ -44,7 +44,7 @@ export class BatchChecks {
   /**
    * Validates a batch against the topic's settings, and corrects the maximum timestamp in its header. Returns false if
    * that needs a decompression, and this turn's budget is spent. Call it again after `DecompressionBudget.next()`.
-   * ⛔ A request can hold thousands of 1 KB batches that each decompress to megabytes.
+   * A request can hold thousands of 1 KB batches that each decompress to megabytes.
    *
    * @throws {RecordBatchError | TooLargeError}
    */
@@ -74,7 +74,7 @@ export class BatchChecks {
   }
 
   /**
-   * ⛔ Lookups by time skip batches by their maximum timestamp, and some clients leave it at -1 (Sarama before 1.45.1).
+   * Lookups by time skip batches by their maximum timestamp, and some clients leave it at -1 (Sarama before 1.45.1).
    * It is therefore taken from the records. Decompressing every batch would limit the throughput, so a compressed one is
    * read if its header is implausible, if the validation samples it, or if its connection has sent a wrong header.
    */

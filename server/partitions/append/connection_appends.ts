@@ -39,7 +39,7 @@ export interface OrderedAppends {
     write?: TransactionalWrite,
   ): void;
   /**
-   * ⛔ Call this after rejecting a batch unread, with a retriable error. The batches behind it must not overtake its
+   * Call this after rejecting a batch unread, with a retriable error. The batches behind it must not overtake its
    * retry. Call the returned function once the response is sent.
    */
   postpone(partition: string): () => void;

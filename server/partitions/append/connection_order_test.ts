@@ -109,7 +109,7 @@ Deno.test("ConnectionAppends preserves each connection's order, for any outcome 
       for (const { result, respondedMs, name } of own) {
         if (typeof result === "number") assert.equal(log[result], name, `seed ${seed}`);
         if (log.includes(name)) continue;
-        // ⛔ The client retries this batch. Later batches that it had already sent must not overtake the retry.
+        // The client retries this batch. Later batches that it had already sent must not overtake the retry.
         const behind = own.find((one) =>
           one.name > name && one.sentMs < respondedMs && log.includes(one.name)
         );

@@ -13,7 +13,7 @@
  *
  * `PutProducer` encodes `PUT` values as record batches, which enter at step 3.
  *
- * ⛔ An append is atomic and is never split across segments, so no response has to report a partial write.
+ * An append is atomic and is never split across segments, so no response has to report a partial write.
  *
  * @module
  */

@@ -1,7 +1,7 @@
 /**
  * Preserves the order of the batches that one connection sends to one partition.
  *
- * ⛔ Batches enter the log in that order, even if they are forwarded or the segment is sealed. Only one append is in
+ * Batches enter the log in that order, even if they are forwarded or the segment is sealed. Only one append is in
  * flight at a time, and later batches accumulate behind it. If it fails, all queued appends fail too. Otherwise they
  * would overtake the client's retry.
  *
@@ -34,12 +34,12 @@ import type {
  * Time for which batches are rejected after a failure, in milliseconds. It covers the batches that a nearby client sent
  * before it received the error. The client's retry backoff is longer, at least 80 ms with Kafka's defaults.
  *
- * ⛔ No guarantee depends on it. Sequence numbers order the batches of idempotent producers. For other producers, it
+ * No guarantee depends on it. Sequence numbers order the batches of idempotent producers. For other producers, it
  * only makes a reordering less likely.
  */
 const REJECT_AFTER_FAILURE_MS = 50;
 /**
- * Maximum number of early appends in a queue. ⛔ Each early append completes the next one recursively, so this limit
+ * Maximum number of early appends in a queue. Each early append completes the next one recursively, so this limit
  * bounds the stack depth.
  */
 const EARLY_APPENDS_MAX = 64;
@@ -137,7 +137,7 @@ export class PartitionQueue implements AppendListener {
       `an earlier batch for ${this.#partition} failed: ${wireMessage(error)}`,
     );
     for (const append of this.#behind.splice(0)) {
-      // ⛔ An early append may already be in the log, so it gets the same error as its predecessor.
+      // An early append may already be in the log, so it gets the same error as its predecessor.
       append.fail(append.isEarly ? error : queuedError);
     }
   }
@@ -184,7 +184,7 @@ export class PartitionQueue implements AppendListener {
     return this.#postpone();
   }
 
-  /** ⛔ A queue whose last append had an error is retained longer. The connection's next batch may be its successor. */
+  /** A queue whose last append had an error is retained longer. The connection's next batch may be its successor. */
   #maybeRemove(): void {
     const { queues } = this.#context;
     if (this.#inFlight !== null || this.#rejections > 0) return;

@@ -40,7 +40,7 @@ import type { RejectedBatches } from "./rejected_batches.ts";
 
 type AppendState = "accumulating" | "local" | "early" | "held" | "decided" | "routed" | "done";
 
-/** Callbacks for the outcome of a batch, which avoid a promise. ⛔ They must not throw. */
+/** Callbacks for the outcome of a batch, which avoid a promise. They must not throw. */
 export interface BatchWaiter extends AppendWaiter {
   /** `appendMs` is the batch's timestamp if the topic uses `LogAppendTime`. */
   resolve(firstOffset: number, appendMs?: number): void;
@@ -81,7 +81,7 @@ export class PendingAppend implements BatchesWaiter {
   readonly producer: TransactionalProducer | null;
   /** Whether any batch is from an idempotent producer. */
   isSequenced = false;
-  /** The result of each batch, set by the local segment. ⛔ Valid only after {@link resolve}. */
+  /** The result of each batch, set by the local segment. Valid only after {@link resolve}. */
   results: readonly BatchResult[] = NO_ITEMS;
   #state: AppendState = "accumulating";
   /** See `AppendRequest.hasPuts`. */
@@ -217,7 +217,7 @@ export class PendingAppend implements BatchesWaiter {
     const { routes } = this.#context;
     if (this.producer !== null || routes.hasUnavailable) return false;
     const info = routes.partitionNow(this.partition);
-    // ⛔ Metadata may already have the next segment while this one is not yet closed.
+    // Metadata may already have the next segment while this one is not yet closed.
     return info !== undefined && openSegmentOf(info).number === led.number &&
       this.#isCheckedFor(info.topic);
   }
@@ -227,7 +227,7 @@ export class PendingAppend implements BatchesWaiter {
   }
 
   /**
-   * ⛔ Checks the batches against the topic that is about to store them. While the append waited, the topic may have
+   * Checks the batches against the topic that is about to store them. While the append waited, the topic may have
    * been created, altered or re-created. Several batches get a retriable error, and then each gets its own on retry.
    */
   #maybeCheck(): Promise<void> | undefined {
@@ -263,7 +263,7 @@ export class PendingAppend implements BatchesWaiter {
     return isAccepted;
   }
 
-  /** ⛔ All retries must use this method, because only `Routes.callLeader` enforces one deadline across attempts. */
+  /** All retries must use this method, because only `Routes.callLeader` enforces one deadline across attempts. */
   #route(): void {
     const { routes } = this.#context;
     const { partition, producer } = this;
@@ -292,12 +292,12 @@ export class PendingAppend implements BatchesWaiter {
     this.#decide(error);
   }
 
-  /** ⛔ A segment may report more than one outcome. Only the first is used. */
+  /** A segment may report more than one outcome. Only the first is used. */
   #decide(error: unknown): void {
     if (this.#state !== "local" && this.#state !== "early") return;
     this.#error = error;
     this.#state = this.#state === "early" ? "held" : "decided";
-    // ⛔ The segment writer reports outcomes in the middle of an operation, and is not reentrant.
+    // The segment writer reports outcomes in the middle of an operation, and is not reentrant.
     if (this.#state === "decided") Promise.resolve().then(() => this.#complete());
   }
 

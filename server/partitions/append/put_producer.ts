@@ -68,7 +68,7 @@ export class PutProducer {
   }
 
   /**
-   * Appends one or more values atomically and in order. ⛔ Their bytes must not change until the waiter is called.
+   * Appends one or more values atomically and in order. Their bytes must not change until the waiter is called.
    * If a value is too large, returns the error, and never calls the waiter.
    */
   put(
@@ -115,7 +115,7 @@ export class PutProducer {
       const advice = "send messages with a key, using HTTP or a Kafka client";
       throw new RejectedError(`${name} is compacted: ${advice}`);
     }
-    // ⛔ Use one append for all batches. Separate appends could be reordered at a segment roll.
+    // Use one append for all batches. Separate appends could be reordered at a segment roll.
     const append = this.#accumulator.join(name, puts.lengthBytes, false);
     append.addValues(puts.values, {
       batchBytesMax: batchBytesMaxOf(puts.partition),

@@ -80,7 +80,7 @@ async function takePrefetched(
   cache.take(range);
   await range.arrival;
   const entries = range.value;
-  // ⛔ Trim the result. It may have been prefetched for a `read_uncommitted` consumer with a higher end offset.
+  // Trim the result. It may have been prefetched for a `read_uncommitted` consumer with a higher end offset.
   if (entries?.count) return { ...entries, ...sliceMessages(entries, requested) };
   entries?.release?.();
   return null;

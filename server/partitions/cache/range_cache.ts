@@ -20,7 +20,7 @@ import { poolBytes } from "../../common/mod.ts";
 
 /**
  * Limits by load priority. `fraction` is the part of its kind's size limit that a load may fill. `idleMs` is how long
- * an unread range of that kind must be idle before the load may evict it. ⛔ Without the idle time, a consumer of many
+ * an unread range of that kind must be idle before the load may evict it. Without the idle time, a consumer of many
  * partitions would evict the ranges that it is about to read.
  */
 const PRIORITIES = {
@@ -76,7 +76,7 @@ export interface RangeLoad<Value> {
 export class CachedRange<Value> {
   start = 0;
   end = 1;
-  /** `null` while loading, after a failure, and after eviction. ⛔ Pin the range to use it across an `await`. */
+  /** `null` while loading, after a failure, and after eviction. Pin the range to use it across an `await`. */
   value: Value | null = null;
   error: Error | null = null;
   /** Resolves when the load succeeds or fails. Never rejects. */
@@ -223,7 +223,7 @@ export class RangeCache {
       const isSectionFull = own.usedBytes + neededBytes > sectionBytesMax;
       if (!isSectionFull && this.#usedBytes + neededBytes <= this.#bytesMax) return true;
       const victim = this.#chooseVictim(kind, { idleMs, isSectionFull });
-      // ⛔ Always admit one non-prefetch range per kind. Otherwise other kinds could starve its readers.
+      // Always admit one non-prefetch range per kind. Otherwise other kinds could starve its readers.
       if (victim === undefined) return own.usedBytes === 0 && priority !== "prefetch";
       this.remove(victim);
     }

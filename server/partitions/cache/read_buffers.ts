@@ -46,7 +46,7 @@ export class ReadBuffers {
 
   /**
    * Admits a read of `count` messages. Returns `undefined` if it can start now, or else a promise to await.
-   * ⛔ Without admission control, 1,000 concurrent fetches of 1 MB would block all other clients for seconds.
+   * Without admission control, 1,000 concurrent fetches of 1 MB would block all other clients for seconds.
    */
   begin(count: number): Promise<void> | undefined {
     const lane = laneOf(count);

@@ -20,7 +20,7 @@ import type { Routes } from "../routing/routes.ts";
  * Replaces aborted batches with gap records, which occupy their offsets but have no messages. Returns `undefined` in
  * the common case that no lookup is needed.
  *
- * @param records Records below the view's last stable offset, with partition offsets. ⛔ They are modified in place.
+ * @param records Records below the view's last stable offset, with partition offsets. They are modified in place.
  * @throws {UnavailableError} asynchronously, if an abort list can't be read.
  */
 export function filterAborted(
@@ -65,7 +65,7 @@ async function filterBatches(
   }
 }
 
-/** Returns the segments that may have abort markers for these offsets. ⛔ A marker can be in any later segment. */
+/** Returns the segments that may have abort markers for these offsets. A marker can be in any later segment. */
 async function sourcesOf(
   routes: Routes,
   view: PartitionView,
@@ -81,7 +81,7 @@ async function sourcesOf(
     const found = info !== undefined && !isFolded
       ? [info]
       : await foldedSourcesOf(routes, view, { ...aborted[at]!, start, end });
-    // ⛔ Compaction replaces the log, so the segment's length no longer points to its list of aborted transactions.
+    // Compaction replaces the log, so the segment's length no longer points to its list of aborted transactions.
     if (found === null || found.some(({ generation }) => generation > 0)) {
       throw new UnavailableError(`segment ${segment} of ${name} was deleted during the read`);
     }
@@ -112,7 +112,7 @@ async function foldedSourcesOf(
   { end, endOffset, isFolded, segment, start }: AbortedIn & { start: number; end: number },
 ): Promise<SegmentInfo[] | null> {
   const range = foldedRangeOf(partition, segment);
-  // ⛔ F5: since the view was taken, the range may have been unfolded and only partly folded again.
+  // F5: since the view was taken, the range may have been unfolded and only partly folded again.
   if (range === undefined || range.baseOffset + range.count! < endOffset) return null;
   const listed = await requireManifest(segments.manifests, { partition, range }, {
     isNonBlocking,

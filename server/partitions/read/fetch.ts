@@ -174,7 +174,7 @@ async function foldedSegmentAt(
 }
 
 /**
- * Reads the local replica if possible, and otherwise the leader. ⛔ Offsets at or above the locally known high watermark
+ * Reads the local replica if possible, and otherwise the leader. Offsets at or above the locally known high watermark
  * always require a call to the leader. For a consumer in this zone, that call requests only the watermarks, and the
  * read then waits for the local replica.
  */
@@ -286,7 +286,7 @@ function validateOffset(partition: PartitionInfo, offset: number): void {
 /**
  * Returns an empty result if this node leads the partition and `offset` is its end. Otherwise returns `null`, and the
  * caller must use `fetchPartition()`. This is a fast path for consumers that poll many idle partitions.
- * ⛔ Send the result to a client only if it was obtained after a `LeadershipCheck` completed.
+ * Send the result to a client only if it was obtained after a `LeadershipCheck` completed.
  */
 export function emptyFetchFrom(
   routes: Routes,

@@ -71,7 +71,7 @@ function firstUnknownOutcome(partition: PartitionInfo, offset: number): number {
   }, Infinity);
 }
 
-/** ⛔ Drops all transactional batches, because any of them may have been aborted. */
+/** Drops all transactional batches, because any of them may have been aborted. */
 function withoutTransactions(found: FetchedMessages): FetchedWithLoss {
   const lost: OffsetRange[] = [];
   const reader = new RecordReader(found.bytes);

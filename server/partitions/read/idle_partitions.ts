@@ -87,7 +87,7 @@ export class IdlePartitions {
 
   /**
    * Waits for the leadership check and rechecks the unconfirmed partitions. The wait is short, especially if there are
-   * records to return, because Raft may have no leader. ⛔ An unconfirmed high watermark is reported one higher, so that
+   * records to return, because Raft may have no leader. An unconfirmed high watermark is reported one higher, so that
    * the client doesn't conclude that it has reached the end.
    */
   async confirm({ hasData }: { hasData: boolean }): Promise<void> {

@@ -52,7 +52,7 @@ export function requireLeaderEpoch(
 }
 
 /**
- * Returns the end offset of an epoch, but at least the log start offset. ⛔ The end of the current epoch must come from
+ * Returns the end offset of an epoch, but at least the log start offset. The end of the current epoch must come from
  * the leader, because a lower value looks like a truncation.
  *
  * @throws the errors of `findHighWatermark()`.

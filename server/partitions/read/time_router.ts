@@ -102,7 +102,7 @@ async function findOffsetAt(
 }
 
 /**
- * Returns a copy of the segment list and the matching high watermark. ⛔ They must be consistent. After a concurrent
+ * Returns a copy of the segment list and the matching high watermark. They must be consistent. After a concurrent
  * seal, the high watermark lies in a later segment, where the running maximum restarts, and the search would miss
  * messages. The list is copied because retention shifts its elements, which would make the search skip a segment.
  */
@@ -214,7 +214,7 @@ class TimeLookup {
         first ??= { offset, timestampMs: sinceMs };
       }
       if (!reader.isThrottled) return reader.endOffset;
-      // ⛔ The batch header claims a matching timestamp that its records don't have. There could be thousands of such
+      // The batch header claims a matching timestamp that its records don't have. There could be thousands of such
       // batches with megabytes each, so stop here. A consumer that starts at this offset misses nothing.
       if (first !== null) return first;
       offset = reader.endOffset;

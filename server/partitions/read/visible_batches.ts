@@ -69,7 +69,7 @@ export async function readVisibleBatches<Found extends FetchedMessages>(
   const { isUncommitted } = position;
   for (let { offset } = position, skippedReads = 0;; skippedReads++) {
     const bytesMin = offset - position.offset >= LONG_GAP_OFFSETS ? GAP_READ_BYTES : 1;
-    // ⛔ After skipping aborted batches, wait for bucket reads here. The next round would restart at the fetch offset
+    // After skipping aborted batches, wait for bucket reads here. The next round would restart at the fetch offset
     // and skip the same batches, which could livelock.
     const { batches, deferral, found } = await read({
       offset,
@@ -81,7 +81,7 @@ export async function readVisibleBatches<Found extends FetchedMessages>(
     const visibleEnd = isUncommitted ? offsets.highWatermark : offsets.lastStableOffset;
     const nextOffset = Math.max(offset, (found.firstOffset ?? offset) + found.count);
     const isEmpty = batches.records.length === 0;
-    // ⛔ Skip a gap, or the client would fetch the same offset forever. Skip aborted batches even if they end at the
+    // Skip a gap, or the client would fetch the same offset forever. Skip aborted batches even if they end at the
     // local LSO, because the leader's LSO may already be past the abort marker.
     const isGap = isEmpty && offset < nextOffset && nextOffset < visibleEnd;
     if (batches.isHidden ? skippedReads < ABORTED_READS_MAX : isGap) {

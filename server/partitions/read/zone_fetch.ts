@@ -37,7 +37,7 @@ interface PendingWatermark {
  * The follower-side state of one fetch request.
  *
  * Most partitions in a request have no new data. The follower confirms this with one RPC per leader while the request
- * waits. ⛔ An empty result needs two responses, both requested after the fetch arrived: the leader's high watermark
+ * waits. An empty result needs two responses, both requested after the fetch arrived: the leader's high watermark
  * ({@link isConfirmed}), and a `LeadershipCheck`, which shows that the segment is still open.
  */
 export class ZoneFetch {
@@ -66,7 +66,7 @@ export class ZoneFetch {
   }
 
   /**
-   * Returns the preferred read replica, or `null` for this node. ⛔ It must be a replica of the open segment, even for
+   * Returns the preferred read replica, or `null` for this node. It must be a replica of the open segment, even for
    * older offsets. The Java client rejects a node that metadata doesn't list as a replica, and retries forever.
    */
   preferredReplica(partition: string): number | null {

@@ -22,7 +22,7 @@ export class FollowedSegment {
   pendingCalls = 0;
   /** Times of the first and last failed request since the last confirmation, or `null`. */
   #failures: { firstMs: number; lastMs: number } | null = null;
-  /** ⛔ The high watermark and the transaction state must come from the same response. */
+  /** The high watermark and the transaction state must come from the same response. */
   #committed: Watermarks | null = null;
 
   constructor(number: number) {
@@ -74,7 +74,7 @@ export class FollowedSegments {
   );
 
   /**
-   * Returns the state of the current open segment. ⛔ Get it before calling the leader, and apply the response to that
+   * Returns the state of the current open segment. Get it before calling the leader, and apply the response to that
    * same object. The segment may be sealed during the call, and its transaction state doesn't apply to the next one.
    */
   of(partition: PartitionInfo): FollowedSegment {

@@ -151,7 +151,7 @@ export const consumedEntries: Field<ConsumedEntries> = {
 };
 
 /**
- * Codec for a read limit. It clamps large values, so the caller needs further reads. ⛔ The clamp leaves a margin,
+ * Codec for a read limit. It clamps large values, so the caller needs further reads. The clamp leaves a margin,
  * because the response's 32-bit count exceeds the limit if the first batch starts before the requested offset.
  */
 const limit: Field<number> = mapped(u32, {

@@ -173,7 +173,7 @@ export class Routes {
   }
 
   /**
-   * ⛔ Whether metadata must be refreshed before a read. With stale metadata, an isolated node could serve a value from
+   * Whether metadata must be refreshed before a read. With stale metadata, an isolated node could serve a value from
    * an obsolete log. The consumer could then continue on another node, which has already removed the value's tombstone.
    */
   mayMissTombstones({ topic }: PartitionInfo): boolean {

@@ -14,7 +14,7 @@ import { inheritedTransactions, type Segments } from "../../replication/mod.ts";
 import type { BlockingMode, Isolation, Watermarks } from "./messages.ts";
 
 /**
- * A snapshot of a partition's watermarks and transaction state. ⛔ Take it before the read. Retention or compaction may
+ * A snapshot of a partition's watermarks and transaction state. Take it before the read. Retention or compaction may
  * remove the segments with the abort lists while the read still returns the aborted messages.
  */
 export interface PartitionView extends Watermarks, BlockingMode {

@@ -35,7 +35,7 @@ export interface DataWaitOptions {
   readonly followsLeaders?: boolean;
   /**
    * Receives the index and state of a target, which is initially `idle`. If set, new data doesn't end the wait. The
-   * targets must be distinct partitions of one topic. ⛔ It runs in the commit path, and must not throw.
+   * targets must be distinct partitions of one topic. It runs in the commit path, and must not throw.
    */
   readonly onReadiness?: (index: number, readiness: Readiness) => void;
 }
@@ -90,7 +90,7 @@ export async function longPoll<Result extends PollResult>(
     result.release?.();
     // A wait may end without new data, for example on a leader change.
     if (result.hasData || rounds > 0) {
-      // ⛔ Each poll rereads all data, so the delay doubles each time. Otherwise there could be 100 polls per second.
+      // Each poll rereads all data, so the delay doubles each time. Otherwise there could be 100 polls per second.
       if (result.hasData) firstDataMs = Math.min(firstDataMs, nowMs);
       const pauseMs = Math.max(PAUSE_MS, nowMs - firstDataMs);
       await wait(pause(clock, Math.min(deadlineMs - nowMs, pauseMs)));

@@ -19,7 +19,7 @@ import type { Peers } from "../../rpc/mod.ts";
 import type { WatermarkWatcher } from "./watermark_watcher.ts";
 
 /**
- * Maximum delay of metadata responses, in milliseconds. ⛔ It is measured from the leader's disconnect, not per request.
+ * Maximum delay of metadata responses, in milliseconds. It is measured from the leader's disconnect, not per request.
  * A partition may stay leaderless, and the client's other requests are queued behind its metadata request.
  */
 export const FAILOVER_WAIT_MS_MAX = 500;

@@ -249,7 +249,7 @@ export class WatermarkWatcher {
   }
 
   /**
-   * ⛔ Whether the watched partition still receives updates. This node may have lost its lease while no fetch was
+   * Whether the watched partition still receives updates. This node may have lost its lease while no fetch was
    * waiting.
    */
   #isFollowed(partition: string, { segment, waits }: WatchedPartition): boolean {
@@ -312,7 +312,7 @@ export class WatermarkWatcher {
       const led = segments.leaderSegment(partition);
       // The segment is not yet open, or already closed. Retry after a metadata change or the backoff.
       if (led?.number !== segment.number) return await this.#backOff(partition, watched);
-      // ⛔ Without a lease, another node may have become leader, so the local high watermark may be stale. Wake the
+      // Without a lease, another node may have become leader, so the local high watermark may be stale. Wake the
       // fetches, which then retry and report the error.
       if (!led.writer.hasLease) {
         for (const wait of watched.waits.keys()) if (wait.onReadiness === undefined) wait.cancel();

@@ -113,7 +113,7 @@ export function makeApp(deps: HttpDeps): App {
   };
   app.use(async (context, next) => {
     const { req } = context;
-    // ⛔ Read the body only on paths that require authentication. Anyone could send large bodies to the other paths.
+    // Read the body only on paths that require authentication. Anyone could send large bodies to the other paths.
     const isServed = PROTECTED_PATH.test(req.path);
     const rejection = await admit(context) ?? unknownParameterOf(req) ?? rejectionOfEncoding(req) ??
       rejectionOfLines(req) ??
@@ -147,7 +147,7 @@ export function makeApp(deps: HttpDeps): App {
   if (deps.loadConsole !== null) app.route("/", consoleRoutes(deps.loadConsole));
   app.route("/", metricRoutes(deps));
   app.route("/", healthRoutes(deps));
-  // ⛔ Cache the document. It requires no authentication and takes up to 100 ms to generate.
+  // Cache the document. It requires no authentication and takes up to 100 ms to generate.
   let document: ReturnType<typeof openApiOf> | null = null;
   app.get("/openapi.json", (context) => context.json(document ??= openApiOf(app)));
   app.openAPIRegistry.registerComponent("securitySchemes", "basic", {
@@ -175,7 +175,7 @@ export function openApiOf(app: App): ReturnType<App["getOpenAPI31Document"]> {
   });
 }
 
-/** ⛔ Rejects compressed bodies, which log shippers may send. Otherwise they would be silently stored undecoded. */
+/** Rejects compressed bodies, which log shippers may send. Otherwise they would be silently stored undecoded. */
 function rejectionOfEncoding(request: HonoRequest): HttpError | null {
   const encoding = request.header("content-encoding") ?? "";
   const isPlain = encoding === "" || encoding.toLowerCase() === "identity";
@@ -184,7 +184,7 @@ function rejectionOfEncoding(request: HonoRequest): HttpError | null {
   return new HttpError(415, "unsupportedEncoding", detail);
 }
 
-/** ⛔ Rejects line streams on other routes. A stream has no size limit, so buffering it could exhaust memory. */
+/** Rejects line streams on other routes. A stream has no size limit, so buffering it could exhaust memory. */
 function rejectionOfLines(request: HonoRequest): HttpError | null {
   const hasLines = request.raw.body !== null &&
     mediaTypeOf(request.header("content-type")) === LINES_TYPE;

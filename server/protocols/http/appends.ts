@@ -35,7 +35,7 @@ import { type RoutedMessage, tombstoneCopies, type TombstoneCopy } from "./tombs
 const BATCH_HEAD_BYTES = 64 * 1024;
 /** Target size of a batch of lines, in bytes. A smaller batch is sent if no more input is available. */
 const LINES_BATCH_BYTES = 256 * 1024;
-/** ⛔ Count each line's line feed as released memory, too. Otherwise the accounting of a long stream would leak. */
+/** Count each line's line feed as released memory, too. Otherwise the accounting of a long stream would leak. */
 const LINE_END_BYTES = 1;
 /** Maximum number of in-flight batches per line stream. */
 const LINES_BATCHES_MAX = 8;
@@ -157,7 +157,7 @@ interface Routing {
 }
 
 /**
- * ⛔ Routes a retry like its first attempt, even if partitions were added in between. Only the partitions that stored
+ * Routes a retry like its first attempt, even if partitions were added in between. Only the partitions that stored
  * that attempt know its key, so they are asked first.
  */
 async function routingOf(
@@ -236,7 +236,7 @@ export function validateHeaders(
 }
 
 /**
- * Appends tombstone copies. ⛔ Append them after the original tombstones, which hide the older values in the meantime.
+ * Appends tombstone copies. Append them after the original tombstones, which hide the older values in the meantime.
  * Don't use the `Idempotency-Key`: a retry writes only the missing copies, so its batches would differ.
  */
 async function appendCopies(
@@ -260,7 +260,7 @@ async function appendCopies(
 }
 
 /**
- * ⛔ Reports a partial write as `outcomeUnknown`. Any other error code implies that nothing was written, so the client
+ * Reports a partial write as `outcomeUnknown`. Any other error code implies that nothing was written, so the client
  * would retry and create duplicates.
  */
 function errorOf(
@@ -375,7 +375,7 @@ class LineAppender {
   }
 
   /**
-   * Returns the error for a stream that `cause` has ended. ⛔ After a partial write, a server error becomes
+   * Returns the error for a stream that `cause` has ended. After a partial write, a server error becomes
    * `outcomeUnknown`. Otherwise the client would repeat the stream and create duplicates. A client error keeps its code,
    * because clients don't retry it.
    */
@@ -396,7 +396,7 @@ class LineAppender {
     while (this.#inFlight.size >= LINES_BATCHES_MAX) await Promise.race(this.#inFlight);
   }
 
-  /** ⛔ Sends nothing after a failure. Otherwise a client that resumes after the stored lines would create duplicates. */
+  /** Sends nothing after a failure. Otherwise a client that resumes after the stored lines would create duplicates. */
   #send(): void {
     if (this.#lines === 0 || this.#failure !== null) return;
     const [writer, count, bytes] = [this.#writer, this.#lines, this.#bytes];
@@ -492,7 +492,7 @@ export async function partitionFor(
 
 /**
  * Derives a producer id from the idempotency key, and a sequence number from the messages. The leader then deduplicates
- * a retry, and rejects different messages with the same key as out of order. ⛔ The partition count is part of the
+ * a retry, and rejects different messages with the same key as out of order. The partition count is part of the
  * sequence number. Otherwise a lookup could mistake a batch of one routing for that of another.
  */
 function producerOf(

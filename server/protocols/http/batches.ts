@@ -40,7 +40,7 @@ import { requireTopic } from "./topics.ts";
 export const WAIT_MS_MAX = 60_000;
 /** Maximum number of batches in one produce request. */
 const BATCHES_MAX = 256;
-/** Maximum number of consecutive empty reads. ⛔ Skipping gigabytes of aborted batches would time out the client. */
+/** Maximum number of consecutive empty reads. Skipping gigabytes of aborted batches would time out the client. */
 const EMPTY_READS_MAX = 64;
 
 /** The record batch routes. */
@@ -187,7 +187,7 @@ export const BATCH_ROUTES: readonly Route[] = [
   }),
 ];
 
-/** ⛔ Checks the ACL. Call it first, so that an unauthorized client cannot make the node parse megabytes of headers. */
+/** Checks the ACL. Call it first, so that an unauthorized client cannot make the node parse megabytes of headers. */
 function writablePartition(broker: Broker, name: string): Promise<string> {
   return broker.partitions.forKey(name, { key: null, connection: 0 });
 }
@@ -228,12 +228,12 @@ export async function readBatches(
   for (let { offset, topicId } = options, reads = 1;; reads++) {
     const spec = { offset, count: Number.MAX_SAFE_INTEGER, maxBytes, topicId };
     const found = await decompression.readInTurn(() => {
-      // ⛔ Don't start a read after the request has ended. Nothing would release its reservation.
+      // Don't start a read after the request has ended. Nothing would release its reservation.
       if (isAbandoned?.()) throw new UnavailableError("the read was abandoned");
       return broker.fetch(partition, spec);
     });
     topicId = found.topicId!;
-    // ⛔ Don't decompress after the request has released its memory.
+    // Don't decompress after the request has released its memory.
     if (isAbandoned?.()) {
       found.release?.();
       return { bytes: new Uint8Array(0), nextOffset: offset, topicId };

@@ -29,7 +29,7 @@ const CONTENT_SECURITY_POLICY = [
   "frame-ancestors 'none'",
 ].join("; ");
 
-/** A prepared console file. ⛔ Built once and never copied, because unauthenticated clients can request it at any rate. */
+/** A prepared console file. Built once and never copied, because unauthenticated clients can request it at any rate. */
 interface ServedFile {
   readonly etag: string;
   readonly gzipped: Uint8Array<ArrayBuffer>;

@@ -1,7 +1,7 @@
 /**
  * Applies a filter to the messages of one read without blocking the event loop.
  *
- * ⛔ KL7 (docs/internals/key-lookups.md): a small message is filtered synchronously. A large message is filtered over
+ * KL7 (docs/internals/key-lookups.md): a small message is filtered synchronously. A large message is filtered over
  * several event loop turns, and only one request at a time may do so.
  *
  * @module
@@ -36,7 +36,7 @@ export function searchPacer(clock: Clock): () => Promise<void> | undefined {
   let resumedMs = clock.nowMs();
   const pause = async () => {
     await sleep(clock, PAUSE_MS);
-    // ⛔ Many timers can expire in one turn.
+    // Many timers can expire in one turn.
     await clock.scheduler.next("request");
     resumedMs = clock.nowMs();
   };

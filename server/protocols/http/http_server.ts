@@ -107,7 +107,7 @@ export class HttpServer implements SessionServer {
         ? problemResponse(request)
         : await this.#app.fetch(request, { session, largeValues });
     } finally {
-      // ⛔ Y5: release the body only after the handler returns. The handler holds it even if the client disconnects.
+      // Y5: release the body only after the handler returns. The handler holds it even if the client disconnects.
       guard.detach(closed.then(() => body.release()));
     }
     // The handler of a line stream reports a body error itself, because it may have stored some lines.

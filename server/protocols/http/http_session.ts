@@ -121,7 +121,7 @@ export class HttpSession implements Session {
       const server = await this.#load();
       server.serve(this);
       await this.#ended.promise;
-      // ⛔ Y5: count the connection until its handler returns. Otherwise clients could start unlimited handlers by
+      // Y5: count the connection until its handler returns. Otherwise clients could start unlimited handlers by
       // sending a request and disconnecting.
       await this.#responded;
     } finally {
@@ -167,12 +167,12 @@ export class HttpSession implements Session {
   }
 
   /**
-   * Handles a request after all earlier responses have been sent. ⛔ Otherwise a few small requests could fill the node's
+   * Handles a request after all earlier responses have been sent. Otherwise a few small requests could fill the node's
    * memory with unread responses.
    */
   async inOrder(respond: () => Promise<void>, closed: Promise<void>): Promise<void> {
     if (this.#open.size > PIPELINED_MAX || this.#headChars > HEADS_CHARS_MAX) this.stream.destroy();
-    // ⛔ The client takes the final response for the rejection of this request, and may retry it.
+    // The client takes the final response for the rejection of this request, and may retry it.
     if (this.#isEnded) this.stream.destroy();
     const previousResponse = this.#responded;
     const { promise, resolve } = Promise.withResolvers<void>();

@@ -1,5 +1,5 @@
 /**
- * Limits the number of values in a JSON request body. ⛔ A few megabytes can contain millions of values. Each costs
+ * Limits the number of values in a JSON request body. A few megabytes can contain millions of values. Each costs
  * memory and time to validate, especially an invalid one. One such request could block the node for minutes, or crash
  * it, before any ACL is checked.
  *

@@ -57,7 +57,7 @@ async function* eventsOf(
   let sentMs = clock.nowMs();
   /** Size of the messages in `text`, where large values are only placeholders (large_values.ts). */
   let messageBytes = 0;
-  /** Adds the next message, or returns false. ⛔ A separate function, so the message isn't retained across `yield`. */
+  /** Adds the next message, or returns false. A separate function, so the message isn't retained across `yield`. */
   const addNext = async () => {
     const read = await reader.next();
     if (read?.found) text += `${idLine()}data: ${JSON.stringify(read.found)}\n\n`;

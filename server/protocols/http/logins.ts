@@ -36,12 +36,12 @@ export async function accessOf(request: Request, session: HttpSession): Promise<
   const isCached = last !== null && last.header === header && last.from === from &&
     last.access.user !== null;
   const access = isCached ? last.access : await newAccess(request, { header, session, token });
-  // ⛔ Throttle here. Otherwise a client could evade its quota by opening a connection per request.
+  // Throttle here. Otherwise a client could evade its quota by opening a connection per request.
   if (!isAcknowledgement(request)) await client.connection.awaitQuota();
   return access;
 }
 
-/** ⛔ Acknowledgements are exempt from the byte quota. Otherwise a throttled worker would lose its leases. */
+/** Acknowledgements are exempt from the byte quota. Otherwise a throttled worker would lose its leases. */
 function isAcknowledgement({ method, url }: Request): boolean {
   return method === "POST" && ACKNOWLEDGEMENT_URL.test(url);
 }

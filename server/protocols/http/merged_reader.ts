@@ -71,7 +71,7 @@ export interface ReadMessage {
 
 /** A buffered message. */
 interface ReadyMessage extends ReadMessage {
-  /** ⛔ A large message isn't buffered, but read again when returned. Otherwise every partition could hold one. */
+  /** A large message isn't buffered, but read again when returned. Otherwise every partition could hold one. */
   readonly isLarge: boolean;
 }
 
@@ -336,7 +336,7 @@ class PartitionSource {
           });
         };
         let reader = new MessageReader(records, { offset: next, onUnreadable, decompression });
-        // ⛔ Limit the decompressed size. The fetch limit applies to compressed batches, and a few KB can expand to 32 MB.
+        // Limit the decompressed size. The fetch limit applies to compressed batches, and a few KB can expand to 32 MB.
         while (bytes < this.#maxBytes) {
           const isOver = !reader.next();
           next = isOver ? reader.endOffset : reader.offset + Number(reader.offset < end);

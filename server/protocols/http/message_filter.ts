@@ -23,7 +23,7 @@ export type MessageFilter = (message: Message) => Generator<void, boolean, void>
 /** A condition such as `user.id=42`. */
 export const CONDITION = /^([^=!<>]+)(=|!=|<=|>=|<|>)(.*)$/s;
 /**
- * Maximum number of values in filtered JSON. Larger documents match no condition. ⛔ Parsing 16 MB of values can block
+ * Maximum number of values in filtered JSON. Larger documents match no condition. Parsing 16 MB of values can block
  * the event loop for seconds and trigger a failover.
  */
 const VALUES_MAX = 100_000;
@@ -167,7 +167,7 @@ function textOf(value: unknown): string | undefined {
   try {
     return JSON.stringify(value);
   } catch {
-    // ⛔ The value is nested too deeply. One such message must not make searches of the topic fail.
+    // The value is nested too deeply. One such message must not make searches of the topic fail.
     return undefined;
   }
 }

@@ -9,7 +9,7 @@ import { READ_BYTES_MAX } from "../../common/mod.ts";
 import { z } from "@hono/zod-openapi";
 import { count, listOf, only, PARTITION_MAX, time } from "./schemas.ts";
 
-/** ⛔ Check the length separately. A repeated regex group would overflow the stack on a few megabytes. */
+/** Check the length separately. A repeated regex group would overflow the stack on a few megabytes. */
 const base64 = z.string().regex(/^[A-Za-z\d+/]*={0,2}$/)
   .refine((text) => text.length % 4 === 0, "base64 length must be a multiple of 4");
 
@@ -54,7 +54,7 @@ type NewBytes = Pick<StoredMessage, "headers" | "key" | "value"> & {
 /** The largest timestamp that `Date` supports, in Unix milliseconds. */
 const DATE_MS_MAX = 8.64e15;
 
-/** Size of a large value. ⛔ JSON escapes a control character as six bytes, so large values with many use Base64. */
+/** Size of a large value. JSON escapes a control character as six bytes, so large values with many use Base64. */
 const LONG_BYTES = 64 * 1024;
 /** Maximum fraction of control characters in a large value that is sent as a string. */
 export const ESCAPED_FRACTION_MAX = 0.1;

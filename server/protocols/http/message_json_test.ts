@@ -5,7 +5,7 @@ Deno.test("timeMsOf() interprets a time without an offset as UTC, regardless of 
   const code = `import { timeMsOf } from "${import.meta.resolve("./message_json.ts")}";
     const times = ["2026-12-20T22:50", "2026-12-20T22:50:00.5Z", "2026-12-20T22:50-05:00", "2026-12-20", "17"];
     console.log(JSON.stringify(times.map(timeMsOf)));`;
-  // ⛔ Use a subprocess, because changing this process's time zone would affect all concurrent tests.
+  // Use a subprocess, because changing this process's time zone would affect all concurrent tests.
   const { stdout } = await new Deno.Command(Deno.execPath(), {
     args: ["eval", code],
     env: { TZ: "America/New_York" },

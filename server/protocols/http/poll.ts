@@ -23,7 +23,7 @@ import { BYTES_TYPE } from "./request_body.ts";
 import { BINARY_CONTENT, type Route, route, type RouteCall } from "./routes.ts";
 import { integer, only, PARTITION_MAX, TopicPath } from "./schemas.ts";
 
-/** Time after which a read is abandoned. ⛔ The poll then ends, so at most one read outlives it. */
+/** Time after which a read is abandoned. The poll then ends, so at most one read outlives it. */
 const READ_MS_MAX = 250;
 /** Time after the first result in which further reads may start. */
 const COLLECT_MS_MAX = 50;

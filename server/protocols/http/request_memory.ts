@@ -27,7 +27,7 @@ export async function admitMemory(context: Context<AppEnv>): Promise<void> {
   const { env: { session: { admission, client } }, req, var: { access } } = context;
   context.set("access", overlay(access, { broker: () => admission.broker(access.broker()) }));
   if (WORKER_PATH.test(req.path)) return;
-  // ⛔ Read the body first, to keep the reservation order. A JSON body is already read, and lines are streamed.
+  // Read the body first, to keep the reservation order. A JSON body is already read, and lines are streamed.
   const type = mediaTypeOf(req.header("content-type"));
   if (req.raw.body !== null && type !== JSON_TYPE && type !== LINES_TYPE) await req.arrayBuffer();
   const topic = TOPIC_PATH.exec(req.path)?.[1] ?? null;

@@ -84,7 +84,7 @@ export function changeOf<Shape extends z.ZodRawShape>(
 }
 
 /**
- * A list that, if long, is validated only up to its first invalid item. ⛔ An invalid item costs 100 times as much as a
+ * A list that, if long, is validated only up to its first invalid item. An invalid item costs 100 times as much as a
  * valid one.
  */
 export function listOf<Item extends z.ZodType>(item: Item): z.ZodPreprocess<z.ZodArray<Item>> {

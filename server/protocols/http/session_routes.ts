@@ -13,7 +13,7 @@ import { jsonOf, noContent, type Route, route } from "./routes.ts";
 import { AclBinding, aclJson } from "./users.ts";
 import { only } from "./schemas.ts";
 
-/** Maximum body size of these routes, in bytes. ⛔ Keep it small, because unauthenticated clients can reach them. */
+/** Maximum body size of these routes, in bytes. Keep it small, because unauthenticated clients can reach them. */
 const BODY_BYTES_MAX = 16 * 1024;
 
 /** Middleware that enforces {@link BODY_BYTES_MAX}. */

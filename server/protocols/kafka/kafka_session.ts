@@ -72,7 +72,7 @@ const FAILED_LOGIN_MS_MAX = 1000;
 const DISCARD_BYTES = 256;
 
 /**
- * Maximum request size before authentication, in bytes. ⛔ Without a limit, unauthenticated clients could exhaust the
+ * Maximum request size before authentication, in bytes. Without a limit, unauthenticated clients could exhaust the
  * shared request memory. A Metadata request for many topics may exceed this limit.
  */
 const LOGIN_FRAME_BYTES_MAX = 64 * 1024;
@@ -232,7 +232,7 @@ export class KafkaSession implements Session {
     if (this.#isServing) return;
     const reads = this.#reads;
     const closed = this.#flushResponses().catch(() => {}).then(() => {
-      // ⛔ If more requests were read in the meantime, they are appended and need responses. `run` then closes later.
+      // If more requests were read in the meantime, they are appended and need responses. `run` then closes later.
       if (this.#reads === reads) this.#client.connection.close();
     });
     this.#client.guard.detach(closed);
@@ -300,7 +300,7 @@ export class KafkaSession implements Session {
       if (count === null) return;
       this.#pendingRead = null;
       this.#reads++;
-      // ⛔ Disconnect if the node isn't serving. Clients switch nodes only after certain errors, so they would retry here
+      // Disconnect if the node isn't serving. Clients switch nodes only after certain errors, so they would retry here
       // for minutes and then drop their messages. This node's leader metadata may also be stale.
       if (this.#client.access.broker().isNotServing || this.#isLoggedOut) return;
       this.#isServing = true;
@@ -322,7 +322,7 @@ export class KafkaSession implements Session {
       const { bytes: { length }, isMidFrame } = this.#reader;
       const isLarge = length >= LARGE_REQUEST_BYTES_MIN;
       if (isLarge && !isMidFrame && !this.#retained.mayRetain(length)) this.#freeFrames();
-      // ⛔ Clear the flag before yielding, so that the next iteration handles the data of a pending read-ahead.
+      // Clear the flag before yielding, so that the next iteration handles the data of a pending read-ahead.
       this.#isServing = false;
       if (scheduler.isTimeUp) await scheduler.rest();
     }
@@ -412,7 +412,7 @@ export class KafkaSession implements Session {
     const first = apiOf(frame) === APIS.Produce ? steps.next() : null;
     if (first?.done) return first.value;
     const { access, budgets } = this.#client;
-    // ⛔ Skip admission for unauthenticated clients. They receive no partition data and must not delay other clients.
+    // Skip admission for unauthenticated clients. They receive no partition data and must not delay other clients.
     const estimate = estimateOf(frame, budgets.partitionCount(null));
     const admitted = access.mustLogIn ? undefined : this.#admission.begin(estimate);
     return admitted?.then(() => this.#runSteps(steps)) ?? this.#runSteps(steps);

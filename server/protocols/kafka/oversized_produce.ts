@@ -1,7 +1,7 @@
 /**
  * Reads a Produce request that exceeds the maximum request size.
  *
- * ⛔ Such a request needs a response. If the connection were closed, the client would resend it forever and block all
+ * Such a request needs a response. If the connection were closed, the client would resend it forever and block all
  * later messages until they time out. So the batches that don't fit are skipped, and their partitions get an error.
  *
  * @module

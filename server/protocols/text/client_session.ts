@@ -171,7 +171,7 @@ export class ClientSession implements Session {
 
   /**
    * Sends the reason and closes the connection. The reason is omitted while a request is in flight: the client would
-   * mistake it for the response, and assume that a message was rejected although it may still commit. ⛔ For the same
+   * mistake it for the response, and assume that a message was rejected although it may still commit. For the same
    * reason, requests that arrive later are not handled.
    */
   end(reason: string): void {
@@ -325,7 +325,7 @@ export class ClientSession implements Session {
     }
     // Don't yield before sending a small final response, because other clients may keep the node busy.
     if (this.#reader.bufferedBytes === 0) return;
-    // ⛔ L3: throttle here, because the requests pipelined after `AUTH` were read before the user was known.
+    // L3: throttle here, because the requests pipelined after `AUTH` were read before the user was known.
     if (kind === "AUTH") await this.#send().then(() => this.#connection.awaitQuota());
     await this.#maybeYield();
   }

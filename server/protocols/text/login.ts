@@ -46,7 +46,7 @@ export async function logIn(
       if (!isValid) return false;
       const rest = requests.rest();
       connection.unread(rest);
-      // ⛔ L3: throttle here, because these requests were read before the user was known.
+      // L3: throttle here, because these requests were read before the user was known.
       if (rest.length > 0) await connection.awaitQuota();
       return true;
     }

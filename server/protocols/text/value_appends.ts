@@ -12,7 +12,7 @@ import { errorText } from "./error_text.ts";
 /** Maximum total size of a batch, in bytes. It must fit into one RPC. */
 const BYTES_MAX = 4 * 1024 * 1024;
 
-/** The values for one partition. ⛔ They must be a single append, because separate appends could be reordered. */
+/** The values for one partition. They must be a single append, because separate appends could be reordered. */
 interface PartitionValues {
   readonly values: Uint8Array[];
   /** The error of the values that exceed the topic's limit. */

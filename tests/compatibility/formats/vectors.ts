@@ -1,7 +1,7 @@
 /**
  * Fixed inputs for the encoders whose samples can't be generated, and for names and hashes that are stored.
  *
- * ⛔ Each release stores the outputs, so don't change an input. Add another vector instead.
+ * Each release stores the outputs, so don't change an input. Add another vector instead.
  *
  * @module
  */

@@ -124,7 +124,7 @@ export function decide(model: Model, event: EventOf<"decide">): void {
   segment.copyTarget = Math.max(segment.copyTarget, length);
 }
 
-/** `ProposeSeal`. ⛔ The tail must already be on R − W + 1 disks. */
+/** `ProposeSeal`. The tail must already be on R − W + 1 disks. */
 export function proposeSeal(model: Model, event: EventOf<"proposeSeal">): void {
   const { node, segment } = mustKnow(model, event, "ProposeSeal");
   const { count, length, cursor, mayHaveLost } = event;

@@ -188,7 +188,7 @@ function openPartitions(
 }
 
 /**
- * Not in the specification. ⛔ Segment numbers are never reused, because old records and fences may still be on disk.
+ * Not in the specification. Segment numbers are never reused, because old records and fences may still be on disk.
  */
 function deleteTopic(
   model: Model,
@@ -207,7 +207,7 @@ function deleteTopic(
   model.deleted.set(topic, last + 1);
 }
 
-/** Not in the specification. ⛔ Only sealed segments are trimmed, and a client's trim retains the producer state. */
+/** Not in the specification. Only sealed segments are trimmed, and a client's trim retains the producer state. */
 function trimPartition(
   model: Model,
   command: Command & { kind: "trimPartition" },
@@ -289,7 +289,7 @@ function beginSeal(
 }
 
 /**
- * ⛔ `MatchesState`: a recovery's seal requires a sealing segment. A leader's seal requires its own open segment.
+ * `MatchesState`: a recovery's seal requires a sealing segment. A leader's seal requires its own open segment.
  */
 export function isForThisState(segment: SegmentModel, proposal: Proposal): boolean {
   if (segment.isSealed || segment.goneAt !== Infinity) return false;

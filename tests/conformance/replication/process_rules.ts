@@ -125,7 +125,7 @@ function keep({ segment, replica, node }: Kept, left: { length: number; isWiped:
 const nameOf = (at: { partition: string; segment: number }): string =>
   `${at.partition}/${at.segment}`;
 
-/** `Restart`. ⛔ The node must have every fence that it confirmed, or report that it is uncertain in all segments. */
+/** `Restart`. The node must have every fence that it confirmed, or report that it is uncertain in all segments. */
 export function remember(model: Model, event: EventOf<"remember">): void {
   const node = model.node(event.node);
   need(node.isUp, "Restart", "the node is down");
@@ -161,7 +161,7 @@ function isOver(segment: SegmentModel): boolean {
   return segment.isSealed || segment.goneAt !== Infinity;
 }
 
-/** ⛔ A replica that has lost acknowledged records must be uncertain. */
+/** A replica that has lost acknowledged records must be uncertain. */
 function mustBeUncertain(
   segment: SegmentModel,
   replica: ReplicaModel,

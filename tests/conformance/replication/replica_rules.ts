@@ -51,7 +51,7 @@ export function replicaAppend(model: Model, event: EventOf<"replicaAppend">): vo
 }
 
 /**
- * ⛔ A replica appends only at its log end, and only the writer's record for that position, so replicas never diverge.
+ * A replica appends only at its log end, and only the writer's record for that position, so replicas never diverge.
  */
 function extend(
   segment: SegmentModel,
@@ -106,7 +106,7 @@ export function copy(model: Model, event: EventOf<"copy">): void {
   extend(segment, replica, event);
 }
 
-/** `Sync` of one segment, and its acknowledgement. ⛔ Fenced and uncertain replicas acknowledge nothing. */
+/** `Sync` of one segment, and its acknowledgement. Fenced and uncertain replicas acknowledge nothing. */
 export function acknowledge(model: Model, event: EventOf<"acknowledge">): void {
   const { node, segment } = mustKnow(model, event, "Sync");
   const replica = model.replica(node, segment);

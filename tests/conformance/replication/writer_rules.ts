@@ -100,7 +100,7 @@ export function append(model: Model, event: EventOf<"append">): void {
   replica.ghost = 0;
 }
 
-/** ⛔ At most one cursor move is in flight. The messages that it passes must be committed and read, or trimmed. */
+/** At most one cursor move is in flight. The messages that it passes must be committed and read, or trimmed. */
 function mustBeTake(segment: SegmentModel, { records, position }: EventOf<"append">): void {
   const cursor = segment.cursorAfter(position);
   const to = -records[0]! - 1;

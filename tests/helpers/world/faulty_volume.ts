@@ -13,7 +13,7 @@ const MIB = 1024 * KIB;
 /** Memory that the device may use in addition to its blocks. */
 const SPARE_KIB = 4096;
 /**
- * The page size, which is also the file system's block size. ⛔ The device reports success for a request that it wrote
+ * The page size, which is also the file system's block size. The device reports success for a request that it wrote
  * only partially. With smaller blocks, a request could start in an allocated page and end in one that gets no memory.
  */
 const PAGE_BYTES = 4096;
@@ -108,7 +108,7 @@ export class FaultyVolume {
     await Deno.remove(this.#ballast).catch(() => {}); // it may not exist
   }
 
-  /** Blocks all writes without failing them. Returns a function that unblocks them. ⛔ Until then no writer can exit. */
+  /** Blocks all writes without failing them. Returns a function that unblocks them. Until then no writer can exit. */
   async hang(): Promise<() => Promise<unknown>> {
     await run("fsfreeze", "--freeze", this.path);
     return () => run("fsfreeze", "--unfreeze", this.path);
@@ -175,7 +175,7 @@ export class FaultyVolume {
   }
 
   /**
-   * ⛔ Resolves only when the kernel has released the file system and its device. Otherwise a test sees corruption
+   * Resolves only when the kernel has released the file system and its device. Otherwise a test sees corruption
    * that no power failure causes:
    *
    * 1. Another test creates a mount namespace, which copies all mounts.

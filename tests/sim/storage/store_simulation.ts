@@ -272,7 +272,7 @@ export class StoreSimulation {
   }
 
   /**
-   * Sometimes hides data files for one start. ⛔ That start must not change anything. The store may open only if it
+   * Sometimes hides data files for one start. That start must not change anything. The store may open only if it
    * needs none of the hidden files.
    */
   async #startWithoutFiles(): Promise<void> {

@@ -53,7 +53,7 @@ export function encodeClosing(
     table.allowGaps();
     add(encodeTable(control, { table, position: 0, nowMs: 0 }));
   }
-  // ⛔ M3. End every open transaction. The restored coordinator does not know the transactions that started after its
+  // M3. End every open transaction. The restored coordinator does not know the transactions that started after its
   // state was captured, so it would never end them.
   for (const { openFrom, ...open } of [...table?.openTransactions() ?? []]) {
     const end = { ...open, isCommit: isCommitted(open.transaction) };

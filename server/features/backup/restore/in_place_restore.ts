@@ -43,7 +43,7 @@ export async function planInPlace(plan: RestorePlan): Promise<RestorePlan> {
   const listed = await listUnfoldedObjects(plan);
   const candidates: { segment: SegmentInfo; prefix: string; name: string }[] = [];
   for (const { first, info } of partitions) {
-    // ⛔ Exclude the last segment. It is truncated at the restore point, and its object is longer.
+    // Exclude the last segment. It is truncated at the restore point, and its object is longer.
     for (const segment of isInternal(info.name) ? [] : info.segments.slice(0, -1)) {
       if (segment.number >= first.segment) break;
       if (isFolded(segment) || plan.records.isLostRange(segmentIdOf(info, segment))) continue;
@@ -67,7 +67,7 @@ export async function planInPlace(plan: RestorePlan): Promise<RestorePlan> {
 }
 
 /**
- * Returns the ranges that stay folded. ⛔ A range with a missing object is unfolded, so that only that segment becomes
+ * Returns the ranges that stay folded. A range with a missing object is unfolded, so that only that segment becomes
  * a hole. Beyond {@link UNFOLDED_MAX}, such ranges stay folded, and the new cluster's verification reports them.
  */
 async function rangesLeftInBucket(

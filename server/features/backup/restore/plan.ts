@@ -39,7 +39,7 @@ import { BackupRecords, type Wanted } from "./backup_records.ts";
 import { CoordinatorState } from "./coordinator_state.ts";
 
 /**
- * ⛔ Rule 8. Leader epochs are segment numbers, so a restore advances them by this amount. Otherwise a client that has
+ * Rule 8. Leader epochs are segment numbers, so a restore advances them by this amount. Otherwise a client that has
  * seen leader epoch 58 would ignore metadata with epoch 57, and keep connecting to the old leader.
  */
 export const SKIPPED_SEGMENTS = 1000;
@@ -157,7 +157,7 @@ export interface SegmentToRestore extends Wanted {
   readonly segment: SegmentInfo;
 }
 
-/** Returns a read range for each segment. ⛔ Folded ranges must be expanded before reading (`folded_ranges.ts`). */
+/** Returns a read range for each segment. Folded ranges must be expanded before reading (`folded_ranges.ts`). */
 export function wantedOf(planned: PlannedPartition): SegmentToRestore[] {
   return planned.info.segments.map((segment) => segmentToRestore(planned, segment));
 }

@@ -2,10 +2,10 @@
  * The key index of one partition: the offset of each key's latest message. It reads the partition once, and then
  * updates incrementally.
  *
- * ⛔ An entry is only a hint, because compaction may have removed a tombstone before the index read it. Compaction
+ * An entry is only a hint, because compaction may have removed a tombstone before the index read it. Compaction
  * removes a value before its tombstone, so a gap at the indexed offset means that the key is deleted.
  *
- * ⛔ An open transaction does not block the index, because messages above the last stable offset are also acknowledged.
+ * An open transaction does not block the index, because messages above the last stable offset are also acknowledged.
  * The index reads them uncommitted, and keeps each transaction's keys separate until its marker arrives. It reads them
  * again once they are stable.
  *
@@ -139,7 +139,7 @@ export class KeyIndex {
   /**
    * Indexes the next unstable messages. `end` must be at least the last stable offset, and below the high watermark.
    *
-   * @param isUncompacted Whether no compaction has started since the caller read the last stable offset. ⛔ If one has,
+   * @param isUncompacted Whether no compaction has started since the caller read the last stable offset. If one has,
    * an abort marker may be missing, and its messages would be committed with the producer's next transaction.
    */
   async readUnstable(isUncompacted: () => boolean): Promise<void> {
@@ -178,7 +178,7 @@ export class KeyIndex {
     if (keys === undefined || !isCommit) return;
     const scan = new KeyScan(this.#deps.scheduler);
     for (const [key, stored] of keys.entries()) {
-      // ⛔ Skip older entries. They may belong to an earlier transaction, whose marker only `readStable` has seen.
+      // Skip older entries. They may belong to an earlier transaction, whose marker only `readStable` has seen.
       if (offsetOf(stored) >= this.next) setIfNewer(this.#keys, key, stored);
       const pause = scan.count(key);
       if (pause !== undefined) await pause;

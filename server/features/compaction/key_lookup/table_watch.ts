@@ -1,5 +1,5 @@
 /**
- * Long polls on keys. ⛔ KL6. All waiters on one topic share a single wait for new data in its partitions. Otherwise
+ * Long polls on keys. KL6. All waiters on one topic share a single wait for new data in its partitions. Otherwise
  * memory and work would be proportional to waiters times partitions. New data updates the topic's key indexes once, and
  * only the partitions that have advanced are checked.
  *

@@ -243,7 +243,7 @@ export class Tables implements TableApi {
     const places = await table.locationsOf(key, scan);
     const newest = await newestOf(places);
     if (newest !== null && "gone" in newest) {
-      // ⛔ Update the index before dropping the key. Compaction may have removed the message in favor of a newer one.
+      // Update the index before dropping the key. Compaction may have removed the message in favor of a newer one.
       const current = await this.#updatedTable(table.name, table.users);
       if (current === table) newest.gone.index.forget(key, newest.gone.place);
       return await this.#lookup(current, key, scan);
@@ -304,7 +304,7 @@ export class Tables implements TableApi {
     await forEachConcurrently(indexes, async (index) => {
       if (scheduler.isTimeUp) await scheduler.nextAfter(indexes.length);
       const generationOf = () => routes.partitionNow(index.partition)?.compaction.generation;
-      // ⛔ Repeat if compaction has started meanwhile. It may have removed a value whose successor is beyond this end.
+      // Repeat if compaction has started meanwhile. It may have removed a value whose successor is beyond this end.
       let generation: number | undefined = -1;
       while (generation !== generationOf()) {
         generation = generationOf();

@@ -82,7 +82,7 @@ export class SegmentOwner {
 
   /**
    * Like {@link serve}, for a listing that clients request from all nodes and merge. The other nodes return an empty
-   * list. ⛔ They do so only while there is an owner. Otherwise all lists would be empty during a failover.
+   * list. They do so only while there is an owner. Otherwise all lists would be empty during a failover.
    *
    * @throws {NotLeaderError} if no node is known to serve the listing.
    */
@@ -197,7 +197,7 @@ export class SegmentOwner {
   }
 
   /**
-   * ⛔ Skips the reload if this node has led every segment since the last load and no append has an unknown outcome.
+   * Skips the reload if this node has led every segment since the last load and no append has an unknown outcome.
    * No other node can have written in that case, so pending requests can keep waiting.
    */
   async #load(segment: number): Promise<void> {

@@ -137,7 +137,7 @@ export class CommittedOffsets {
     const end = await findHighWatermark(this.#routes, INTERNAL_OFFSETS_TOPIC)
       .catch(fallbackOn("unknownTopic", 0)); // no offset was committed yet
     const segments = this.#topic?.segments ?? [];
-    // ⛔ Compare the number of the segment after the loss. Compaction may have merged the segment that lost records with
+    // Compare the number of the segment after the loss. Compaction may have merged the segment that lost records with
     // earlier segments, and a merged segment has the lowest of their numbers.
     const afterLoss = segments[segments.findLastIndex(({ mayHaveLost }) => mayHaveLost) + 1];
     if (afterLoss !== segments[0] && afterLoss!.number > this.table.checkedSegment) this.#clear();
@@ -155,7 +155,7 @@ export class CommittedOffsets {
     const topic = this.#topic!;
     const isCompacted = segmentAt(topic, spec.offset).generation > 0;
     const tombstoneMs = valueOf(TOPIC_SETTINGS.deleteRetentionMs, topic.topic.settings);
-    // ⛔ K2: reload the table if it hasn't caught up for a long time. Compaction may have removed a tombstone that the
+    // K2: reload the table if it hasn't caught up for a long time. Compaction may have removed a tombstone that the
     // table never applied, so a deleted group would stay in the table.
     if (isCompacted && this.#routes.clock.nowMs() - this.#caughtUpMs > tombstoneMs / 2) {
       this.#clear();

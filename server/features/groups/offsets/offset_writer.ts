@@ -83,7 +83,7 @@ export class OffsetWriter {
     });
   }
 
-  /** Starts an append. ⛔ Pass the result to {@link append} before the next `await`. */
+  /** Starts an append. Pass the result to {@link append} before the next `await`. */
   begin(quotaOwner: string): OffsetAppend {
     const { baseOffset, index } = this.#log.next;
     return new OffsetAppend(baseOffset + index, { quotaOwner, deps: this.#appendDeps });
@@ -133,7 +133,7 @@ export class OffsetWriter {
   /**
    * Commits offsets atomically. Skips redundant commits, which idle consumers send every few seconds.
    *
-   * ⛔ If nothing is appended, a majority must confirm this node's ownership. A new coordinator may have newer offsets.
+   * If nothing is appended, a majority must confirm this node's ownership. A new coordinator may have newer offsets.
    */
   commit(commits: readonly OffsetCommit[], { owner, quotaOwner }: Accounting): Promise<void> {
     const append = this.begin(quotaOwner);
@@ -144,7 +144,7 @@ export class OffsetWriter {
     return isSkipped ? this.#log.confirm() : this.append(append);
   }
 
-  /** Records that a transaction adds offsets for the group at `storedAt`. ⛔ Call it synchronously with that append. */
+  /** Records that a transaction adds offsets for the group at `storedAt`. Call it synchronously with that append. */
   addPendingOffsets(group: string, storedAt: number): void {
     if (this.#pendingAt.size < PENDING_GROUPS_MAX) this.#pendingAt.set(group, storedAt);
     else this.#resetPending(storedAt + 1);
@@ -175,10 +175,10 @@ export class OffsetWriter {
     const ageMs = commitMetadata.committedMs - current.commitMetadata.committedMs;
     if (ageMs < 0 || ageMs >= COMMIT_RENEWAL_MS) return false;
     if (owner !== "" && owner !== table.groups.get(groupId)?.owner) return false;
-    // ⛔ The commit must supersede a pending transactional offset, which requires a later position in the log.
+    // The commit must supersede a pending transactional offset, which requires a later position in the log.
     const pendingAt = this.#pendingAt.get(groupId) ?? this.#pendingBefore - 1;
     if (current.storedAt <= pendingAt) return false;
-    // ⛔ A record that is in flight or not applied to the table yet may change the committed offset.
+    // A record that is in flight or not applied to the table yet may change the committed offset.
     const id = idOf(commit), isUpdated = ({ stored }: OffsetAppend) => stored.has(id);
     return table.end >= (this.#unapplied[0] ?? append).start && !isUpdated(append) &&
       !this.#unapplied.some(isUpdated);
@@ -281,7 +281,7 @@ export class OffsetAppend {
     });
   }
 
-  /** ⛔ All records are added here, so that each one is charged to a quota. */
+  /** All records are added here, so that each one is charged to a quota. */
   #add(entry: OffsetRecord, { key, value }: { key: Uint8Array; value: Uint8Array | null }): void {
     const { isNew, storageQuotas } = this.#deps;
     this.entries.addMessage(key, value);

@@ -128,7 +128,7 @@ export function checkEpoch(
 const CONCURRENCY = 64;
 
 /**
- * Like {@link mapAll}, but deduplicates the items by name. ⛔ Use it if a result can be much larger than its item: a
+ * Like {@link mapAll}, but deduplicates the items by name. Use it if a result can be much larger than its item: a
  * request of a few hundred kilobytes can list a topic with thousands of partitions 100,000 times.
  */
 export async function mapDistinct<T, R>(

@@ -88,7 +88,7 @@ export function offsetsRecordsOf(
     const isVisible = entry.kind === "offset" && call.broker.isOffsetVisible(entry);
     const fields = isVisible ? fieldsOf(entry, { writer, timestampMs: message.timestampMs }) : null;
     if (fields !== null) batch.addFields(message, fields);
-    // ⛔ Fill a trailing gap with a tombstone for an unused key. Clients cannot advance past such a gap, and monitors
+    // Fill a trailing gap with a tombstone for an unused key. Clients cannot advance past such a gap, and monitors
     // wait until they have read the last offset.
     else if (message === messages.at(-1)) {
       batch.addFields(message, [OFFSET_KEY(writer, { group: "", topic: "", partition: -1 }), null]);

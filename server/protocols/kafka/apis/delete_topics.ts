@@ -47,7 +47,7 @@ export const DeleteTopics = api({
         const code = isById ? "UNKNOWN_TOPIC_ID" : "UNKNOWN_TOPIC_OR_PARTITION";
         throw new KafkaError(code, `topic ${isById ? topicId : name} not found`);
       }
-      // ⛔ Don't pass the id for a deletion by name. The local id may be stale, and belong to an earlier topic.
+      // Don't pass the id for a deletion by name. The local id may be stale, and belong to an earlier topic.
       await broker.deleteTopic(found.name, isById ? topicId : null);
       return { name: found.name, topicId: found.topicId };
     }),

@@ -39,7 +39,7 @@ import { isKafkaTopicName, nameOfId, readablePartitionOf } from "./names.ts";
 /** Maximum response size across all partitions, in bytes. A single large batch may exceed it. */
 const RESPONSE_BYTES_MAX = 4 * READ_BYTES_MAX;
 /**
- * Maximum throttle time that one response may cause, in milliseconds. The response is shrunk to fit. ⛔ Some clients,
+ * Maximum throttle time that one response may cause, in milliseconds. The response is shrunk to fit. Some clients,
  * such as KafkaJS and Sarama, send group heartbeats on the same connection.
  */
 const DELAY_MS_MAX = 5000;
@@ -166,7 +166,7 @@ export class FetchRound implements PollResult {
         this.targets.push(position);
         return result;
       case "cutOff":
-        // ⛔ Only an error makes a client switch away from its preferred read replica.
+        // Only an error makes a client switch away from its preferred read replica.
         this.hasError = true;
         return emptyResult(index, ERROR_CODES.NOT_LEADER_OR_FOLLOWER);
     }
@@ -190,7 +190,7 @@ export class FetchRound implements PollResult {
   }
 
   /**
-   * ⛔ Call this before a redirect. Clients accept OFFSET_OUT_OF_RANGE only from the leader. They would return from the
+   * Call this before a redirect. Clients accept OFFSET_OUT_OF_RANGE only from the leader. They would return from the
    * follower, and be redirected again forever.
    */
   async #requireInRange(partition: string, offset: number): Promise<void> {
@@ -210,7 +210,7 @@ export class FetchRound implements PollResult {
   ): Promise<Admitted<FetchedMessages> | "full" | "inFlight"> {
     const { large } = this.#call.memory;
     try {
-      // ⛔ Don't wait for memory while holding batches, because two clients could deadlock.
+      // Don't wait for memory while holding batches, because two clients could deadlock.
       return this.bytes === 0
         ? await large.read(read, leftBytes)
         : large.tryAdmit(await read(), leftBytes) ?? "full";
@@ -222,7 +222,7 @@ export class FetchRound implements PollResult {
   }
 
   /**
-   * Returns a read's records in memory that the response owns. ⛔ Records that fill little of their read buffer are
+   * Returns a read's records in memory that the response owns. Records that fill little of their read buffer are
    * copied. Otherwise thousands of stalled clients could each pin a large buffer.
    */
   #keep({ bytes, held, release }: Admitted<FetchedMessages>, records: Uint8Array[]): Uint8Array[] {

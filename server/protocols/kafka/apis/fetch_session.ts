@@ -215,7 +215,7 @@ export class FetchSessionSlot {
     this.#user = user;
     if (epoch <= 0) {
       if (epoch === 0 || id === this.#session?.id) this.close();
-      // ⛔ Only the small frame limit bounds the cost of an unauthenticated client. A session would bypass it.
+      // Only the small frame limit bounds the cost of an unauthenticated client. A session would bypass it.
       if (epoch < 0 || call.mustLogIn) return null;
       this.#lastId = this.#lastId % EPOCH_MAX + 1;
       this.#session = new FetchSession(this.#lastId, this.#client.guard);

@@ -25,7 +25,7 @@ const RESPONSES_BETWEEN_MIN = 10;
 export class LeaderRedirects {
   readonly #clock: Pick<Clock, "nowMs">;
   #dueMs = Infinity;
-  /** Responses to leave alone. ⛔ A slow client that can't follow must still get the partition's records. */
+  /** Responses to leave alone. A slow client that can't follow must still get the partition's records. */
   #sparedResponses = 0;
 
   constructor(clock: Pick<Clock, "nowMs">) {
@@ -40,7 +40,7 @@ export class LeaderRedirects {
   /**
    * Replaces the result of one partition if other nodes lead all of them. One refresh moves them all.
    *
-   * ⛔ A consumer that also reads from this leader probably has a long poll on every node. Its metadata request would
+   * A consumer that also reads from this leader probably has a long poll on every node. Its metadata request would
    * wait behind one, and its fetch from the new leader behind another. Meanwhile, the partition would stall.
    */
   maybeRedirect(results: readonly TopicResult[], broker: Pick<Broker, "isLedByPeer">): void {

@@ -18,7 +18,7 @@ import type { Broker } from "../../../broker/mod.ts";
 export const NO_TOPIC_ID = "00000000-0000-0000-0000-000000000000";
 
 /**
- * Whether a request identifies a topic by id. ⛔ Don't test the name instead: an omitted name defaults to null in some
+ * Whether a request identifies a topic by id. Don't test the name instead: an omitted name defaults to null in some
  * APIs and to an empty string in others.
  */
 export function hasId({ topicId }: { readonly topicId: string }): boolean {

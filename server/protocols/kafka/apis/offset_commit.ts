@@ -12,7 +12,7 @@ import { api, codeOf } from "./api.ts";
 import { isKafkaTopicName } from "./names.ts";
 
 /**
- * Maximum number of offsets per commit call. ⛔ A request can have 100,000, which in one call would block the node for
+ * Maximum number of offsets per commit call. A request can have 100,000, which in one call would block the node for
  * seconds and could exceed the append size limit.
  */
 const COMMIT_BATCH_SIZE = 1000;
@@ -87,7 +87,7 @@ export async function commitAll(
       errors.push(...await commit(batch));
     }
   } catch (error) {
-    // ⛔ Fail the remaining chunks. Each attempt can take seconds, during which the client may time out and commit
+    // Fail the remaining chunks. Each attempt can take seconds, during which the client may time out and commit
     // newer offsets on another connection. These stale offsets would overwrite them.
     while (errors.length < offsets.length) errors.push(error);
   }

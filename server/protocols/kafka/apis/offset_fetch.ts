@@ -102,7 +102,7 @@ async function fetchGroup(
     }));
   try {
     if (member !== null) await broker.groups.mustBeMember(groupId, member);
-    // ⛔ Read pending offsets first. A transaction that is no longer pending has then already committed its offsets.
+    // Read pending offsets first. A transaction that is no longer pending has then already committed its offsets.
     const pending = new Set(requireStable ? await broker.transactionAdmin.pendingOf(groupId) : []);
     const found = await broker.groups.fetchOffsets(groupId, names ?? null);
     const resultOf = (name: string) =>
@@ -130,7 +130,7 @@ function offsetFields(found: CommittedGroupOffset | Error | undefined) {
   };
 }
 
-/** Deduplicates partitions. ⛔ A partition's result can be a thousand times larger than its entry in the request. */
+/** Deduplicates partitions. A partition's result can be a thousand times larger than its entry in the request. */
 export function eachPartitionOnce(topics: RequestedTopics): RequestedTopics {
   const byName = Map.groupBy(topics, ({ name }) => name);
   return Array.from(byName, ([name, each]) => {

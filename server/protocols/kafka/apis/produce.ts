@@ -40,7 +40,7 @@ const IMPLICIT_ADD_SINCE = 12;
  * Version 5: log start offset. 7: zstd. 8: record errors and error messages. 11: TRANSACTION_ABORTABLE. 12: a batch
  * implicitly adds its partition to the transaction.
  *
- * ⛔ The advertised minimum version is 0 (`frames.ts`).
+ * The advertised minimum version is 0 (`frames.ts`).
  */
 export const PRODUCE = {
   key: 0,

@@ -62,7 +62,7 @@ export const AlterPartitionReassignments = api({
   }),
 }));
 
-/** Merges duplicate topics. ⛔ Each entry can cost a scan of all partitions, and a request can have 100,000 entries. */
+/** Merges duplicate topics. Each entry can cost a scan of all partitions, and a request can have 100,000 entries. */
 function mergeByName(topics: readonly Decoded<typeof TOPIC>[]): Decoded<typeof TOPIC>[] {
   return Array.from(Map.groupBy(topics, ({ name }) => name), ([name, entries]) => (
     { name, partitions: entries.flatMap(({ partitions }) => partitions) }

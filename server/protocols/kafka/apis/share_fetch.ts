@@ -210,7 +210,7 @@ function unknownTopic(topicId: string): KafkaError {
   return new KafkaError("UNKNOWN_TOPIC_ID", `unknown topic id ${topicId}`);
 }
 
-/** ⛔ The response must list every requested partition. Otherwise clients assume that its acknowledgements failed. */
+/** The response must list every requested partition. Otherwise clients assume that its acknowledgements failed. */
 async function acknowledgeAll(
   request: { shareSessionEpoch: number; topics: readonly Decoded<typeof TOPIC>[] },
   { results, call: { broker, budgets }, session }: Context,

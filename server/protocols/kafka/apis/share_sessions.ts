@@ -1,5 +1,5 @@
 /**
- * Share sessions (KIP-932): the partitions that a member fetches through this node. ⛔ A session is closed with the
+ * Share sessions (KIP-932): the partitions that a member fetches through this node. A session is closed with the
  * connection that opened it, and its acquired records are released, because the member may have crashed.
  *
  * @module
@@ -48,7 +48,7 @@ export class ShareSession {
   /** @param broker The broker that served the session's last request. */
   constructor(readonly groupId: string, readonly memberId: string, public broker: Broker) {}
 
-  /** Identifies this session's leases. ⛔ Leases that the member acquired through another node outlive this session. */
+  /** Identifies this session's leases. Leases that the member acquired through another node outlive this session. */
   get id(): string {
     return this.#id ??= this.broker.queues.newLeaseHolder();
   }
