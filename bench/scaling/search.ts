@@ -31,7 +31,7 @@ async function fill(client: WalrusClient): Promise<void> {
       for (; batch.length < BATCH_MESSAGES && id < MESSAGES; id += PARTITIONS) {
         batch.push({
           key: `customer-${id % 10_000}`,
-          value: `{"id":${id},"status":"paid","items":[{"sku":"S${id % 1000}","count":2}]}`,
+          value: `{"id":${id},"status":"paid","items":[{"sku":"sku${id % 1000}","count":2}]}`,
           headers: [{ name: "trace", value: `t${id}` }],
           timestampMs: FIRST_MS + id,
         });
@@ -90,7 +90,7 @@ await withCluster({}, async ({ nodes }) => {
   const middle = Math.floor(MESSAGES / 2);
   for (
     const [name, query] of Object.entries({
-      "a field of 1 in 1,000": "field=items.sku=S7",
+      "a field of 1 in 1,000": "field=items.sku=sku7",
       "a key of 1 in 10,000": "key=customer-7",
       "one header, within a minute": `header=trace=t${middle}&since=${
         FIRST_MS + middle - 30_000

@@ -50,7 +50,6 @@ export function groupsCommand(deps: ShellDeps): Command {
       const details = await client.http<GroupDetails>(`GET ${pathOf(group)}`);
       printTable(deps, details, { json, table: offsetsTable });
       if (json) return;
-      // A node of 0.1.0 sends no causes.
       for (const { text } of details.causes ?? []) deps.warn(printableText(text));
     })
     .addCommand(resetCommand(deps))

@@ -73,8 +73,7 @@ export function GroupPage({ name }: { name: string }): JSX.Element {
     >
       {(group) => (
         <div class="scroll group">
-          {/* Behind a load balancer, a node of 0.1.0 may respond, without causes and rebalances. */}
-          {group.causes?.map((cause, i) => <Cause key={i} cause={cause} />)}
+          {group.causes.map((cause, i) => <Cause key={i} cause={cause} />)}
           <Chart
             label="Consumer lag (messages)"
             format={shortCount}

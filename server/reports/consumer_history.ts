@@ -2,7 +2,7 @@
  * The last hour of groups and queues. The group coordinator samples the groups, and the Raft leader the queues.
  *
  * The coordinator moves with each segment of the offsets topic. So each node keeps what it has recorded, in memory, and
- * a reader merges the records of all nodes. A node that is down, has restarted or runs 0.1.0 leaves a gap.
+ * a reader merges the records of all nodes. A node that is down or has restarted leaves a gap.
  *
  * @module
  */

@@ -54,9 +54,9 @@ export interface NodeStatus {
   /** The storage error, or `null`. After a storage failure, the node's view of its peers is stale. */
   readonly storageFailure: string | null;
   readonly storedBytes: number;
-  /** Absent if it is unknown, and in version 0.1.0. */
+  /** Absent if it is unknown. */
   readonly disk?: { readonly totalBytes: number; readonly freeBytes: number } | undefined;
-  /** Absent if it is unknown, and in version 0.1.0. */
+  /** Absent if it is unknown. */
   readonly memory?: { readonly residentBytes: number; readonly budgetBytes: number } | undefined;
   readonly appends: AppendReport;
   /** The largest follower lag, in records, among the segments that this node leads. */

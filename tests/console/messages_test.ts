@@ -51,7 +51,7 @@ async function fill(client: WalrusClient): Promise<void> {
       value: JSON.stringify({
         id,
         status: id % 2 ? "paid" : "open",
-        items: [{ sku: "BOX" }, { sku: `S${id % 500}` }],
+        items: [{ sku: "BOX" }, { sku: `sku${id % 500}` }],
       }),
       headers: [{ name: "trace-id", value: `7f-${id}-c` }],
       timestampMs: FIRST_MS + id * 60_000,
@@ -163,7 +163,7 @@ async function useMessages(
     await open("orders");
     await button("JSON field").click();
     await dialog.getByLabel("Field").fill("items.sku");
-    await dialog.getByLabel("Value").fill("S17");
+    await dialog.getByLabel("Value").fill("sku17");
     await assertUsable(page, "field");
     await button("Search").click();
     await found(6);
@@ -174,7 +174,7 @@ async function useMessages(
     await button("Share").click();
     await open((await copy("Link")).split("#/topics/")[1]!);
     await found(6);
-    await row("7f-517-c").getByRole("gridcell", { name: "BOX, S17" }).waitFor();
+    await row("7f-517-c").getByRole("gridcell", { name: "BOX, sku17" }).waitFor();
     await assertUsable(page, "result");
   });
 

@@ -96,9 +96,10 @@ Deno.test("The OpenAPI document marks exactly the unstable routes and fields", (
     Object.entries(parent).filter(([, item]) => item["x-unstable"] === true).map(([name]) => name);
   for (const [path, methods] of Object.entries(paths!)) {
     const isUnstable =
-      /^\/v1\/(imports|session|metrics)|\/(producers|batches|produce|poll|diagnostics)$/.test(
-        path,
-      );
+      /^\/v1\/(imports|session|metrics)|\/(producers|batches|produce|poll|diagnostics|history|restore-points)$/
+        .test(
+          path,
+        );
     assert.deepEqual(markedIn(methods), isUnstable ? Object.keys(methods) : [], path);
   }
   const fields = Object.entries(components!.schemas!).flatMap(([name, schema]) =>
@@ -106,8 +107,11 @@ Deno.test("The OpenAPI document marks exactly the unstable routes and fields", (
   );
   assert.deepEqual(fields.sort(), [
     "Cluster.backup",
+    "Cluster.moves",
+    "Cluster.repairs",
     "Cluster.segments",
     "Cluster.tieredStorage",
+    "ClusterProblem.runbook",
     "Jobs.afterExpiry",
     "Jobs.isolated",
     "Node.lastHour",
