@@ -50,7 +50,7 @@ export function groupsCommand(deps: ShellDeps): Command {
       const details = await client.http<GroupDetails>(`GET ${pathOf(group)}`);
       printTable(deps, details, { json, table: offsetsTable });
       if (json) return;
-      for (const { text } of details.causes ?? []) deps.warn(printableText(text));
+      for (const { text } of details.causes) deps.warn(printableText(text));
     })
     .addCommand(resetCommand(deps))
     .addCommand(deleteCommand(deps));

@@ -107,7 +107,7 @@ const REBALANCE_COLUMNS: readonly Column<GroupRebalance>[] = [
 ];
 
 /** Lists the events that caused a group's last rebalances. */
-export function Rebalances({ group: { rebalances = [] } }: { group: GroupDetails }): JSX.Element {
+export function Rebalances({ group: { rebalances } }: { group: GroupDetails }): JSX.Element {
   if (rebalances.length === 0) {
     return <p class="quiet">None recorded. A node forgets them when it restarts.</p>;
   }

@@ -71,7 +71,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
   ]),
   upgrades: {
     ...filePart("upgrades to a newer format, on real nodes and in the simulation", [
-      ...clusterFiles("format_upgrade", "mixed_history"),
+      ...clusterFiles("format_upgrade"),
       "tests/sim/mixed_builds_test.ts",
     ]),
     effort: 20,

@@ -67,6 +67,7 @@ import { ShareGroup, type ShareHeartbeat, type ShareHeartbeatResult } from "./sh
 import { SkippedRecords } from "./skipped_records.ts";
 import { TopicCatalog, type TopicSource } from "./topic_catalog.ts";
 import type { NodeContext } from "../contract/mod.ts";
+import type { GroupApi, ListedGroup } from "./group_api.ts";
 
 /** An empty group expires after seven days, as in Kafka. */
 const IDLE_EXPIRY_MS = 7 * 24 * 3600 * 1000;
@@ -100,11 +101,6 @@ export interface GroupCoordinatorDeps
   readonly forwardCommits: (group: string, commits: OffsetCommit[], owner: string) => Promise<void>;
 }
 
-/** An element of the result of {@link GroupCoordinator.list}. */
-export interface ListedGroup extends Pick<Group, "kind" | "protocolType" | "state"> {
-  readonly groupId: string;
-}
-
 type AnyGroup = ClassicGroup | ConsumerGroup | ShareGroup;
 type GroupOf<Kind extends GroupKind> = Extract<AnyGroup, { readonly kind: Kind }>;
 
@@ -116,53 +112,6 @@ interface LoadedGroup extends GroupCharge {
   savedMs: number;
   timer: Timer | null;
   timerMs: number;
-}
-
-/** The requests that group members send to the coordinator. */
-export interface GroupApi {
-  /** Returns the id of the current coordinator node. */
-  coordinator(): Promise<number>;
-  /** See {@link ClassicGroup.join}. A new group is charged to the memory quota of `caller`. */
-  join(groupId: string, request: JoinRequest, caller?: string): Promise<Joined>;
-  /** See {@link ClassicGroup.sync}. */
-  sync(groupId: string, request: SyncRequest): Promise<Synced>;
-  /** See {@link ClassicGroup.heartbeat}. */
-  heartbeat(groupId: string, request: MemberOfGeneration): Promise<void>;
-  /** Removes members. Returns an error or `null` for each. */
-  leave(groupId: string, members: readonly MemberIdentity[]): Promise<(unknown | null)[]>;
-  /** See {@link ConsumerGroup.heartbeat}. */
-  consumerHeartbeat(
-    groupId: string,
-    request: ConsumerHeartbeat,
-    caller?: string,
-  ): Promise<HeartbeatResult>;
-  /** See {@link ShareGroup.heartbeat}. */
-  shareHeartbeat(
-    groupId: string,
-    beat: ShareHeartbeat,
-    caller?: string,
-  ): Promise<ShareHeartbeatResult>;
-  /**
-   * Commits offsets. Resolves with an error or `null` per offset when all are durable.
-   *
-   * A non-member's commit is forwarded to the coordinator, because librdkafka's tools retry the same node forever.
-   * ⛔ A commit that was addressed to this coordinator is never forwarded (coordination/segment_owner.ts).
-   */
-  commit(
-    groupId: string,
-    member: MemberOfGeneration,
-    offsets: readonly OffsetToCommit[],
-    caller?: string,
-  ): Promise<(unknown | null)[]>;
-  /** Returns a group's committed offsets for the given partitions, or for all if `null`. Works on any node. */
-  fetchOffsets(
-    groupId: string,
-    partitions: readonly string[] | null,
-  ): Promise<ReadonlyMap<string, CommittedGroupOffset | Error>>;
-  /** Checks that an offset fetch comes from a member with a current epoch. */
-  mustBeMember(groupId: string, member: MemberOfGeneration): Promise<void>;
-  /** Lists all groups. Returns an empty list if this node is not the coordinator. */
-  list(): Promise<ListedGroup[]>;
 }
 
 /**

@@ -20,3 +20,4 @@ export * from "./rebalance_log.ts";
 export { compilePattern } from "./topic_catalog.ts";
 export type { OffsetToCommit } from "./offset_commits.ts";
 export { NAME_CHARS_MAX } from "./group_names.ts";
+export type * from "./group_api.ts";

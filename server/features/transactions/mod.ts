@@ -13,3 +13,4 @@ export * from "./transaction_calls.ts";
 export * from "./transaction_coordinator.ts";
 export * from "./transactional_id.ts";
 export type { OneShotTransaction } from "./one_shot_transactions.ts";
+export type * from "./transaction_api.ts";

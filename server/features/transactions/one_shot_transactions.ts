@@ -22,7 +22,7 @@ import { NON_MEMBER } from "../groups/mod.ts";
 import type { BatchProducer } from "../../records/mod.ts";
 import { type Clock, sleep } from "../../../world/mod.ts";
 import type { TransactionCalls } from "./transaction_calls.ts";
-import type { Producer } from "./transaction_coordinator.ts";
+import type { Producer } from "./transaction_api.ts";
 
 /** Transaction timeout, in milliseconds. If the node crashes, `read_committed` consumers are blocked for this long. */
 const TIMEOUT_MS = 15_000;

@@ -20,12 +20,8 @@ import {
 import { callCoordinator, type CoordinatorEndpoint, coordinatorRpc } from "../groups/mod.ts";
 import type { Routes } from "../../partitions/mod.ts";
 import { defineService, type LocalEndpoints, serve } from "../../rpc/mod.ts";
-import type {
-  Producer,
-  TransactionCoordinator,
-  TransactionOffsets,
-  TransactionReport,
-} from "./transaction_coordinator.ts";
+import type { Producer, TransactionOffsets, TransactionReport } from "./transaction_api.ts";
+import type { TransactionCoordinator } from "./transaction_coordinator.ts";
 import type { Decision, ProducerEpoch, ProducerStart } from "./transactional_id.ts";
 
 /** Declares an RPC for the named coordinator method. All of these methods are idempotent. */

@@ -24,7 +24,8 @@ import { type CommittedOffsets, decodeOffsetRecord, OffsetTable } from "../group
 import { GroupCoordinator, NON_MEMBER } from "../groups/mod.ts";
 import { MetadataState } from "../../metadata/mod.ts";
 import type { Routes } from "../../partitions/mod.ts";
-import { type Producer, TransactionCoordinator } from "./transaction_coordinator.ts";
+import type { Producer } from "./transaction_api.ts";
+import { TransactionCoordinator } from "./transaction_coordinator.ts";
 
 const TIMEOUT_MS = 60_000;
 const DAY_MS = 24 * 3600 * 1000;

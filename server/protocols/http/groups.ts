@@ -186,6 +186,7 @@ export const GROUP_ROUTES: readonly Route[] = [
   }),
 
   route("GET /v1/groups/{group}/history", {
+    isUnstable: true,
     summary: "Get a group's lag in the last hour",
     description: "Nodes keep the samples in memory, so a restart leaves a gap.",
     params: GroupPath,

@@ -83,6 +83,7 @@ const offset = integer(0, Number.MAX_SAFE_INTEGER);
 /** The administrative queue routes. */
 export const QUEUE_OPERATION_ROUTES: readonly Route[] = [
   route("GET /v1/topics/{topic}/queues/{queue}/history", {
+    isUnstable: true,
     summary: "Get a queue's counts in the last hour",
     description: "Nodes keep the samples of 1,000 queues in memory, so a restart leaves a gap.",
     params: QueueParams,
