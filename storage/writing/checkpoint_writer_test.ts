@@ -1,7 +1,13 @@
 import assert from "node:assert/strict";
 import type { SimDrive } from "../../tests/sim/world/mod.ts";
 import { CHECKPOINT_NAMES, decodeCheckpoint } from "../layout/mod.ts";
-import { batchOf, crc32cByTables as crc, type LogStore } from "../mod.ts";
+import {
+  batchOf,
+  crc32cByTables as crc,
+  DiskFullError,
+  LogClosedError,
+  type LogStore,
+} from "../mod.ts";
 import { newDrive, open as openStore } from "../../tests/helpers/storage/mod.ts";
 import { TINY_LIMITS } from "../../tests/helpers/storage/tiny_limits.ts";
 
@@ -157,4 +163,27 @@ Deno.test("A store opens after a log was truncated and trimmed while a full disk
     assert.equal(again.get("log")!.startPosition, 30, `after ${turns} turns`);
     assert.equal(again.get("other")!.startPosition, 0);
   }
+});
+
+Deno.test("A store survives the deletion of a log whose append waits for a new journal epoch", async () => {
+  let rejections = 0;
+  for (let turns = 1; turns < 100; turns += 3) {
+    const drive = newDrive();
+    const store = await open(drive);
+    const log = store.create("log"), entry = batchOf(new Uint8Array(20));
+    await log.append(entry);
+    drive.fail({ op: "write", code: "NoSpace", times: 100 });
+    await assert.rejects(log.append(entry), DiskFullError);
+    drive.clearFaults();
+    // This append goes to the log's extents, which lack the journaled record before it.
+    const appended = log.append(batchOf(new Uint8Array(LIMITS.extentWriteBytesMin)))
+      .catch((error) => error);
+    for (let turn = 0; turn < turns; turn++) await undefined;
+    await store.delete("log");
+    if (await appended instanceof LogClosedError) rejections++;
+    else assert.equal(await appended, 1);
+    await store.create("other").append(entry);
+    assert.deepEqual((await open(drive)).list().map(({ name }) => name), ["other"]);
+  }
+  assert(rejections > 0);
 });

@@ -15,6 +15,7 @@ import {
   DiskFullError,
   emptyList,
   LatencyBuckets,
+  LogClosedError,
   type RecordBatch,
   storeFailure,
 } from "../common/mod.ts";
@@ -583,6 +584,10 @@ export class GroupCommit {
     for (const each of [cycle, this.#filling]) each.dropNewExtents();
     await this.#checkpoints.restart(cycle);
     this.#needsNewEpoch = false;
+    // The new journal omits the records of deleted logs, so their appends would not get the assigned positions.
+    for (const log of cycle.dirty) {
+      if (log.isClosed) cycle.rejectLog(log, new LogClosedError(`Log ${log.name} was deleted.`));
+    }
   }
 
   #rejectFilling(log: LogState, error: Error): void {
