@@ -18,7 +18,7 @@ import { type GarbageCollector, trimMalloc, unmapLargeBuffers } from "./garbage_
 const MIB = 1024 * 1024;
 /**
  * The collection types, from cheapest to most expensive. A collection is due when the resident size exceeds `threshold`
- * and has grown by `waitForData` since the last collection of that type. Both are fractions of the budget.
+ * and has grown by `growth` since the last collection of that type. Both are fractions of the budget.
  */
 const COLLECTIONS = {
   /** Collects only the young generation, where most large messages die. */
