@@ -1,7 +1,7 @@
 /**
  * Loads each page of the web console in Chromium, from three nodes with 5,000 topics, 1,000 groups and 200 queues.
  *
- * Usage: deno task benchmarks console
+ * Usage: `deno task benchmarks console`
  *
  * Prints the time from the start of a full page load until the page's data is visible.
  *

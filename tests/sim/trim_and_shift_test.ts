@@ -33,7 +33,7 @@ Deno.test("A trim checks all listed offsets before it deletes up to them", async
   assert.match(await trimTo(3, 4), /exceeds the high watermark/);
   assert.match(await trimTo(3, 3, 0), /unknown topic t\/2/);
   assert.deepEqual(await trimTo(1, 2), [1, 2]);
-  assert.equal(await administer((broker) => broker.firstOffset("t/1")), 2);
+  assert.equal(await administer((broker) => broker.logStartOffset("t/1")), 2);
   finish();
 });
 
@@ -60,7 +60,7 @@ Deno.test("A group's report finds an open transaction whose start was trimmed", 
   const { administer, finish, reset, trim } = await setUp("open transaction");
   await reset({ topic: "t", to: "earliest" });
   await administer(async (broker) => {
-    const producer = await (broker as ClusterBroker).transactionCalls.init("a", {
+    const producer = await (broker as ClusterBroker).transactionAdmin.init("a", {
       timeoutMs: 60_000,
       owner: "",
     });
