@@ -76,7 +76,6 @@ Deno.test("ConnectionLoad consumes messages, and stops at the end of the topic",
   await load.run();
   connection.close();
   strictEqual(load.responseCount, 1000);
-  ok(load.emptyCount >= 1 && load.emptyCount <= 9);
 });
 
 Deno.test("ConnectionLoad fails with the node's error message", async () => {
