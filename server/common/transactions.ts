@@ -120,6 +120,4 @@ export interface TransactionPartitions {
   end(end: TransactionEnd): Promise<void>;
   /** @throws {UnknownTopicError | UnavailableError} */
   producers(partition: string): Promise<ProducerDescription[]>;
-  /** Returns the oldest known open transaction of each partition that this node leads. */
-  oldestOpenLocally(): OpenTransaction[];
 }

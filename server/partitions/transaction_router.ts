@@ -116,6 +116,7 @@ export class TransactionRouter implements TransactionPartitions {
     }, { isRead: MARKER_RPC.describeProducers.isIdempotent });
   }
 
+  /** Returns the oldest known open transaction of each partition that this node leads. */
   oldestOpenLocally(): OpenTransaction[] {
     const open: OpenTransaction[] = [];
     for (const [partition, led] of this.#routes.segments.allLeaderSegments) {
