@@ -14,10 +14,11 @@
 /** The type of the global event that a failed {@link assert} dispatches. */
 const BROKEN_INVARIANT = "walrus:broken-invariant";
 
-/** The global property that counts the running simulations. It is global because a simulation can mix two builds. */
-const SIMULATIONS = Symbol.for("walrus:simulations");
-
-type Globals = { [SIMULATIONS]?: number };
+/** Counts the running simulations. It is global because a simulation can mix two builds. */
+const SIMULATIONS =
+  (globalThis as Record<symbol, { count: number }>)[Symbol.for("walrus:simulations")] ??= {
+    count: 0,
+  };
 
 /** A failed assertion, which indicates a bug. */
 export class AssertionError extends Error {
@@ -55,15 +56,15 @@ export function onBrokenInvariant(listener: (error: AssertionError) => void): ()
 
 /** Whether to run the assertions that only simulations enable. Code behind this condition must not change any state. */
 export function hasSlowAssertions(): boolean {
-  return ((globalThis as Globals)[SIMULATIONS] ?? 0) > 0;
+  return SIMULATIONS.count > 0;
 }
 
 /** Like {@link onBrokenInvariant}, and enables the slow assertions until the returned function is called. */
 export function enableSlowAssertions(listener: (error: AssertionError) => void): () => void {
-  const globals = globalThis as Globals, stopListening = onBrokenInvariant(listener);
-  globals[SIMULATIONS] = (globals[SIMULATIONS] ?? 0) + 1;
+  const stopListening = onBrokenInvariant(listener);
+  SIMULATIONS.count++;
   return () => {
-    globals[SIMULATIONS]!--;
+    SIMULATIONS.count--;
     stopListening();
   };
 }

@@ -31,7 +31,9 @@ export const PLANTED_INVARIANT = "planted by a test";
 
 // Any other failed assertion fails the process at exit, even if a node caught it and no test looked.
 onBrokenInvariant((error) => {
-  if (error.message.endsWith(PLANTED_INVARIANT)) return;
+  // The unit tests of the simulated world misuse it on purpose, and may share this process.
+  const isWorldTest = /tests\/sim\/world\/\w+_test\.ts/.test(error.stack ?? "");
+  if (isWorldTest || error.message.endsWith(PLANTED_INVARIANT)) return;
   globalThis.addEventListener("unload", () => {
     throw error;
   });
