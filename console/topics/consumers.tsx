@@ -30,7 +30,7 @@ const GROUP_COLUMNS: readonly Column<Group>[] = [
 const QUEUE_COLUMNS: readonly Column<Queue>[] = [
   ["Queue", ({ name, topic }) => <a href={linkTo(["queues", topic, name])}>{name}</a>],
   ["Available", ({ available }) => count(available), "number"],
-  ["Acquired", ({ acquired }) => count(acquired), "number"],
+  ["In flight", ({ acquired }) => count(acquired), "number"],
   ["Dead letters", (queue) => count(queue.deadLetters + queue.deadLettersPending), "number"],
   ["Oldest", ({ oldestTime }) => ago(oldestTime), "quiet"],
 ];

@@ -110,7 +110,7 @@ const TASKS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
       owner.http("POST /v1/users/rita/acls", { add: [{ operation, resource, name }] });
     await owner.commit("orders", 1, { group: "billing" });
     await owner.http("PUT /v1/topics/orders/queues/packers", { settings: {} });
-    const quota = { producerByteRate: 2e6, consumerByteRate: null, connections: 5 };
+    const quota = { producerByteRate: 2e6, consumerByteRate: null, connections: 50 };
     await owner.http("PUT /v1/users/rita", { password: "sesame", quota });
     await grant("read", "topic");
     await grant("describe", "group");
