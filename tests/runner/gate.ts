@@ -39,6 +39,8 @@ const SHORT_SIMULATIONS = [
   "tests/sim/replay_test.ts",
   "tests/sim/storage/store_simulation_test.ts",
 ];
+/** Simulations that are too slow for the gate. The nightly part `seeds` runs them. */
+const NIGHTLY_SIMULATIONS = ["tests/sim/unread_responses_test.ts"];
 /** The multi-process tests of `deno task test`. */
 const SHORT_FILES = [
   ...clusterFiles("protocol", "rollover", "crash"),
@@ -77,7 +79,11 @@ export const SUITES = {
   gate: (): Phase[] => [
     onAllCpus(FORMAT, LINT),
     oneByOne(README_TESTS),
-    simulationPhase(simulationFiles().filter((file) => !SHORT_SIMULATIONS.includes(file))),
+    simulationPhase(
+      simulationFiles().filter((file) =>
+        ![...SHORT_SIMULATIONS, ...NIGHTLY_SIMULATIONS].includes(file)
+      ),
+    ),
     oneByOne(
       ...CLUSTER_FILES.filter((file) => !SHORT_FILES.includes(file)).map(fileStep),
       // Not in `test:cluster`, because it needs the git history and a Kafka client.

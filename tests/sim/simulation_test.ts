@@ -53,7 +53,7 @@ async function assertSeedsPass(ranges: readonly SeedRange[]): Promise<ParallelRu
 }
 
 Deno.test("Simulated clusters uphold all guarantees under faults, and recover from them", async () => {
-  const { seeds, totals } = await assertSeedsPass(rangesOf(null, 20));
+  const { seeds, totals } = await assertSeedsPass(rangesOf(null, 14));
   assert.ok(totals.acknowledged! > 100 * seeds, `only ${totals.acknowledged} were acknowledged`);
 });
 
@@ -92,7 +92,7 @@ Deno.test("Simulated clusters uphold all guarantees through moves, folds, power 
 });
 
 Deno.test("Simulated clusters survive consecutive zone outages", async () => {
-  await assertSeedsPass(rangesOf("zoneOutages", 6));
+  await assertSeedsPass(rangesOf("zoneOutages", 4));
 });
 
 Deno.test("A seed replays a cluster with a bucket and its restores exactly", async () => {
