@@ -59,6 +59,7 @@ class Scene {
     });
     scene.cluster = cluster;
     for (let i = 0; i === 0 || (scene.leader === scene.raftLeader) !== (role === "leads"); i++) {
+      assert.ok(i < 100, `no topic gets a leader that ${role}`);
       scene.topic = `t${i}`;
       assert.equal(await ask(`REGISTER ${scene.topic}`), "OK");
       scene.leader = cluster.machines[JSON.parse(await ask(`STATE t${i}`)).leader_node - 1]!;

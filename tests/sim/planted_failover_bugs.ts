@@ -159,7 +159,7 @@ export const PLANTED_FAILOVER_BUGS: Readonly<Record<string, PlantedBug>> = {
   stillNodeGetsSegments: foundIn("noNewSegment", "a paused node gets no new segment", {
     file: "server/cluster/placement/liveness.ts",
     from: "peers.hadContact(node.id, timeouts.failoverMs)",
-    to: "peers.hadContact(node.id)",
+    to: "peers.hadContact(node.id, timeouts.processPauseMs)",
   }),
   probeWithTls: foundIn("standstill", "the host is probed with plain TCP", {
     file: "server/rpc/port_probe.ts",
