@@ -60,7 +60,7 @@ const QUEUE_PATH = "/v1/topics/{topic}/queues/{queue}";
 const BODIES: Readonly<Record<string, unknown>> = {
   "POST /v1/topics": { name: "new" },
   "PATCH /v1/topics/{topic}": { settings: { "retention.ms": 1e9 } },
-  "POST /v1/topics/{topic}/trim": { time: "2000-01-01T00:00:00Z" },
+  "POST /v1/topics/{topic}/trim": { time: "1970-01-01T00:00:00Z" },
   "POST /v1/topics/{topic}/messages": [{ key: "k", value: "v" }, { key: "gone", value: null }],
   "POST /v1/topics/{topic}/batches": keyedBatch([{ key: "k", value: "v" }]),
   "POST /v1/topics/{topic}/produce": keyedBatch([{ key: "k", value: "v" }]),
