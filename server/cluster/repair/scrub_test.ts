@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { fake } from "../../../tests/helpers/fake.ts";
 import { batchOf } from "../../../storage/mod.ts";
+import { corruptText } from "../../../tests/helpers/storage/corrupt_text.ts";
 import { silentJobs } from "../../../tests/helpers/silent_jobs.ts";
 import { silentLogger } from "../../../world/mod.ts";
-import type { SimDrive } from "../../../tests/sim/world/mod.ts";
 import { Scrub } from "./scrub.ts";
 import { simulatedStore } from "../../../tests/helpers/storage/mod.ts";
 
@@ -60,19 +60,6 @@ Deno.test("Scrub reads every sealed segment once a day, within its rate", async 
   assert.equal(scrub.progress.passes, 2);
 });
 
-/** Flips a bit in each occurrence of these bytes in the drive's files. Returns the number of occurrences. */
-function flip(drive: SimDrive, text: string): number {
-  let flipped = 0;
-  for (const name of drive.names()) {
-    const content = new TextDecoder("latin1").decode(drive.copyFile(name));
-    for (let at = content.indexOf(text); at >= 0; at = content.indexOf(text, at + 1)) {
-      drive.flipBit(name, at, 4);
-      flipped++;
-    }
-  }
-  return flipped;
-}
-
 Deno.test("Scrub finds corruption in segments and in internal logs, and counts them separately", async () => {
   const { clock, drive, store, scrub, corruptions } = await setUp();
   const logs = [
@@ -83,7 +70,7 @@ Deno.test("Scrub finds corruption in segments and in internal logs, and counts t
     await clock.settle(log.append(batchOf(new TextEncoder().encode(text))));
     for (let i = 0; i < RECORDS; i++) await clock.settle(log.append(batchOf(new Uint8Array(200))));
   }
-  for (const { text } of logs) assert.ok(flip(drive, text) > 0, text);
+  for (const { text } of logs) corruptText(drive, text);
   scrub.start();
   await clock.runFor(HOUR_MS);
   const { passes, segments, corrupt, corruptInternalLogs } = scrub.progress;

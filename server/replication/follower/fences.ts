@@ -28,10 +28,12 @@ import {
   sleep,
 } from "../../../world/mod.ts";
 import {
+  CorruptionError,
   DiskFullError,
   type FsyncPolicy,
   type Log,
   type LogStore,
+  type ReadResult,
   RecordBatchBuilder,
   RecordReader,
 } from "../../../storage/mod.ts";
@@ -111,7 +113,16 @@ export class Fences {
 
   async #load(log: Log): Promise<void> {
     for (let position = log.startPosition; position < log.endPosition;) {
-      const run = await log.read(position, { maxBytes: READ_BYTES });
+      let run: ReadResult;
+      try {
+        run = await log.read(position, { maxBytes: READ_BYTES });
+      } catch (error) {
+        const damage = log.damage.find(({ endPosition }) => endPosition > position);
+        if (!(error instanceof CorruptionError) || damage === undefined) throw error;
+        // ⛔ Skipping is safe only because `isCertain` is now false, which makes all open segments uncertain.
+        position = damage.endPosition;
+        continue;
+      }
       const records = new RecordReader(run.bytes);
       while (records.next()) {
         const reader = new ByteReader(records.payload());
@@ -126,7 +137,7 @@ export class Fences {
 
   /** False if a fence may have been lost. Reset by `renew()`. */
   get isCertain(): boolean {
-    return fenceLogsOf(this.#store).every((log) => log.certain);
+    return fenceLogsOf(this.#store).every((log) => log.certain && log.damage.length === 0);
   }
 
   /** Segments whose fence is durable. */
@@ -218,7 +229,8 @@ export class Fences {
   async shrink(isEnded: (target: SegmentTarget) => boolean): Promise<void> {
     let endedCount = 0;
     for (const target of this.#fenced.values()) if (isEnded(target)) endedCount++;
-    if (2 * endedCount > this.#fenced.size) await this.renew([], isEnded);
+    // Memory has all fences, so a new log also repairs corruption that the scrub has found.
+    if (!this.isCertain || 2 * endedCount > this.#fenced.size) await this.renew([], isEnded);
   }
 
   /** Batches concurrent fences into one append, because a failover may fence thousands of segments. */

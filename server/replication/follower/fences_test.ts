@@ -3,6 +3,7 @@ import { logNameOf } from "../segment/mod.ts";
 import { type FsyncPolicy, openLogStore } from "../../../storage/mod.ts";
 import { SeededRandom, SimClock, SimDrive } from "../../../tests/sim/world/mod.ts";
 import { Fences, powerLossLogName } from "./fences.ts";
+import { corruptText } from "../../../tests/helpers/storage/corrupt_text.ts";
 import { TINY_LIMITS } from "../../../tests/helpers/storage/tiny_limits.ts";
 
 const target = { partition: "t", segment: 3 };
@@ -109,4 +110,22 @@ Deno.test("Concurrently requested fences become durable atomically, and can be r
   assert.deepEqual((await addAll()).map(({ status }) => status), Array(3).fill("fulfilled"));
   drive.crash("lost");
   assert.deepEqual((await settle(open("boot 2"))).fenced, targets);
+});
+
+Deno.test("Fences loads the rest of a corrupt log, and is uncertain until it is renewed", async () => {
+  const { drive, settle, open, openStore } = setUp();
+  for (const partition of ["before", "corrupt", "after"]) {
+    const store = await settle(openStore("boot 1"));
+    await settle((await settle(Fences.open(store))).add({ partition, segment: 1 }));
+    await settle(store.close());
+    drive.kill();
+  }
+  corruptText(drive, "corrupt");
+  assert.equal((await settle(open("boot 1"))).isCertain, false);
+  drive.kill();
+  const fences = await settle(open("boot 1"));
+  assert.deepEqual(fences.fenced.map(({ partition }) => partition), ["before", "after"]);
+  assert.equal(fences.isCertain, false);
+  await settle(fences.renew([target], () => false));
+  assert.equal(fences.isCertain, true);
 });
