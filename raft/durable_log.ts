@@ -29,6 +29,7 @@ import {
   u64,
 } from "../world/mod.ts";
 import {
+  CorruptionError,
   DiskFullError,
   type Log,
   LogClosedError,
@@ -136,13 +137,19 @@ export class DurableRaftLog {
     const log = store.get(RAFT_LOG_NAME) ?? store.create(RAFT_LOG_NAME, { durability: "each" });
     // Check `damage`, not `certain`: a torn tail also makes a log uncertain, and any power loss during a write leaves
     // one. That tail was never acknowledged. Dropping it lets a group continue after all of its members lost power.
-    if (log.damage.length > 0) {
-      throw new RaftLogCorruptError(
-        `The Raft log on disk is corrupt, so this node may have lost a vote. ${preserveDirectoryAdvice()}`,
-      );
-    }
+    if (log.damage.length > 0) throw corruptLogError();
     const durable = new DurableRaftLog(log, options);
-    return { log: durable, state: await durable.#recover() };
+    try {
+      return { log: durable, state: await durable.#recover() };
+    } catch (error) {
+      // Recovery of the store doesn't read the frames before its checkpoint.
+      throw error instanceof CorruptionError ? corruptLogError({ cause: error }) : error;
+    }
+  }
+
+  /** Whether a read has found a corrupt frame. A snapshot of the entries up to that frame removes it. */
+  get isCorrupt(): boolean {
+    return this.#log.damage.length > 0;
   }
 
   /**
@@ -241,8 +248,10 @@ export class DurableRaftLog {
   #trimPosition(pending: PendingWrite, snapshotPosition: number): number {
     const { snapshot } = pending.persist;
     if (snapshot === null) return 0;
+    // Recovery ignores the retained entries that the snapshot covers, and they may be the corrupt ones.
+    const keepFrom = this.isCorrupt ? snapshot.snapshot.index + 1 : snapshot.keepFrom;
     const drop = Math.min(
-      Math.max(snapshot.keepFrom - this.#firstIndex, 0),
+      Math.max(keepFrom - this.#firstIndex, 0),
       this.#positions.length,
     );
     this.#positions.splice(0, drop);
@@ -315,7 +324,7 @@ export class DurableRaftLog {
         } catch (error) {
           if (!(error instanceof MalformedError)) throw error;
           throw new RaftLogCorruptError(
-            `Record ${position} of the Raft log is invalid: ${error.message}.`,
+            `Record ${position} of the Raft log is invalid: ${error.message}. ${preserveDirectoryAdvice()}`,
           );
         }
         position++;
@@ -328,6 +337,13 @@ export class DurableRaftLog {
     }
     return state;
   }
+}
+
+function corruptLogError(options?: ErrorOptions): RaftLogCorruptError {
+  return new RaftLogCorruptError(
+    `The Raft log on disk is corrupt, so this node may have lost metadata or a vote. ${preserveDirectoryAdvice()}`,
+    options,
+  );
 }
 
 /**
@@ -435,7 +451,9 @@ class DurableReplay {
     if (this.#hardState === null) {
       // The first write was torn.
       if (entries.length === 0 && snapshot === null) return null;
-      throw new RaftLogCorruptError("The Raft log has entries, but no record of the current term.");
+      throw new RaftLogCorruptError(
+        `The Raft log has entries, but no record of the current term. ${preserveDirectoryAdvice()}`,
+      );
     }
     return { hardState: this.#hardState, snapshot, entries };
   }

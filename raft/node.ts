@@ -552,6 +552,17 @@ export class RaftNode {
     if (!this.#isQuiescent()) this.#scheduleTick();
   }
 
+  /** Whether the log on disk is known to be corrupt. The node continues from memory, but can't restart. */
+  get isLogCorrupt(): boolean {
+    return this.#durable.isCorrupt;
+  }
+
+  /** Takes a snapshot, unless one is in progress or no entry was applied since the last one. */
+  requestSnapshot(): void {
+    this.#guard(() => this.#maybeCompact({ isForced: true }));
+    this.#schedule();
+  }
+
   /** An idle single-node group needs no ticks. Any new call restarts them. */
   #isQuiescent(): boolean {
     return isSoleLeader(this.#core) && this.#core.state.config.learners.length === 0 &&
@@ -665,9 +676,9 @@ export class RaftNode {
     this.#proposals.onApplied(entry, result);
   }
 
-  #maybeCompact(): void {
+  #maybeCompact({ isForced = false } = {}): void {
     if (this.#durable.isSavingSnapshot || this.#isEncoding) return;
-    if (!this.#snapshots.isDue(this.#core.state.snapshot?.data.length ?? 0)) return;
+    if (!isForced && !this.#snapshots.isDue(this.#core.state.snapshot?.data.length ?? 0)) return;
     this.#snapshots.restart();
     const index = this.#core.state.log.applied, snapshot = this.#options.stateMachine.snapshot();
     if (snapshot instanceof Uint8Array) return this.#compact(index, snapshot);

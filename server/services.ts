@@ -37,6 +37,7 @@ import {
   serveAvailability,
   serveDiscovery,
   serveJoin,
+  startRaftLogRepair,
   UnavailableNodes,
   Volumes,
 } from "./cluster/mod.ts";
@@ -382,6 +383,7 @@ export class Services {
       ...all.flatMap((feature) => feature.endpoints),
     ];
     this.#startOrder = [
+      { start: () => startRaftLogRepair(raft, { jobs, checkIntervalMs: config.monitorCheckMs }) },
       leases,
       segments,
       failover,
