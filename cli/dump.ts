@@ -6,13 +6,8 @@
  * @module
  */
 
-import {
-  isAbortMarker,
-  isTransactionalBatch,
-  messagesOf,
-  producerIdOf,
-} from "../server/records/mod.ts";
-import { parsePartitionName } from "../server/metadata/mod.ts";
+import { messagesOf } from "../server/records/mod.ts";
+import { isInternal, parsePartitionName } from "../server/metadata/mod.ts";
 import {
   logNameOf as replicaLogNameOf,
   parseSegmentLogName,
@@ -27,17 +22,24 @@ import {
 } from "../storage/mod.ts";
 import { EXIT, type Output, type SegmentRange } from "./common/mod.ts";
 import { type FormatFlags, type MessageOutput, messagePrinter } from "./shell/message_format.ts";
-import { scanDataDirectory } from "./verify.ts";
+import { Outcomes, producerOf } from "./dump_outcomes.ts";
+import { JOURNAL, scanDataDirectory } from "./verify.ts";
 import { consecutiveRanges } from "./shell/show.ts";
 
 /** Size of the output buffer. One system call per message would cost more than reading the message. */
 const WRITE_BYTES = 64 * 1024;
+const STORE_PROBLEMS: ReadonlyMap<string, string> = new Map([
+  [COLD_LIST_NAME, "The index of sealed logs is corrupt"],
+  [JOURNAL, "The journal is corrupt"],
+]);
 
 /** Flags of `walrus dump`. */
 export interface DumpFlags extends FormatFlags {
   dataDir: string;
   /** Restricts the output to these segments. A directory created by the embedded library has no segments. */
   segments?: SegmentRange;
+  /** Whether to print the messages of transactions with an unknown outcome. */
+  includeUndecided?: boolean;
 }
 
 /**
@@ -51,10 +53,11 @@ export async function runDump(topic: string, flags: DumpFlags, output: Output): 
   const print = messagePrinter(buffered, flags);
   const counts = { count: 0, unreadable: 0, aborted: 0, undecided: 0 };
   const outcomes = new Outcomes();
+  let hasTransactions = false;
   const printAll = (log: string, firstOffset: number, entry: VisitedEntry) => {
-    const outcome = outcomes.of(log, entry);
+    const outcome = hasTransactions ? outcomes.of(log, entry) : "committed";
     if (outcome !== "committed") counts[outcome] += entry.positions;
-    if (outcome === "aborted") return;
+    if (outcome === "aborted" || (outcome === "undecided" && !flags.includeUndecided)) return;
     const record = { bytes: entry.bytes.subarray(entry.recordStart, entry.end), firstOffset };
     const onUnreadable = (messages: number) => void (counts.unreadable += messages);
     for (const { headers, key, timestampMs, value } of messagesOf(record, { onUnreadable })) {
@@ -68,60 +71,50 @@ export async function runDump(topic: string, flags: DumpFlags, output: Output): 
     const read = (take: EntryVisitor["take"]) => scan({ choose, take });
     // The first pass prints records until it finds a transactional batch. From there on it only collects transaction
     // markers, and a second pass prints the remaining records.
-    let printed = 0, hasTransactions = false;
+    let printed = 0;
     const report = await read((log, offset, entry) => {
       hasTransactions ||= producerOf(log, entry) !== null;
-      if (hasTransactions) return outcomes.visit(log, entry);
+      if (hasTransactions) return outcomes.visit(log, offset, entry);
       printed++;
       printAll(log, offset, entry);
     });
-    if (hasTransactions) await read((...args) => --printed < 0 && printAll(...args));
+    if (!hasTransactions || report === null) return report;
+    outcomes.finishFirstPass(report);
+    await read((...args) => --printed < 0 && printAll(...args));
     return report;
   });
   buffered.flush();
-  output.error(`${describe(topic, counts, report)}\n`);
+  output.error(`${describe(topic, counts, { ...flags, report })}\n`);
   const isComplete = counts.unreadable === 0 && report.missing.length === 0 &&
     report.bad.every(({ kind }) => kind === "torn");
   return !isComplete ? EXIT.failure : report.logs.length === 0 ? EXIT.empty : EXIT.ok;
 }
 
-/** Returns a key for the producer and partition of a transactional batch or marker, or `null` for other records. */
-function producerOf(
-  log: string,
-  { bytes, end, isBatch, isBlank, start }: VisitedEntry,
-): string | null {
-  const isTransactional = (isBatch || isBlank) && start < end && isTransactionalBatch(bytes, start);
-  return isTransactional
-    ? `${producerIdOf(bytes, start)} ${parseSegmentLogName(log)?.partition}`
-    : null;
+/**
+ * Prints each topic of a node's disk, and the number of partitions up to the last one with data. Returns the exit code.
+ *
+ * @throws {FailureError | DiskError | ForeignDirectoryError}
+ */
+export async function listTopics(dataDir: string, output: Output): Promise<number> {
+  const counts = new Map<string, number>();
+  const choose = (names: readonly string[]) => {
+    for (const { partition } of names.flatMap((name) => parseSegmentLogName(name) ?? [])) {
+      const { index, topic } = parsePartitionName(partition);
+      if (!isInternal(topic)) counts.set(topic, Math.max(counts.get(topic) ?? 0, index + 1));
+    }
+    return [];
+  };
+  const report = await scanDataDirectory(dataDir, (scan) => scan({ choose, take: () => {} }));
+  for (const topic of [...counts.keys()].sort()) output.out(`${topic} ${counts.get(topic)}\n`);
+  const problems = storeProblemsOf(report);
+  for (const text of problems) output.error(`${text}: some topics may be missing\n`);
+  return problems.length > 0 ? EXIT.failure : counts.size === 0 ? EXIT.empty : EXIT.ok;
 }
 
-/** Tracks transaction outcomes. The producer's next marker determines the outcome of a batch. */
-class Outcomes {
-  /** Transaction markers by {@link producerOf} key: which are aborts, and how many the second pass has read. */
-  readonly #markers: Map<string, { areAborts: boolean[]; readCount: number }> = new Map();
-
-  /** Records a transaction marker. Called for each record in the first pass. */
-  visit(log: string, entry: VisitedEntry): void {
-    const producer = entry.isBlank ? producerOf(log, entry) : null;
-    if (producer === null) return;
-    const markers = this.#markers.get(producer) ?? { areAborts: [], readCount: 0 };
-    this.#markers.set(producer, markers);
-    markers.areAborts.push(isAbortMarker(entry.bytes, entry.start));
-  }
-
-  /** Returns the outcome of a record. Called for each record in the second pass. */
-  of(log: string, entry: VisitedEntry): "aborted" | "committed" | "undecided" {
-    const producer = producerOf(log, entry);
-    if (producer === null) return "committed";
-    const markers = this.#markers.get(producer);
-    if (entry.isBlank) {
-      markers!.readCount++;
-      return "committed";
-    }
-    const isAbort = markers?.areAborts[markers.readCount];
-    return isAbort === undefined ? "undecided" : isAbort ? "aborted" : "committed";
-  }
+/** Describes the damage that can affect any topic. */
+function storeProblemsOf({ bad, missing }: VerifyReport): string[] {
+  const corrupt = bad.filter(({ kind }) => kind === "corrupt");
+  return [...missing, ...new Set(corrupt.flatMap(({ log }) => STORE_PROBLEMS.get(log) ?? []))];
 }
 
 /**
@@ -144,7 +137,13 @@ function logsOf(
   return logNames.map(parseSegmentLogName)
     .filter((target) => target !== null && isSelected(target))
     .map((target) => ({ ...target!, ...parsePartitionName(target!.partition) }))
-    .sort((a, b) => a.index - b.index || a.segment - b.segment)
+    .sort((a, b) =>
+      a.index - b.index || a.segment - b.segment || (a.generation ?? 0) - (b.generation ?? 0)
+    )
+    // During a compaction, a segment has two generations, and the newer one may be incomplete.
+    .filter(({ index, segment }, i, all) =>
+      all[i - 1]?.index !== index || all[i - 1]?.segment !== segment
+    )
     .map(replicaLogNameOf);
 }
 
@@ -153,10 +152,10 @@ type Counts = Record<"aborted" | "count" | "undecided" | "unreadable", number>;
 function describe(
   topic: string,
   { aborted, count, undecided, unreadable }: Counts,
-  { logs, bad, missing }: VerifyReport,
+  { report, includeUndecided }: { report: VerifyReport } & Pick<DumpFlags, "includeUndecided">,
 ): string {
-  const hasLostLogs = bad.some(({ log }) => log === COLD_LIST_NAME);
-  const missingText = [...missing, ...hasLostLogs ? ["The index of sealed logs is corrupt"] : []]
+  const { bad, logs } = report;
+  const missingText = storeProblemsOf(report)
     .map((text) => `\n${text}: some messages may be missing`).join("");
   if (logs.length === 0) return `No data for topic ${topic} found on this disk.${missingText}`;
   const targets = logs.flatMap(({ name }) => parseSegmentLogName(name) ?? []);
@@ -167,7 +166,7 @@ function describe(
     return `${prefix}${word} ${rangesOf(found.map(({ segment }) => segment))}`;
   });
   const location = segments.length === 0 ? "" : ` of ${segments.join("; ")}`;
-  const lost = bad.filter(({ kind, log }) => kind === "corrupt" && log !== COLD_LIST_NAME)
+  const lost = bad.filter(({ kind, log }) => kind === "corrupt" && !STORE_PROBLEMS.has(log))
     .map(({ log, firstPosition, endPosition }) =>
       `\n${log}: positions ${firstPosition} to ${endPosition - 1} can't be read`
     );
@@ -177,7 +176,9 @@ function describe(
   if (aborted > 0) lost.push(`\n${aborted} more messages were aborted`);
   if (undecided > 0) {
     lost.push(
-      `\n${undecided} printed messages are in transactions with no marker on this disk, and may have been aborted`,
+      includeUndecided
+        ? `\n${undecided} printed messages are in transactions with an unknown outcome, and may have been aborted`
+        : `\n${undecided} more messages are in transactions with an unknown outcome; --include-undecided prints them`,
     );
   }
   return `${count} messages${location}${lost.join("")}${missingText}`;

@@ -173,36 +173,67 @@ Deno.test("runDump() reads a backup without the empty lock file", async () => {
   await Deno.remove(dataDir, { recursive: true });
 });
 
-Deno.test("runDump() omits aborted messages, and counts the messages of open transactions", async () => {
+/** Creates a disk with the given segments. Each record is a word and a producer id, and has its own frame. */
+async function transactionalDirectory(segments: Record<string, string[]>): Promise<string> {
   const dataDir = await Deno.makeTempDir();
   const disk = await openDisk({ directory: dataDir });
-  const store = await openLogStore({ disk, clock: new RealClock(), random: new RealRandom() });
-  const segments = [["plain -1", "lost 1", "kept 2", "commit 2"], [
-    "abort 1",
-    "next 1",
-    "open 2",
-    "commit 1",
-  ]];
-  for (const [index, words] of segments.entries()) {
-    const records = new RecordBatchBuilder();
+  const world = { disk, clock: new RealClock(), random: new RealRandom() };
+  const store = await openLogStore(world, { limits: { extentWriteBytesMin: 0 } });
+  for (const [segment, words] of Object.entries(segments)) {
+    const log = store.create(`segment/logs/${segment}`);
     for (const [word, id] of words.map((each) => each.split(" "))) {
-      const producerId = BigInt(id!);
-      const isBlank = word === "commit" || word === "abort";
+      const producerId = BigInt(id!), records = new RecordBatchBuilder();
+      const isBlank = word === "commit" || word === "abort" || word === "gap";
       const end = { producerId, producerEpoch: 0, transaction: 1n, isCommit: word === "commit" };
-      const batch = isBlank
+      const batch = word === "gap"
+        ? new Uint8Array(0)
+        : isBlank
         ? encodeMarker(end, { offset: 0, timestampMs: 0, leaderEpoch: 0, crc32c })
         : producedBatch({ values: [word!], producerId, isTransactional: true });
       records.addBatch(batch, { messages: 1, timestampMs: 0, isBlank });
+      await log.append(records);
     }
-    await store.create(`segment/logs/${index + 1}`).append(records);
   }
   await store.close();
   await disk.close();
+  return dataDir;
+}
+
+Deno.test("runDump() omits and counts the messages of aborted and open transactions", async () => {
+  const dataDir = await transactionalDirectory({
+    1: ["plain -1", "lost 1", "kept 2"],
+    2: ["commit 2", "abort 1", "next 1", "open 2", "commit 1"],
+  });
   const { error, out } = await dump("logs", { dataDir });
-  assert.equal(out, "plain\nkept\nnext\nopen\n");
-  assert.match(
-    error,
-    /^4 messages .*\n1 more messages were aborted\n1 printed messages are in transactions/,
-  );
+  assert.equal(out, "plain\nkept\nnext\n");
+  assert.match(error, /^3 messages .*\n1 more messages were aborted\n1 more .* unknown outcome/);
+  assert.equal((await dump("logs", { dataDir, includeUndecided: true })).out, `${out}open\n`);
+  await Deno.remove(dataDir, { recursive: true });
+});
+
+Deno.test("runDump() omits a transaction whose marker may be among missing records", async () => {
+  const before = ["first 1", "commit 1", "unknown 1"], after = ["next 1", "commit 1"];
+  for (
+    const segments of [
+      { 1: [...before, "corrupt 2", ...after] },
+      { 1: [...before, "gap 2", ...after] },
+      { 1: [...before, "corrupt 2"], 2: after },
+      { 1: before, 2: ["corrupt 2", ...after] },
+      { 1: before, 2: ["corrupt 2"], 3: after },
+      { 1: before, 3: after },
+    ]
+  ) {
+    const dataDir = await transactionalDirectory(segments);
+    const path = `${dataDir}/data-00000001`, bytes = await Deno.readFile(path);
+    const at = new TextDecoder("latin1").decode(bytes).indexOf("corrupt");
+    if (at >= 0) await Deno.writeFile(path, bytes.fill(0, at, at + 1));
+    assert.equal((await dump("logs", { dataDir })).out, "first\nnext\n", JSON.stringify(segments));
+    await Deno.remove(dataDir, { recursive: true });
+  }
+});
+
+Deno.test("runDump() prints one generation of a segment", async () => {
+  const dataDir = await transactionalDirectory({ "1~2": ["a -1"], "1~1": ["a -1", "b -1"] });
+  assert.equal((await dump("logs", { dataDir })).out, "a\nb\n");
   await Deno.remove(dataDir, { recursive: true });
 });

@@ -19,6 +19,7 @@ import {
   prepare,
   processOutput,
   segmentRange,
+  UsageError,
   withSubcommands,
 } from "./common/mod.ts";
 import { addFormatFlags } from "./shell/message_format.ts";
@@ -201,16 +202,30 @@ function makeCheckBucketCommand(deps: ProgramDeps): Command {
     });
 }
 
+type DumpCommandFlags = DumpFlags & Partial<BackupFlags> & { list?: boolean };
+
 function makeDumpCommand(deps: ProgramDeps): Command {
   const { onExitCode, output } = deps;
   const command = new Command("dump")
     .description("Print a topic's messages from a stopped node's disk or a backup.")
-    .argument("<topic>", "a topic, or one partition: logs/3")
+    .argument("[topic]", "a topic, or one partition: logs/3")
     .option("--data-dir <path>", "the node's data directory", "./data")
     .option("--segments <from-to>", "print only these segments: 4, 4-9 or 4-", segmentRange)
+    .option("--list", "print the disk's topics and their partition counts")
+    .option("--include-undecided", "also print transactions with an unknown outcome")
     .addHelpText("after", DUMP_HELP);
   addFormatFlags(addBackupOptions(command, "read the backup in this bucket"));
-  return command.action(async (topic: string, flags: DumpFlags & Partial<BackupFlags>) => {
+  return command.action(async (topic: string | undefined, flags: DumpCommandFlags) => {
+    if (flags.bucket !== undefined && (flags.list || flags.includeUndecided)) {
+      throw new UsageError("--list and --include-undecided can't be used with --bucket.");
+    }
+    if ((topic === undefined) !== (flags.list ?? false)) {
+      throw new UsageError("Specify either a topic or --list.");
+    }
+    if (topic === undefined) {
+      const { listTopics } = await import("./dump.ts");
+      return onExitCode(await listTopics(flags.dataDir, output));
+    }
     if (selectsBackup(flags, command)) {
       const { dumpBackup } = await import("./backup_inspection.ts");
       return onExitCode(await dumpBackup(topic, flags, deps));

@@ -36,7 +36,7 @@ export async function runVerify(args: VerifyArgs, out: Pick<Output, "out">): Pro
 }
 
 /** Name of the log store's journal in the report. */
-const JOURNAL = "catalog";
+export const JOURNAL = "catalog";
 
 /** Opens a data directory read-only. `use` may scan it several times. @throws {FailureError} if it has no data. */
 export async function scanDataDirectory(
