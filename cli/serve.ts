@@ -58,6 +58,7 @@ import {
 import { openSockets } from "./sockets.ts";
 import { openTraceFile } from "./segment_trace_file.ts";
 import type { ServePlan, TlsFiles } from "./serve_options.ts";
+import { withSingleNodeRemedy } from "./start_remedy.ts";
 import { VERSION } from "./version.ts";
 import type { WorkerSource } from "./workers.ts";
 import { processMetrics } from "./process_metrics.ts";
@@ -210,7 +211,7 @@ async function serveFrom(
   try {
     logger.log("info", `Walrus ${VERSION}`, { node: plan.config.nodeId, dataDir });
     // UP4. Refuse the directory of a newer release before its owner token is replaced.
-    await readIdentity(disk);
+    const identity = await readIdentity(disk);
     const memoryBytes = chooseMemoryBytes(plan.memoryBytes, { ...readMemoryLimits(), logger });
     const collector = new GarbageCollector();
     monitorOldGeneration(collector);
@@ -225,7 +226,10 @@ async function serveFrom(
       ...(plan.proxies && { isProxy: (host: string) => plan.proxies!.has(host) }),
       ...createOwnerToken(dataDir, logger),
     };
-    const node = await startNode(config, world, { signal: signals.stop });
+    const node = await startNode(config, world, { signal: signals.stop }).catch((error) => {
+      const refused = { dataDir, bucketUrl: plan.bucket?.url ?? null, wallMs: clock.wallMs() };
+      throw identity === null ? error : withSingleNodeRemedy(error, { ...refused, identity });
+    });
     node.metrics.register({ metrics: processMetrics(config.certificateExpiryMs) });
     reloadJob = node.jobs.register(RELOAD_JOB);
     const { listen, advertised = listen } = plan.config.clients[0]!;

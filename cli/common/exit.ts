@@ -31,6 +31,13 @@ export class FailureError extends Error {
   override readonly name = "FailureError";
 }
 
+/** A failure whose remedy has several steps. They are printed below the message, one per line. */
+export class FailureWithStepsError extends FailureError {
+  constructor(message: string, readonly steps: readonly string[], options?: ErrorOptions) {
+    super(message, options);
+  }
+}
+
 /** Error classes whose messages are written for users. */
 const USER_ERRORS = [ClientError, DiskError, FailureError, NetworkError, UsageError];
 /** More such classes, listed by name because not every command loads their modules. */
@@ -83,7 +90,8 @@ export function exitCodeOf(error: unknown): number {
 }
 
 /**
- * Formats an error as one line for stderr. Only internal errors include a stack trace, and only with `withStack`.
+ * Formats an error as one line for stderr, followed by the steps of its remedy, if any.
+ * Only internal errors include a stack trace, and only with `withStack`.
  * Unprintable characters are escaped, because the text may come from a server.
  */
 export function describeError(error: unknown, options: { withStack: boolean }): string {
@@ -93,6 +101,7 @@ export function describeError(error: unknown, options: { withStack: boolean }): 
 function textOf(error: unknown, options: { withStack: boolean }): string {
   if (!(error instanceof Error)) return `internal error: ${String(error)}`;
   const line = error.message.replace(/\s*[\r\n]+\s*/g, " ").replaceAll(LOGIN_NEEDED, LOGIN_HINT);
+  if (error instanceof FailureWithStepsError) return [line, ...error.steps].join("\n");
   const isUserError = USER_ERRORS.some((type) => error instanceof type) ||
     USER_ERROR_NAMES.has(error.name);
   if (isUserError) {

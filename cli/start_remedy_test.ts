@@ -1,0 +1,33 @@
+import assert from "node:assert/strict";
+import { MissingFileError } from "../storage/mod.ts";
+import { describeError } from "./common/mod.ts";
+import { type RefusedNode, withSingleNodeRemedy } from "./start_remedy.ts";
+
+const identity = { nodeId: 4, clusterId: "c1", peers: [] };
+const node: RefusedNode = { identity, dataDir: "/my data", bucketUrl: null, wallMs: 0 };
+const error = new MissingFileError(["data-00000001 is missing"]);
+
+Deno.test("withSingleNodeRemedy() advises a restore if there is a bucket, and otherwise a dump", () => {
+  const textOf = (bucketUrl: string | null) =>
+    describeError(withSingleNodeRemedy(error, { ...node, bucketUrl }), { withStack: true });
+  assert.match(
+    textOf("s3://b"),
+    /^ +walrus restore --bucket s3:..b --cluster c1 --data-dir '.my data.' --node-id 4$/m,
+  );
+  assert.match(
+    textOf(null),
+    /Restore the files and start again.*walrus dump --data-dir '.my data..old-19700101T000000Z'/s,
+  );
+  assert.doesNotMatch(textOf(null), /--join|walrus restore/);
+});
+
+Deno.test("withSingleNodeRemedy() doesn't change other errors, or those of a larger cluster", () => {
+  const other = new Error("address in use");
+  assert.equal(withSingleNodeRemedy(other, node), other);
+  for (const change of [{ peers: [{ id: 2, host: "b", port: 1 }] }, { unfit: "rolled back" }]) {
+    assert.equal(
+      withSingleNodeRemedy(error, { ...node, identity: { ...identity, ...change } }),
+      error,
+    );
+  }
+});
