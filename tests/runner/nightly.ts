@@ -58,6 +58,16 @@ export const PARTS: Readonly<Record<string, Part>> = {
     ...clusterFiles("power_cut", "full_disk", "corrupt_disk", "missing_disk"),
     ...clusterFiles("rolled_back_directory", "trim", "erasure", "deletion_preview", "segment_cost"),
   ]),
+  damage: {
+    summary: "200 single corruptions of one real node, and the remedies that it prints",
+    phases: () => [
+      oneByOne({
+        name: "damage sweep",
+        args: ["run", "-A", "tests/damage/main.ts"],
+        report: "exit code",
+      }),
+    ],
+  },
   features: filePart("transactions, queues, backups and tiered storage on real nodes", [
     ...clusterFiles("transaction_kills", "http_transactions", "hanging_transactions"),
     ...clusterFiles("queue_kills", "delays"),

@@ -1,0 +1,116 @@
+/**
+ * An operator who runs only the commands that Walrus prints, and remembers the losses that it announces.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import type { Cluster } from "../../server/protocols/http/api.ts";
+import { pause } from "../cluster/load.ts";
+import type { Site } from "./site.ts";
+import type { Written } from "./template.ts";
+
+interface OffsetRange {
+  firstOffset: number;
+  endOffset: number;
+}
+
+/** A segment in the output of `walrus cli damage --json`. */
+interface AnnouncedLoss {
+  topic: string;
+  lost: OffsetRange[];
+  hidden: (OffsetRange & { producerId: string | number })[];
+}
+
+/** The commands in the advice of `check` that change something, and need no argument from the operator. */
+const REMEDIES = /walrus cli (damage accept|backup new-prefix)/g;
+
+/** Operates one site. */
+export class Operator {
+  /** The commands from `check` that were run. */
+  readonly commands: string[] = [];
+  /** How the node was rebuilt after a refused start. */
+  rebuiltBy: "restore" | "dump" | null = null;
+  /** Whether `check` asked for an earlier version of an object, which needs a versioned bucket. */
+  hasRestoredObject = false;
+  readonly #site: Site;
+  readonly #restoreObject: () => void;
+  readonly #losses: AnnouncedLoss[] = [];
+  #dumpOutput = "";
+
+  constructor(site: Site, restoreObject: () => void) {
+    this.#restoreObject = restoreObject;
+    this.#site = site;
+  }
+
+  /** Starts the node. If it refuses, follows the numbered steps that it prints. */
+  async start(): Promise<void> {
+    const site = this.#site;
+    if (await site.start()) return;
+    const text = site.lines.join("\n"), steps = text.split(/^\d\. /m).slice(1);
+    assert.ok(!/internal error|^\s+at /m.test(text), `the start crashed: ${text}`);
+    assert.ok(steps.length > 0, `a refused start has no remedy: ${site.lines.at(-1)}`);
+    this.rebuiltBy = /^ +walrus restore /m.test(text) ? "restore" : "dump";
+    for (const step of steps) {
+      if (step.startsWith("Start the node")) assert.ok(await site.start(), site.lines.at(-1));
+      const script = step.split("\n").filter((line) => line.startsWith(" ")).join("\n");
+      if (script === "") continue;
+      const { success, text } = await site.shell(script);
+      assert.ok(success, `the remedy failed: ${text}`);
+      if (this.rebuiltBy === "dump") this.#dumpOutput += text;
+    }
+  }
+
+  /** Runs `check` and its remedies, if it fails. Polls over HTTP to save processes. Returns whether it passed. */
+  async attend(): Promise<boolean> {
+    const { problems } = await this.#site.http<Cluster>("GET /cluster");
+    const failures = problems.filter(({ severity }) => severity !== "note");
+    if (!failures.some(({ advice }) => advice.match(REMEDIES))) {
+      if (
+        !this.hasRestoredObject &&
+        failures.some(({ advice }) => advice.includes("earlier object versions"))
+      ) {
+        this.hasRestoredObject = true;
+        this.#restoreObject();
+      }
+      return failures.length === 0;
+    }
+    const { success, text } = await this.#site.shell("walrus cli check");
+    for (const command of new Set(success ? [] : text.match(REMEDIES))) await this.#run(command);
+    return false;
+  }
+
+  async #run(command: string): Promise<void> {
+    const readLosses = async () => {
+      if (!command.includes("damage")) return;
+      this.#losses.push(
+        ...(await this.#site.http<{ segments: AnnouncedLoss[] }>("GET /damage")).segments,
+      );
+    };
+    await readLosses();
+    let isRunning = true;
+    const running = this.#site.shell(`${command} --yes`).finally(() => isRunning = false);
+    // The probes may find more damage while the command starts.
+    while (isRunning) await readLosses().then(() => pause(20));
+    const { success, text } = await running;
+    assert.ok(success, `${command} failed: ${text}`);
+    this.commands.push(command);
+  }
+
+  /** Whether a loss in this topic was announced. The state that its log stores may then be older. */
+  isDamaged(topic: string): boolean {
+    return this.rebuiltBy === "dump" || this.#losses.some((loss) => loss.topic === topic);
+  }
+
+  /** Whether the loss of this message was announced. */
+  isLost(topic: string, { offset, producerId }: Written): boolean {
+    const dumped = this.#dumpOutput;
+    if (dumped.includes("may be missing") || dumped.includes(`segment/${topic}/`)) return true;
+    const covers = ({ endOffset, firstOffset }: OffsetRange) =>
+      offset >= firstOffset && offset < endOffset;
+    return this.#losses.filter((loss) => loss.topic === topic).some(({ hidden, lost }) =>
+      lost.some(covers) ||
+      hidden.some((range) => `${range.producerId}` === producerId && covers(range))
+    );
+  }
+}
