@@ -38,6 +38,11 @@ const NEW_FORMAT: readonly Edit[] = [
     before: "};\n\n/** The command type",
     text: "labelCluster: struct({ label: string }),",
   }),
+  // The working tree's version may have no command of its own.
+  insert("server/metadata/command.ts", {
+    before: "export function formatOfCommand(",
+    text: `while (LAST_KINDS.length < ${METADATA_FORMAT}) LAST_KINDS.push(KINDS.at(-2));`,
+  }),
   insert(STATE, { before: "  expectedNodes = 0;", text: 'label = "";' }),
   insert(STATE, {
     before: 'case "expectNodes":',

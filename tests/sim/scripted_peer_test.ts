@@ -107,7 +107,8 @@ function registrationOf({ identity }: TestNode): Command {
   const { clientAddress, incarnation, nodeId: id, raftAddress, nodeEpoch } = identity;
   const raft = { raftHost: raftAddress.host, raftPort: raftAddress.port };
   const client = { clientHost: clientAddress.host, clientPort: clientAddress.port };
-  return { kind: "registerNode", id, incarnation, nodeEpoch, ...raft, ...client };
+  const build = { version: "test", commit: "", formatMax: METADATA_FORMAT };
+  return { kind: "registerNode", id, incarnation, nodeEpoch, build, ...raft, ...client };
 }
 
 Deno.test("A removed node disconnects from its peers before it responds to its clients", async () => {
