@@ -48,7 +48,7 @@ import {
   serveStatus,
   settingConflictLogger,
 } from "./reports/mod.ts";
-import { type Change, Metadata, segmentOf, serveMetadata } from "./metadata/mod.ts";
+import { type Change, Metadata, serveMetadata } from "./metadata/mod.ts";
 import { type Endpoints, type RpcServer, serve } from "./rpc/mod.ts";
 import {
   CursorSource,
@@ -71,6 +71,7 @@ import {
   Replicas,
   type SegmentEvents,
   Segments,
+  segmentWith,
   serveReplicas,
   settleUncertain,
 } from "./replication/mod.ts";
@@ -207,6 +208,7 @@ export class Services {
       copyBytesMax: memory.bytesOf("copies"),
       isEnded: (target) => machine.isPermanentlyEnded(target),
       onFenced: (partition, segment) => segments.fenced(partition, segment),
+      onUnrepaired: (target) => salvage.check(target),
       requireSpaceForRewrite: (partition) => compaction.mustHaveCapacity(partition),
       isDeleteDeferred: (name) => backup.isDeleteDeferred(name),
     });
@@ -228,6 +230,7 @@ export class Services {
       link: calls,
       storedLogs,
       manifests,
+      salvagedProducers: (target) => salvage.producersOf(target),
       placeNext: (partition, leader) => placer.placeNext(partition, leader),
       isClusterDiskFull: (replicas) => liveness.isClusterDiskFull(replicas),
       sourceOf: (partition) => new CursorSource(routes, partition),
@@ -280,11 +283,8 @@ export class Services {
       bytesPerSecond: config.scrubBytesPerSecond === "auto"
         ? undefined
         : config.scrubBytesPerSecond,
-      isSealed: (target) => {
-        const partition = machine.state.partitions.get(target.partition);
-        return (partition && segmentOf(partition, target.segment))?.count !== null;
-      },
-      onCorruption: () => replicas.repairCorrupt(),
+      isSoleReplica: (target) => segmentWith(machine.state, target)?.replicas.length === 1,
+      onCorruption: (target) => segments.damaged(target),
     });
     const membership = this.membership = new Membership({
       ...base,
@@ -324,7 +324,8 @@ export class Services {
       broker: () => this.broker,
     };
     this.features = createFeatures(context, { bucket, startCleaner: world.startCleaner });
-    const { features } = this, { backup, compaction, groups, queues, transactions } = features;
+    const { features } = this,
+      { backup, compaction, groups, queues, salvage, transactions } = features;
     const all: readonly Feature[] = Object.values(features);
     deps.registry.register(
       { metrics: [...raftMetrics(raft), ...storageMetrics(store, world.volume)] },
@@ -360,6 +361,7 @@ export class Services {
         rebalance: () => repair.rebalance,
         bucket: backup.report,
         compaction: compaction.report,
+        damage: salvage.report,
         queues: queues.report,
       },
     });

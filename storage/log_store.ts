@@ -50,6 +50,7 @@ import {
 } from "./layout/mod.ts";
 import {
   type AppendWaiter,
+  type CorruptBytes,
   type CorruptRange,
   type Crc32c,
   DiskFullError,
@@ -92,6 +93,7 @@ export class WalStore implements LogStore {
   readonly recovery: RecoveryReport;
   /** See {@link LogReader}. */
   readonly reader: LogReader;
+  onDamage: LogStore["onDamage"] = null;
   readonly #deps: StoreDeps;
   /** Store-wide fields of every checkpoint. */
   readonly #identity: Pick<StoreImage, "storeId" | "salt" | "bootId" | "durability">;
@@ -144,6 +146,11 @@ export class WalStore implements LogStore {
       ...deps,
       loadExtents: (log) => cold.load(log),
       makeWarm: (log) => cold.makeWarm(log),
+      onDamage: (log, kind) => {
+        // Only a checkpoint persists the damage, and an idle store writes one only for the eraser.
+        if (kind === "corrupt") this.#eraser.recordDeletion();
+        this.onDamage?.(log as WalLog, kind);
+      },
     });
     validateUniqueNames(image.logs.filter(({ id }) => id !== CATALOG_LOG_ID));
     for (const log of image.logs) if (log.id !== CATALOG_LOG_ID) this.#add(log);
@@ -724,8 +731,12 @@ class WalLog extends LogState implements Log {
   locate(from: number, to: number): Promise<LocatedFrames | null> {
     return this.#store.reader.locate(this, from, to);
   }
-  lastControl(): Promise<{ position: number; payload: Uint8Array } | null> {
-    return this.#store.reader.lastControl(this);
+  lastControl(options?: { skipsCorrupt: boolean }): ReturnType<Log["lastControl"]> {
+    return this.#store.reader.lastControl(this, options);
+  }
+
+  readCorrupt(position: number): Promise<CorruptBytes> {
+    return this.#store.reader.readCorrupt(this, position);
   }
   truncateTail(position: number): Promise<void> {
     return this.#store.truncateTail(this, position);

@@ -24,6 +24,7 @@ import {
 import { showJson } from "./show.ts";
 import { upgradeCommand } from "./upgrade_commands.ts";
 import { watchCluster, type WatchFlags } from "./watch.ts";
+import { damageCommand } from "./damage_commands.ts";
 
 const SECRET_ROTATION_NOTE =
   "The cluster secret will then be rotated, which invalidates the node's copy and all earlier join tokens.\n" +
@@ -36,6 +37,7 @@ export function clusterCommands(deps: ShellDeps): Command[] {
     nodesCommand(deps),
     metricsCommand(deps),
     checkCommand(deps),
+    damageCommand(deps),
     watchCommand(deps),
     backupCommand(deps),
     upgradeCommand(deps),
@@ -211,6 +213,11 @@ function removeNodeCommand(deps: ShellDeps): Command {
         deps.output,
         ` node ${id} will be removed after its replicas have moved: see ${nodes}`,
       );
+      if (flags.acceptLoss) {
+        deps.output.out(
+          `If it has the only copy of sealed segments, give them up with: ${deps.prefix}damage accept\n`,
+        );
+      }
       deps.output.out(SECRET_ROTATION_NOTE);
     });
 }

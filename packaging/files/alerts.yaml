@@ -100,6 +100,17 @@ groups:
             when the segments are deleted.
           runbook_url: docs/operating/runbooks/possible-data-loss.md
 
+      - alert: WalrusLostMessages
+        expr: sum by (job) (walrus_damaged_segments) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} segments have no complete copy"
+          description: >-
+            Consumers stop at the damage. `walrus cli damage` shows the topics, offsets and times, and
+            `walrus cli damage accept` gives them up.
+          runbook_url: docs/operating/runbooks/lost-messages.md
+
       - alert: WalrusCorruptData
         expr: increase(walrus_scrub_corrupt_replicas_total[1d]) + increase(walrus_scrub_corrupt_internal_logs_total[1d]) > 0
         labels: { severity: warning }

@@ -14,6 +14,7 @@ import {
 import { type AclBinding, aclsText, errorCodeOf, wireMessage } from "../common/mod.ts";
 import type { QueueApi, QueueName } from "../features/queues/mod.ts";
 import type { AuditLog } from "./audit_log.ts";
+import { lossText, placeText } from "../features/salvage/loss_text.ts";
 
 /** The client whose changes are recorded. */
 export interface AuditedClient {
@@ -98,6 +99,8 @@ export function auditedBroker(broker: Broker, client: AuditedClient): Broker {
     finalizeUpgrade: () => audit(() => broker.finalizeUpgrade(), ["finalize upgrade", "nodes"]),
     rotateSecret: () => audit(() => broker.rotateSecret(), ["rotate secret", "nodes"]),
     moveBackup: () => audit(() => broker.moveBackup(), ["move backup", "new prefix"]),
+    acceptLoss: (damage) =>
+      audit(() => broker.acceptLoss(damage), ["accept loss", placeText(damage), lossText(damage)]),
     imports: {
       ...imports,
       begin: (name, spec) =>

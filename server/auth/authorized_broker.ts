@@ -205,6 +205,7 @@ function withAcls(check: Authorizer): Broker {
     finalizeUpgrade: async () => await cluster("alter").finalizeUpgrade(),
     rotateSecret: async () => await cluster("alter").rotateSecret(),
     moveBackup: async () => await cluster("alter").moveBackup(),
+    acceptLoss: async (damage) => await cluster("alter").acceptLoss(damage),
   };
 }
 

@@ -74,8 +74,13 @@ export function visibleStatus(authorizer: Authorizer, status: NodeStatus): NodeS
     authorizer.canDescribeTopic(partition);
   // Only callers with wildcard ACLs receive the names of users, and job errors, which can name any topic or group.
   const canDescribeAll = canDescribe(authorizer, { topic: "*", group: "*" });
+  const { damage = [] } = status,
+    visibleDamage = damage.filter((row) => canDescribe(authorizer, row));
   return {
     ...status,
+    damage: visibleDamage,
+    // `check` must fail for every caller.
+    hiddenDamageCount: damage.length - visibleDamage.length,
     access: canDescribeAll ? status.access : { ...status.access, oldPasswordUsers: [] },
     jobs: canDescribeAll ? jobs : jobs.map(withoutErrors),
     limits: limits.map((limit) =>

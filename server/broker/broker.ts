@@ -66,6 +66,7 @@ import type {
 } from "./broker_types.ts";
 import type { ChangeOptions, RegisterOptions } from "./topic_admin.ts";
 import type { PartitionChooser } from "./partition_chooser.ts";
+import type { ReportedDamage } from "../features/salvage/mod.ts";
 
 /**
  * The operations that a node offers to clients. Partition 0 has the name of its topic, and partition 3 of `logs` is
@@ -268,4 +269,6 @@ export interface Broker {
   rotateSecret(): Promise<RotatedSecret>;
   /** Continues the backup under a new prefix. */
   moveBackup(): Promise<MovedBackup>;
+  /** Gives up what a segment from {@link allStatuses} has lost. Resolves before the segment is rewritten. */
+  acceptLoss(damage: ReportedDamage): Promise<void>;
 }

@@ -121,3 +121,6 @@ export interface TransactionPartitions {
   /** @throws {UnknownTopicError | UnavailableError} */
   producers(partition: string): Promise<ProducerDescription[]>;
 }
+
+/** The number of a transaction whose begin record was lost. No coordinator assigns it. */
+export const UNKNOWN_TRANSACTION: TransactionNumber = 0n;

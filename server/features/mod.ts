@@ -1,6 +1,6 @@
 /**
- * The features that are built on partitions: consumer groups, transactions, queues, backup and compaction. Each is a
- * folder whose `feature.ts` exports a factory. It declares which members of {@link NodeContext} it uses, and
+ * The features that are built on partitions: consumer groups, transactions, queues, backup, salvage and compaction.
+ * Each is a folder whose `feature.ts` exports a factory. It declares which members of {@link NodeContext} it uses, and
  * returns a {@link Feature}.
  *
  * Uses cluster, partitions, replication and metadata.
@@ -16,6 +16,7 @@ import type { Feature, NodeComponents, NodeContext } from "./contract/mod.ts";
 import { type GroupsFeature, groupsFeature } from "./groups/feature.ts";
 import { type QueuesFeature, queuesFeature } from "./queues/feature.ts";
 import { type TransactionsFeature, transactionsFeature } from "./transactions/feature.ts";
+import { type SalvageFeature, salvageFeature } from "./salvage/mod.ts";
 
 export type { Feature, NodeComponents, NodeContext };
 
@@ -25,6 +26,7 @@ export type Features = {
   readonly transactions: TransactionsFeature;
   readonly queues: QueuesFeature;
   readonly backup: BackupFeature;
+  readonly salvage: SalvageFeature;
   readonly compaction: CompactionFeature;
   readonly keyLookup: Feature<{ readonly tables: Tables }>;
 };
@@ -41,12 +43,14 @@ export function createFeatures(
   const transactions = transactionsFeature(context, groups);
   const queues = queuesFeature(context);
   const backup = backupFeature(context, bucket);
+  const salvage = salvageFeature({ ...context, backup: backup.forSalvage });
   const compaction = compactionFeature(context, {
+    isSalvaging: salvage.isSalvaging,
     queues: queues.leader,
     backup: backup.forCompaction,
     startCleaner,
   });
   const tables = new Tables({ ...context, keyBytesMax: context.config.bounds?.tableBytes });
   const keyLookup = { calls: { tables }, endpoints: [], metrics: [] };
-  return { groups, transactions, queues, backup, compaction, keyLookup };
+  return { groups, transactions, queues, backup, salvage, compaction, keyLookup };
 }

@@ -199,6 +199,11 @@ export const acls: Field<readonly AclBinding[]> = list(struct<AclBinding>({
   name: string,
 }));
 
+/** Codec for `PartitionInfo.lost`. */
+export const lostOffsets: Field<{ first: number; end: number } | null> = orNull(
+  struct({ first: u64, end: u64 }),
+);
+
 /** Codec for a list of node ids. */
 export const nodeIds: Field<readonly number[]> = list(u32);
 
@@ -554,6 +559,25 @@ const COMMANDS = {
   trimFolded: struct({ ...MANIFEST, rest: rangeSummary }),
   /** Replaces a folded range with its segments. */
   unfoldSegments: struct({ ...MANIFEST, segments: list(unfoldedSegment) }),
+  /**
+   * Replaces a damaged segment with a log of its intact records, and ends the rewrite. ⛔ If records are missing, an
+   * operator has accepted their loss, or the `fsync` setting permits it. See `salvage.ts`.
+   */
+  salvageSegment: struct({
+    partition: string,
+    segment: u32,
+    generation: u32,
+    /** `SegmentInfo.replicaChanges` before the proposer read the replicas. */
+    expectedChanges: u32,
+    length: u64,
+    bytes: u64,
+    timestampMsMax: timestamp,
+    /** ⛔ Each of these nodes has synced the complete log, with the same digest. */
+    replicas: nodeIds,
+    /** See `AbortedIn`. It includes the transactions whose outcome is lost. */
+    abortedFrom: orNull(u64),
+    lost: lostOffsets,
+  }),
 };
 
 /** The command type for the given kinds. */
@@ -568,7 +592,7 @@ const KINDS = Object.keys(COMMANDS) as Command["kind"][];
 const kind: Field<Command["kind"]> = oneOf(KINDS);
 
 /** The last command of each metadata version, from version 1 on. New commands go at the end of the table. */
-const LAST_KINDS: readonly Command["kind"][] = ["unfoldSegments"];
+const LAST_KINDS: readonly Command["kind"][] = ["unfoldSegments", "salvageSegment"];
 
 /** Returns the metadata version that introduced a command. */
 export function formatOfCommand(name: Command["kind"]): number {

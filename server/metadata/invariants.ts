@@ -159,7 +159,7 @@ function assertSegment({ before, after }: Transition<SegmentInfo>, command: Comm
   } else {
     assert(after.generation > before.generation, "C2: a generation is never reused");
     assert(
-      command.kind === "replaceSegments" && after.stored === (command.object?.prefix ?? null),
+      after.stored === (command.kind === "replaceSegments" ? command.object?.prefix ?? null : null),
       "Rule 9: a compacted segment counts as uploaded only with its own object",
     );
   }

@@ -27,6 +27,7 @@ export * from "./partition_name.ts";
 export * from "./rewrites.ts";
 export * from "./queue_state_bytes.ts";
 export * from "./queues.ts";
+export * from "./salvage.ts";
 export * from "./secret_state.ts";
 export * from "./snapshot.ts";
 export * from "./snapshot_size.ts";

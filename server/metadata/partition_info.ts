@@ -123,6 +123,8 @@ export interface PartitionInfo {
   compaction: CompactionInfo;
   /** The leader epochs after the first, oldest first (`leader_epochs.ts`). Copy on write. Absent if there are none. */
   epochStarts?: readonly EpochStart[];
+  /** Spans all offsets whose messages a salvage has given up. `end` is exclusive. Absent if there are none. */
+  lost?: { readonly first: number; readonly end: number };
   /** Number of `foldSegments` commands applied to the partition. Default: 0. */
   foldCount?: number;
   /**

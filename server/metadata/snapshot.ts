@@ -31,6 +31,7 @@ import {
   acls,
   credentials,
   durability,
+  lostOffsets,
   nodeIds,
   nodeInfo,
   quota,
@@ -226,7 +227,7 @@ export function* encodeSnapshotInSteps(
   state: MetadataState,
   capture: StateCapture,
 ): Generator<void, Uint8Array> {
-  const writer = encodeHead(state);
+  const writer = encodeHead(state), { format } = state;
   const topics = new ByteWriter(estimatedSnapshotBytes(state) + STEP_BYTES),
     epochs: Dictionary = new Map();
   topics.u32(capture.topics.length);
@@ -235,7 +236,7 @@ export function* encodeSnapshotInSteps(
     TOPIC.write(topics, topic);
     topics.u32(topic.partitions.length);
     for (const partition of topic.partitions) {
-      writePartition(topics, capture.take(partition), epochs);
+      writePartition(topics, capture.take(partition), { epochs, format });
       if (topics.lengthBytes < pausedBytes + STEP_BYTES) continue;
       pausedBytes = topics.lengthBytes;
       yield;
@@ -275,8 +276,13 @@ function encodeHead(state: MetadataState): ByteWriter {
  * | … | {@link COMPACTION} |
  * | 4 + 4 n | assigned node ids |
  * | … | {@link EPOCH_STARTS} |
+ * | 1 or 17 | from version 2 on: {@link lostOffsets} |
  */
-function writePartition(writer: ByteWriter, partition: PartitionInfo, epochs: Dictionary): void {
+function writePartition(
+  writer: ByteWriter,
+  partition: PartitionInfo,
+  { epochs, format }: { epochs: Dictionary; format: number },
+): void {
   const { compaction, cursor, deleteRecordsOffset, producersSegment, segments } = partition;
   writer.u64(cursor).u64(deleteRecordsOffset).u32(producersSegment ?? 0).u32(
     partition.queuesSegment ?? 0,
@@ -288,6 +294,7 @@ function writePartition(writer: ByteWriter, partition: PartitionInfo, epochs: Di
   COMPACTION.write(writer, compaction.generation === 0 ? null : compaction);
   nodeIds.write(writer, partition.assigned ?? []);
   EPOCH_STARTS.write(writer, [...partition.epochStarts ?? []]);
+  if (format >= 2) lostOffsets.write(writer, partition.lost ?? null);
 }
 
 /**
@@ -391,6 +398,7 @@ function* readTopic(reader: ByteReader, context: Context): Generator<void> {
       compaction: COMPACTION.read(reader) ?? NEVER_COMPACTED,
       ...readAssigned(reader, state),
       ...readEpochStarts(reader),
+      ...state.format >= 2 && readLost(reader),
     });
     yield;
   }
@@ -404,6 +412,11 @@ function readFoldCount(reader: ByteReader): Pick<PartitionInfo, "foldCount"> {
 function readEpochStarts(reader: ByteReader): Pick<PartitionInfo, "epochStarts"> {
   const epochStarts = EPOCH_STARTS.read(reader);
   return epochStarts.length > 0 ? { epochStarts } : {};
+}
+
+function readLost(reader: ByteReader): Pick<PartitionInfo, "lost"> {
+  const lost = lostOffsets.read(reader);
+  return lost === null ? {} : { lost };
 }
 
 function readAssigned(reader: ByteReader, state: MetadataState): Pick<PartitionInfo, "assigned"> {

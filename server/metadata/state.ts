@@ -57,6 +57,7 @@ import { applyStored, isOffloaded } from "./stored.ts";
 import { retentionIn } from "./topic_settings.ts";
 import { UserTable } from "./users.ts";
 import { formatMaxOf, raiseFormat, tooOldText } from "./versions.ts";
+import { applySalvage } from "./salvage.ts";
 
 export * from "./partition_info.ts";
 export * from "./segment_lookup.ts";
@@ -173,6 +174,8 @@ export class MetadataState {
       case "replaceSegments":
       case "endCompaction":
         return applyRewrite(this, command, changes);
+      case "salvageSegment":
+        return applySalvage(this, command, changes);
       case "importTopic":
         return applyImport(this, command, changes);
       case "createQueue":

@@ -343,6 +343,19 @@ function inconsistencyIn(header: BatchHeader): string | null {
   return null;
 }
 
+/** Returns the bits in which a stored batch's actual checksum differs from its header's. 0 if it has no header. */
+export function checksumErrorOf(batch: Uint8Array, crc32c: Crc32c): number {
+  if (batch.length < BATCH_HEADER_BYTES) return 0;
+  return crc32c(batch, CRC_BEGIN, batch.length, 0) ^ getInt32(batch, CRC_AT);
+}
+
+/** Returns the header if the bytes are exactly one batch with a valid checksum, and `null` otherwise. */
+export function intactBatchHeader(bytes: Uint8Array, crc32c: Crc32c): BatchHeader | null {
+  const isBatch = bytes.length >= BATCH_HEADER_BYTES && bytes[MAGIC_AT] === MAGIC &&
+    LENGTH_END + getInt32(bytes, 8) === bytes.length && (bytes[CODEC_AT]! & 7) < CODECS.length;
+  return isBatch && checksumErrorOf(bytes, crc32c) === 0 ? decodeBatchHeader(bytes) : null;
+}
+
 /** Sets the base offset and leader epoch of the batch at `at`. The checksum doesn't cover these fields. */
 export function assignBatch(
   bytes: Uint8Array,

@@ -23,6 +23,7 @@ import {
 } from "./problem.ts";
 import { settingProblem } from "./setting_problems.ts";
 import { upgradeProblems } from "./upgrade_problems.ts";
+import { damageProblems } from "./damage_problems.ts";
 
 /** Input of {@link problemsOf}. */
 export interface ClusterView extends
@@ -53,6 +54,7 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
     ["runbooks/disk-full.md", diskProblems([queriedNode])],
     ["runbooks/node-down.md", nodeProblems(nodes, queriedNode.id)],
     ["runbooks/disk-full.md", diskProblems(others)],
+    ["runbooks/lost-messages.md", damageProblems(all)],
     ["runbooks/under-replicated-segments.md", replicaProblems(view)],
     [
       "runbooks/misplaced-replicas.md",
@@ -124,7 +126,11 @@ export function nodeProblems(nodes: readonly NodeReport[], queriedId: number): C
         text:
           `node ${id} is ${state}: it still leads ${leaderCount} partitions and has ${replicaCount} replicas`,
         runbook: "scaling.md",
-        advice: "Wait while they move to other nodes. The node leaves the cluster when it is empty",
+        advice:
+          "Wait while they move to other nodes. The node leaves the cluster when it is empty" +
+          (isLive || isDeclaredLost
+            ? ""
+            : `. If it has the only copy of a segment and never returns, run: walrus cli nodes remove ${id} --accept-loss`),
       });
     }
     if (isLive && raftRole === "learner" && voters.includes(id)) {
@@ -220,7 +226,9 @@ export function partitionProblems({ holes, offline }: UnhealthyPartitions): Clus
     problems.push({
       severity: "error",
       text: `${names}: offline for writes until the open segment is recovered`,
-      advice: "Recovery takes seconds. If it doesn't finish, start the replica nodes that are down",
+      advice:
+        "Recovery takes seconds. If it doesn't finish, start the replica nodes that are down. " +
+        "If one never returns, run: walrus cli nodes remove <id> --accept-loss",
     });
   }
   if (holes.partitions > 0) {
@@ -279,7 +287,7 @@ export function compactionProblems({ compaction }: NodeStatus): ClusterProblem[]
     ...waiting.map(({ partition, reason }): ClusterProblem => ({
       severity: "note",
       text: `${partition}: compaction is blocked: ${reason}`,
-      advice: "No data is at risk. The partition grows until compaction resumes automatically",
+      advice: "The partition grows until compaction resumes automatically",
     })),
     ...keyless.map(({ messages, partition }): ClusterProblem => ({
       severity: "note",

@@ -10,6 +10,7 @@
 export * from "./backup_problems.ts";
 export * from "./cluster_problems.ts";
 export * from "./consumer_history.ts";
+export * from "./damage_problems.ts";
 export * from "./diagnostics.ts";
 export * from "./group_inspector.ts";
 export * from "./group_lags.ts";

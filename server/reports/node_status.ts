@@ -36,6 +36,7 @@ import type { PlacementView } from "./misplaced_segments.ts";
 import { type AccessReport, accessReport } from "./security_problems.ts";
 import { type TieredStorageReport, tieredStorageReport } from "./tiered_storage_report.ts";
 import type { WaitingPartition } from "./transactions_report.ts";
+import type { DamagedSegment } from "../features/salvage/mod.ts";
 
 /** A node's bucket health, and the last backup status that it received. */
 export type BucketReport = BucketHealth & BackupStatus;
@@ -69,6 +70,10 @@ export interface NodeStatus {
   readonly jobs: readonly BackgroundJobReport[];
   readonly rebalance: RebalanceReport;
   readonly compaction: CompactionReport;
+  /** The segments without a complete copy. Absent from a node that runs 0.1.0. */
+  readonly damage?: readonly DamagedSegment[];
+  /** Number of further such segments, in topics that the caller can't describe. */
+  readonly hiddenDamageCount?: number;
   readonly openTransactions: readonly WaitingPartition[];
   readonly queues: readonly QueueRow[];
   readonly limits: readonly LimitReport[];
@@ -95,6 +100,7 @@ export interface StatusDeps extends Pick<PlacementView, "topology"> {
   jobs: Pick<BackgroundJobs, "report">;
   rebalance: () => RebalanceReport;
   compaction: () => CompactionReport;
+  damage: () => DamagedSegment[];
   bucket: () => BucketReport | null;
   queues: () => Promise<readonly QueueRow[]>;
 }
@@ -126,6 +132,7 @@ export async function nodeStatus(
     jobs: deps.jobs.report,
     rebalance: deps.rebalance(),
     compaction: deps.compaction(),
+    damage: deps.damage(),
     openTransactions,
     certificateLeftMs: expiryMs === null ? null : expiryMs - deps.clock.wallMs(),
     access: accessReport(state.users),

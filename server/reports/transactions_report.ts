@@ -6,7 +6,11 @@
  * @module
  */
 
-import type { OpenTransaction, TransactionsReport } from "../common/mod.ts";
+import {
+  type OpenTransaction,
+  type TransactionsReport,
+  UNKNOWN_TRANSACTION,
+} from "../common/mod.ts";
 import type { TransactionCalls } from "../features/transactions/mod.ts";
 import { parsePartitionName } from "../metadata/mod.ts";
 import { defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
@@ -96,7 +100,9 @@ export async function transactionsReport(view: TransactionsView): Promise<Transa
     .sort((a, b) => b.openMs - a.openMs);
   const details = await Promise.all(
     waiting.slice(0, EXAMINED_MAX).map(async (each) => ({
-      isHanging: await isHanging(view, each),
+      // A transaction whose number was lost is the one that its producer has open.
+      isHanging: !(each.transaction === `${UNKNOWN_TRANSACTION}` && rows.has(each.producerId)) &&
+        await isHanging(view, each),
       groups: await blockedGroups(view, each),
     })),
   );

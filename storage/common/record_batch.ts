@@ -352,6 +352,20 @@ export function countRecords(bytes: Uint8Array): RecordCounts | null {
   return { count, entryCount, payloadBytes };
 }
 
+/** Decodes a batch, gap or control record at `at` in unverified bytes. Returns `null` if there can be none. */
+export function peekRecord(
+  bytes: Uint8Array,
+  at: number,
+): { payload: Uint8Array; offsets: number; end: number } | null {
+  if (at + RECORD_HEADER_BYTES > bytes.length) return null;
+  const word = getU32(bytes, at), end = at + RECORD_HEADER_BYTES + (word & LENGTH_MASK);
+  if (word >>> KIND_SHIFT === Kind.Entry || end > bytes.length) return null;
+  const reader = new RecordReader(bytes.subarray(at, end));
+  if (countRecords(reader.bytes) === null) return null;
+  reader.next();
+  return { payload: reader.payload(), offsets: reader.offsets, end };
+}
+
 /** Returns whether any record is neither a control record nor a gap record. */
 export function hasMessages({ bytes, entryCount }: RecordBatch): boolean {
   if (entryCount === 0) return false;

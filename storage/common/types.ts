@@ -155,8 +155,20 @@ export interface Log {
   /**
    * Returns the last control record, or `null` if there is none. Owners that persist state in control records use it to
    * recover that state. It costs one read, because the store tracks the last frame that contains a control record.
+   *
+   * @param options With `skipsCorrupt`, returns the last control record of an intact frame instead of throwing.
    */
-  lastControl(): Promise<{ position: number; payload: Uint8Array } | null>;
+  lastControl(
+    options?: { skipsCorrupt: boolean },
+  ): Promise<{ position: number; payload: Uint8Array } | null>;
+
+  /**
+   * Returns the unverified bytes of a corrupt range, for a caller whose records have checksums of their own.
+   *
+   * @param position The start of a range in {@link damage}.
+   * @throws {OutOfRangeError} if there is no such range.
+   */
+  readCorrupt(position: number): Promise<CorruptBytes>;
   /** Durably removes all records at or after `position`. Waits for in-flight appends. */
   truncateTail(position: number): Promise<void>;
   /** Durably frees the extents that lie entirely before `position`. */
@@ -185,6 +197,17 @@ export interface CorruptRange {
   endPosition: number;
   file: string;
   fileOffset: number;
+}
+
+/** The content of adjacent corrupt frames. */
+export interface CorruptBytes {
+  readonly first: { readonly position: number; readonly offset: number };
+  /** Where the log continues. */
+  readonly next: { readonly position: number; readonly offset: number };
+  /** Everything after the first frame's header. Empty if the bytes are gone, or belong to another log. */
+  readonly bytes: Uint8Array;
+  /** What that header claims: the CRC-32C of the first `bodyBytes` bytes, continued from `seed`, is `checksum`. */
+  readonly frame: { readonly bodyBytes: number; readonly seed: number; readonly checksum: number };
 }
 
 /** The outcome of recovery. */
@@ -251,6 +274,11 @@ export interface LogStore {
   readonly failed: Promise<Error>;
   /** Called when a commit has been in flight for more than `stallMs`. `resumed` resolves when it completes. */
   onStalled: ((resumed: Promise<void>) => void) | null;
+  /**
+   * Called during a read that extends a log's `damage` (`corrupt`), or that fails with an I/O error (`unreadable`).
+   * The next `erase` or checkpoint persists the damage.
+   */
+  onDamage: ((log: Log, kind: "corrupt" | "unreadable") => void) | null;
   /** Calls `listener` when a checkpoint starts. If the checkpoint fails, the store retains its journal. */
   observeCheckpoints(listener: (writing: Promise<void>) => void): void;
   /** Calls `listener` when a cold list write starts. If the write fails, the sealed logs stay in the checkpoint. */

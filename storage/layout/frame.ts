@@ -29,7 +29,16 @@
  * @module
  */
 
-import { assert, asU32, asU53, getU64, joinHalves, putU64, wrapU32 } from "../../world/mod.ts";
+import {
+  assert,
+  asU32,
+  asU53,
+  getU32,
+  getU64,
+  joinHalves,
+  putU64,
+  wrapU32,
+} from "../../world/mod.ts";
 import type { Crc32c } from "../common/mod.ts";
 
 /** Size of a frame header, in bytes. */
@@ -151,4 +160,16 @@ export function isChecksumValid(
 ): boolean {
   const end = at + FRAME_HEADER_BYTES + bodyBytes;
   return view.getUint32(at, true) === key.crc(bytes, at + LENGTH_AT, end, key.salt);
+}
+
+/** Returns the body size and checksum that an unverified header claims, and the header's own CRC as the body's seed. */
+export function claimsOfHeader(
+  bytes: Uint8Array,
+  key: FrameKey,
+): { bodyBytes: number; seed: number; checksum: number } {
+  return {
+    bodyBytes: getU32(bytes, LENGTH_AT) & LENGTH_MASK,
+    seed: key.crc(bytes, LENGTH_AT, FRAME_HEADER_BYTES, key.salt),
+    checksum: getU32(bytes, 0),
+  };
 }

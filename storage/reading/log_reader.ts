@@ -8,14 +8,18 @@
 
 import { assert, type Disk, Semaphore } from "../../world/mod.ts";
 import {
+  claimsOfHeader,
   dataFileName,
   type Extent,
   ExtentCursor,
+  FRAME_HEADER_BYTES,
   FrameIndex,
+  isLostSector,
   type LogPoint,
   type LogTarget,
 } from "../layout/mod.ts";
 import {
+  type CorruptBytes,
   CorruptionError,
   countRecords,
   type LocatedFrames,
@@ -42,6 +46,8 @@ type ReaderDeps = Pick<StoreDeps, "indexes" | "journaled" | "key" | "limits" | "
   loadExtents: (log: LogState) => Promise<void> | undefined;
   /** Makes a cold log warm, so that checkpoints contain its image again. */
   makeWarm: (log: LogState) => void;
+  /** See `LogStore.onDamage`. */
+  onDamage: (log: LogState, kind: "corrupt" | "unreadable") => void;
 };
 
 /** Serves all reads of one store, and builds frame indexes on demand. Called by the store's logs. */
@@ -130,15 +136,45 @@ export class LogReader {
   }
 
   /** See `Log.lastControl`. */
-  lastControl(log: LogState): Promise<{ position: number; payload: Uint8Array } | null> {
+  lastControl(
+    log: LogState,
+    { skipsCorrupt = false } = {},
+  ): Promise<{ position: number; payload: Uint8Array } | null> {
     return this.#retryIfStale(log, null, async () => {
       const journaled = lastJournaledControl(this.#store.journaled.framesOf(log));
       const frames = log.extents.map(({ lastControl }) => lastControl);
-      for (const position of [...frames, journaled].reverse()) {
+      for (let position of [...frames, journaled].reverse()) {
+        if (skipsCorrupt && position >= 0 && position !== journaled) {
+          const index = log.extentAt(position), end = log.extentEnd(index).position;
+          position = await this.lastControlFrame(log, log.extents[index]!, end);
+        }
         const found = position < 0 ? null : await this.#lastControlIn(log, position);
         if (found !== null) return found;
       }
       return null;
+    });
+  }
+
+  /** See `Log.readCorrupt`. */
+  readCorrupt(log: LogState, position: number): Promise<CorruptBytes> {
+    return this.#retryIfStale(log, null, async () => {
+      const range = log.damaged.find(({ first }) => first.position === position);
+      if (range === undefined) {
+        throw new OutOfRangeError(`Log ${log.name} has no corrupt range at position ${position}.`);
+      }
+      const { fileOffset, first } = range, extent = log.extents[log.extentAt(position)];
+      if (extent === undefined) return { ...NO_CONTENT, first, next: range.next };
+      const location = fileOffset - extent.start, { key } = this.#store;
+      const cursor = this.#cursor(log, { extent, point: { ...first, location }, moreBytes: 0 });
+      const next = await cursor.skipCorruptRange();
+      this.#checkStale(log, extent, null);
+      const all = cursor.loaded(location, cursor.location);
+      if (all.length <= FRAME_HEADER_BYTES) return { ...NO_CONTENT, first, next };
+      const frame = claimsOfHeader(all, key), bytes = all.subarray(FRAME_HEADER_BYTES);
+      // ⛔ A rejected frame with a valid checksum is stale: the disk has lost the write that replaced it.
+      const isStale = frame.bodyBytes <= bytes.length &&
+        key.crc(bytes, 0, frame.bodyBytes, frame.seed) === frame.checksum;
+      return { ...isStale ? NO_CONTENT : { bytes, frame }, first, next };
     });
   }
 
@@ -210,6 +246,7 @@ export class LogReader {
         try {
           return await attempt();
         } catch (error) {
+          if (isLostSector(error)) this.#store.onDamage(log, "unreadable");
           if (!(error instanceof StaleRead)) throw error;
         }
       }
@@ -333,7 +370,11 @@ export class LogReader {
     },
   ): ExtentCursor {
     const { indexStrideBytes } = this.#store.limits;
-    return new ExtentCursor(extent, this.#store, {
+    // Once a log is known to be damaged, an unreadable sector must not fail the reads of its neighbors.
+    const source = log.damaged.length === 0
+      ? this.#store
+      : { key: this.#store.key, disk: new SalvageReader(this.#store.disk) };
+    return new ExtentCursor(extent, source, {
       logId: log.id,
       validEnd: log.extentEnd(log.extents.indexOf(extent)),
       at: point ?? extent.first,
@@ -377,7 +418,8 @@ export class LogReader {
     this.#checkTruncated(log, extent, first.position);
     // CL4. Make the log warm, because its cold record does not include the corrupt range.
     if (log.cold !== null) this.#store.makeWarm(log);
-    log.addCorruptRange({ fileNumber: extent.file.number, fileOffset, first, next: { ...next } });
+    const range = { fileNumber: extent.file.number, fileOffset, first, next: { ...next } };
+    if (log.addCorruptRange(range)) this.#store.onDamage(log, "corrupt");
     if (extent.index !== null && cursor.location < cursor.endLocation) {
       if (extent.index === FrameIndex.NO_POINTS) extent.index = new FrameIndex();
       extent.index.insert(cursor.at, cursor.location);
@@ -419,6 +461,8 @@ export class LogReader {
     }
   }
 }
+
+const NO_CONTENT = { bytes: new Uint8Array(0), frame: { bodyBytes: 0, seed: 0, checksum: 0 } };
 
 /** Read size for extent scans, in bytes. */
 const SCAN_WINDOW_BYTES = 1 << 20;

@@ -242,13 +242,14 @@ export class LogState {
     this.extentsSyncedPosition = this.extentsWritten.position;
   }
 
-  /** Records a corrupt range, unless it is already known or was trimmed. */
-  addCorruptRange(damage: CorruptRangeImage): void {
-    if (damage.next.position <= this.start.position) return;
+  /** Records a corrupt range, unless it is already known or was trimmed. Returns whether it is new. */
+  addCorruptRange(damage: CorruptRangeImage): boolean {
+    if (damage.next.position <= this.start.position) return false;
     const isKnown = this.damaged.some(({ first }) => first.position === damage.first.position);
-    if (isKnown) return;
+    if (isKnown) return false;
     this.damaged = [...this.damaged, damage].sort((a, b) => a.first.position - b.first.position);
     this.isUncertain = true;
+    return true;
   }
 
   /** Returns the log's image, limited to its first `count` extents. ⚠ It is valid only until the log changes. */

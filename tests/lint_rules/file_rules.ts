@@ -102,6 +102,7 @@ const UNBOUNDED_READERS: ReadonlyMap<string, string> = new Map([
   ["server/replication/leader/open_segment.ts", "the only writer reads its own log"],
   ["server/replication/follower/fences.ts", "the log is not a segment"],
   ["server/cluster/rollback_detection/rollback_counter_log.ts", "the log is not a segment"],
+  ["server/replication/segment/intact_records.ts", "a fenced replica no longer grows"],
   ["server/cluster/repair/scrub.ts", "only verifies checksums"],
 ]);
 

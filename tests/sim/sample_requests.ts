@@ -58,6 +58,7 @@ const PARAMETERS: Readonly<Record<string, string | number>> = {
 const RECEIPTS = { receipts: ["0.0.0123456789abcdef"] };
 const QUEUE_PATH = "/v1/topics/{topic}/queues/{queue}";
 const BODIES: Readonly<Record<string, unknown>> = {
+  "POST /v1/damage/accept": { id: "0123456789abcdef" },
   "POST /v1/topics": { name: "new" },
   "PATCH /v1/topics/{topic}": { settings: { "retention.ms": 1e9 } },
   "POST /v1/topics/{topic}/trim": { time: "1970-01-01T00:00:00Z" },

@@ -1,5 +1,5 @@
 /**
- * Periodically reads this node's sealed segments and internal logs (Raft, fences) at a limited rate. Every read
+ * Periodically reads this node's segments and internal logs (Raft, fences) at a limited rate. Every read
  * verifies the frame checksums, so corruption is detected while other replicas are still intact.
  *
  * @module
@@ -35,6 +35,8 @@ const RATE_EVERY_MS = 60_000;
 
 /** Delay before an unreadable sector is retried, in milliseconds. If the retry fails, the sector counts as lost. */
 const LOST_AFTER_MS = 60_000;
+/** The same delay if a client waits for the segment's only replica. */
+const SOLE_LOST_AFTER_MS = 1000;
 
 /** Dependencies of {@link Scrub}. */
 export interface ScrubDeps {
@@ -45,9 +47,9 @@ export interface ScrubDeps {
   logger: Logger;
   /** The read rate. 0 disables the scrub, and `undefined` derives the rate from the amount of stored data. */
   bytesPerSecond: number | undefined;
-  isSealed: (target: SegmentTarget) => boolean;
-  /** Called when a corrupt frame is found. The log's `damage` lists the frame. */
-  onCorruption: () => void;
+  isSoleReplica: (target: SegmentTarget) => boolean;
+  /** Called when any read has found a corrupt frame. The log's `damage` lists the frame. */
+  onCorruption: (target: SegmentTarget) => void;
 }
 
 /** Runs the scrub passes over the local log store, and owns their rate limit and metrics. */
@@ -55,6 +57,8 @@ export class Scrub {
   readonly #deps: ScrubDeps;
   readonly #job: BackgroundJob;
   readonly #stop = new AbortController();
+  /** Logs with a recent finding that is still being handled. */
+  readonly #suspects = { corrupt: new Set<Log>(), unreadable: new Set<Log>() };
   /** Earliest start time of the next read. */
   #dueMs = -Infinity;
   #nextRateMs = -Infinity;
@@ -113,8 +117,15 @@ export class Scrub {
     this.progress.bytesPerSecond = rate;
   }
 
-  /** Starts the scrub, which runs until {@link stop}. Does nothing if the rate is 0. */
+  /** Starts the scrub, which runs until {@link stop}. With a rate of 0, it only follows up on other reads. */
   start(): void {
+    this.#deps.store.onDamage = (log, kind) => {
+      const target = parseSegmentLogName(log.name), suspects = this.#suspects[kind];
+      if (target === null || suspects.has(log)) return;
+      suspects.add(log);
+      const handled = kind === "corrupt" ? this.#report(log, target) : this.#confirm(log, target);
+      handled.catch(() => {}).finally(() => suspects.delete(log));
+    };
     if (this.#deps.bytesPerSecond !== 0) {
       this.#run().catch((error) => {
         if (!this.#stop.signal.aborted) throw error;
@@ -125,6 +136,29 @@ export class Scrub {
   stop(): void {
     this.#job.stop();
     this.#stop.abort(new Error("the node is shutting down"));
+  }
+
+  /** Starts the repair of a corrupt replica, and persists the finding. */
+  async #report(log: Log, target: SegmentTarget): Promise<void> {
+    const { logger, onCorruption, store } = this.#deps, { file, fileOffset } = log.damage.at(-1)!;
+    await this.#wait(0); // The store is in the middle of the read.
+    this.progress.corrupt++;
+    logger.log("warn", "found a corrupt frame in a segment", { ...target, file, fileOffset });
+    onCorruption(target);
+    await store.erase();
+  }
+
+  /** Rereads a replica after an I/O error. If the error persists, the store records the sector as corrupt. */
+  async #confirm(log: Log, target: SegmentTarget): Promise<void> {
+    await this.#wait(this.#deps.isSoleReplica(target) ? SOLE_LOST_AFTER_MS : LOST_AFTER_MS);
+    const limits = { maxBytes: READ_BYTES, treatsLostAsCorrupt: true }, end = log.endPosition;
+    for (
+      let position = log.startPosition, count = 1;
+      count > 0 && position < end;
+      position += count
+    ) {
+      ({ count } = await log.read(position, limits));
+    }
   }
 
   /** Runs passes indefinitely. Rejects when the scrub is stopped. */
@@ -153,22 +187,13 @@ export class Scrub {
     }
   }
 
-  /** Reads one segment, if it still exists and is sealed. An open segment is read in a later pass, after its seal. */
+  /** Reads one segment, if it still exists. That includes an open one, which may stay open for years. */
   async #read(name: string): Promise<void> {
-    const { isSealed, logger, onCorruption, store } = this.#deps;
-    const target = parseSegmentLogName(name)!;
-    const log = store.get(name);
-    if (!log || !isSealed(target) || log.damage.length > 0) return;
+    const log = this.#deps.store.get(name);
+    if (!log || log.damage.length > 0) return;
     const corruption = await this.#readAll(log, { canRepair: true });
     this.progress.segments++;
-    if (corruption === null) return;
-    this.progress.corrupt++;
-    logger.log("warn", "scrub found a corrupt frame in a segment", {
-      ...target,
-      reason: corruption.message,
-    });
-    onCorruption();
-    await this.#throttle(READ_BYTES);
+    if (corruption !== null) await this.#throttle(READ_BYTES);
   }
 
   /**

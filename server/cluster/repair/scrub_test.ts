@@ -26,7 +26,7 @@ async function setUp() {
     random,
     logger: silentLogger,
     bytesPerSecond: 100_000,
-    isSealed: ({ segment }) => !open.has(segment),
+    isSoleReplica: () => false,
     onCorruption: () => corruptions++,
   });
   return { clock, drive, store, scrub, open, corruptions: () => corruptions };
@@ -134,7 +134,7 @@ Deno.test("Scrub reads the stored bytes in 14 days, if no rate is configured", a
         unusedBytes: 0,
       }),
       bytesPerSecond: undefined,
-      isSealed: () => true,
+      isSoleReplica: () => false,
       onCorruption: () => {},
     });
     scrub.start();

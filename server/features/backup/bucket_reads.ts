@@ -151,7 +151,7 @@ function reportFailure(
   const retry = () =>
     attempt(shared, { partition, segment, isNonBlocking: false, isRetry: true }, use);
   shared.outcomes?.failed(
-    { partition: name, segment: number, isCurrent, retry },
+    { partition: name, segment: number, generation: segment.generation, isCurrent, retry },
     new Error(reason),
   );
   return new UnavailableError(

@@ -6,6 +6,7 @@
  */
 
 import { type BackgroundJob, type BackgroundJobs, segmentSubject } from "../../common/mod.ts";
+import type { SegmentTarget } from "../../replication/mod.ts";
 
 /** Interval between retry passes, in milliseconds. */
 const RETRY_MS = 2000;
@@ -15,9 +16,7 @@ const SEGMENTS_MAX = 16;
 const GRACE_MS = 5000;
 
 /** A read that has failed. */
-export interface FailedRead {
-  readonly partition: string;
-  readonly segment: number;
+export interface FailedRead extends SegmentTarget {
   /** Whether metadata still references the object that was read. */
   readonly isCurrent: () => boolean;
   /** Retries the read. It must read the same range, because other blocks of a corrupt object may be intact. */
@@ -26,6 +25,8 @@ export interface FailedRead {
 
 /** Tracks failed reads of offloaded segments. `bucket_reads.ts` reports the outcome of each read to it. */
 export class FailedReads {
+  /** Called after each failed read of a client. */
+  onFailure: ((target: SegmentTarget) => void) | null = null;
   readonly #job: BackgroundJob;
   readonly #reads: Map<string, FailedRead> = new Map();
   #isStarted = false;
@@ -39,6 +40,11 @@ export class FailedReads {
     });
   }
 
+  /** The segments whose reads keep failing. */
+  get targets(): SegmentTarget[] {
+    return [...this.#reads.values()];
+  }
+
   succeeded(): void {
     this.#job.succeeded();
   }
@@ -50,6 +56,7 @@ export class FailedReads {
       this.#reads.set(subject, read);
     }
     this.#job.failed(error, subject);
+    this.onFailure?.(read);
     if (!this.#isStarted) this.#job.every(RETRY_MS, () => this.#retryAll());
     this.#isStarted = true;
   }

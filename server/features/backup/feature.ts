@@ -7,11 +7,12 @@
 
 import { errorMessage, type ObjectStore } from "../../../world/mod.ts";
 import { RejectedError, UnavailableError } from "../../common/mod.ts";
-import { isOffloaded } from "../../metadata/mod.ts";
+import { isOffloaded, type PartitionInfo, type SegmentInfo } from "../../metadata/mod.ts";
 import type { BaseContext, Feature } from "../contract/mod.ts";
 import { type BackupNeeds, rejectBackupCalls } from "./backup_calls.ts";
 import type * as Code from "./mod.ts";
 import { moveBackup, type MovedBackup } from "./move_backup.ts";
+import type { SegmentTarget } from "../../replication/mod.ts";
 
 /** Time for which all callers share one listing of the restore points. Bucket requests cost money. */
 const LISTING_MS = 60_000;
@@ -38,6 +39,19 @@ export interface Bucket {
   readonly objects: Pick<Code.ObjectSource, "crc32c" | "sha256"> & { store: ObjectStore };
   readonly buildObject: Code.ObjectBuilder;
   readonly reads: ReturnType<BucketCode["bucketReadsOf"]>;
+  readonly failedReads: Code.FailedReads;
+}
+
+/** See `backup_copy.ts`. */
+export type BackupCopy = Code.BackupCopy;
+
+/** The backup operations that a salvage needs. */
+export interface SalvageBackup {
+  open(sealed: { partition: PartitionInfo; segment: SegmentInfo }): BackupCopy;
+  /** Returns the segments whose objects this node has failed to read. The Raft leader adds those that are missing. */
+  unreadable(): SegmentTarget[];
+  onUnreadable(listener: (target: SegmentTarget) => void): void;
+  readonly unfold: Code.Folding["unfold"];
 }
 
 /** The broker calls of this feature. Without a bucket, they fail with `RejectedError`. */
@@ -47,10 +61,11 @@ export interface BackupCalls {
   restorePoints(): Promise<readonly Code.RestorePointName[]>;
 }
 
-/** The backup feature. Without a bucket, `report` returns `null`, and `forCompaction` is `null`. */
+/** The backup feature. Without a bucket, `report` returns `null`, and the `for…` fields are `null`. */
 export interface BackupFeature extends Feature<BackupCalls> {
   readonly report: () => (Code.BucketHealth & Code.BackupStatus) | null;
   readonly forCompaction: { everyMs: number; upload: Code.Backup["uploadNewLog"] } | null;
+  readonly forSalvage: SalvageBackup | null;
   /** Whether a log must be retained because a backup cycle may still upload it. */
   readonly isDeleteDeferred: (name: string) => boolean;
 }
@@ -75,21 +90,22 @@ export function openBucket(
     },
   });
   const objects = { store: guard.store, crc32c, sha256: world.sha256 };
+  const failedReads = new code.FailedReads(jobs);
   const reads = code.bucketReadsOf({
     ...objects,
     metadata: () => metadata.state,
     clock,
     cache,
-    outcomes: new code.FailedReads(jobs),
+    outcomes: failedReads,
   });
   const build = world.buildObject ?? code.objectBuilderOf({ ...objects, store, readFile, clock });
-  return { code, guard, objects, reads, buildObject: guard.guarded(build) };
+  return { code, guard, objects, reads, failedReads, buildObject: guard.guarded(build) };
 }
 
 /** Creates the backup and tiered storage of a node. */
 export function backupFeature(context: BackupNeeds, bucket: Bucket | undefined): BackupFeature {
   if (bucket === undefined) return withoutBucket(context);
-  const { settings } = context, { buildObject, code, guard, objects } = bucket;
+  const { settings } = context, { buildObject, code, failedReads, guard, objects } = bucket;
   const backup = new code.Backup({
     ...context,
     ...objects,
@@ -125,6 +141,22 @@ export function backupFeature(context: BackupNeeds, bucket: Bucket | undefined):
       },
       upload: (log) => backup.uploadNewLog(log),
     },
+    forSalvage: {
+      open(sealed) {
+        // ⛔ Rule 12. The tail objects may contain a clone's messages at the same positions.
+        const { error, isCopy, prefix: clusterId } = backup.status;
+        if (isCopy) throw new UnavailableError(`the backup can't be trusted: ${error}`);
+        return new code.BackupCopy({ ...objects, sha256: objects.sha256, clusterId }, sealed);
+      },
+      unreadable: () => [
+        ...failedReads.targets,
+        ...context.isRaftLeader()
+          ? backup.status.missing.flatMap((name) => code.parseSegmentObjectName(name) ?? [])
+          : [],
+      ],
+      onUnreadable: (listener) => failedReads.onFailure = listener,
+      unfold: (range) => new code.Folding(backup.context).unfold(range),
+    },
     isDeleteDeferred: (name) => backup.isDeleteDeferred(name),
   };
 }
@@ -143,6 +175,7 @@ function withoutBucket(context: BackupNeeds): BackupFeature {
     },
     report: () => null,
     forCompaction: null,
+    forSalvage: null,
     isDeleteDeferred: () => false,
   };
 }

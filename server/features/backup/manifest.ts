@@ -44,7 +44,7 @@ import {
   ReplacedObjectError,
   validateBucketFormat,
 } from "./data_object.ts";
-import { manifestObjectName, parseManifestName } from "./names.ts";
+import { manifestObjectName, parseManifestName, parseSegmentObjectName } from "./names.ts";
 
 const MAGIC = 0x4d524c57;
 const HEAD_BYTES = 5;
@@ -88,9 +88,11 @@ export function manifestObjectOf(
 }
 
 /** Describes a missing object. Adds the offset range for a manifest, or returns `null` if it is no longer needed. */
-export function describeMissing({ partitions }: MetadataState, name: string): string | null {
-  const id = parseManifestName(name);
-  if (id === null) return name;
+export function describeMissing(state: MetadataState, name: string): string | null {
+  const { partitions } = state,
+    id = parseManifestName(name),
+    segment = parseSegmentObjectName(name);
+  if (id === null) return segment !== null && state.isGone(segment) ? null : name;
   const range = partitions.get(id.partition)?.segments.find(({ sha256 }) => sha256 === id.sha256);
   if (range === undefined) return null;
   const { baseOffset, count } = range;

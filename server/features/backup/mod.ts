@@ -14,7 +14,9 @@
 
 export * from "./backup.ts";
 export type { BackupDeps, BackupStatus } from "./backup_calls.ts";
+export * from "./backup_copy.ts";
 export * from "./bucket_reads.ts";
+export { Folding } from "./folding.ts";
 export * from "./data_object.ts";
 export * from "./failed_reads.ts";
 export * from "./guard.ts";

@@ -23,6 +23,7 @@ import {
 import { BatchReader } from "../../records/records.ts";
 import { filterBatch, type FilteredBatch, plainBatch } from "../../records/filtered_batch.ts";
 import { KeyMap } from "./key_map.ts";
+import { assignBatch } from "../../records/mod.ts";
 
 /** Output size at which one `clean` call stops, in bytes. Recompression can make a batch larger than its input. */
 const CLEANED_BYTES_MAX = 512 * 1024;
@@ -162,10 +163,14 @@ export class Cleaner {
       if (kept === null) continue;
       addGap(out, { gap, timestampMs });
       timestampMs = Math.max(timestampMs, maxTimestampOf(kept.bytes));
+      // Reads assign the offset again. A salvage needs the stored one to place a batch of a corrupt frame.
+      assignBatch(kept.bytes, { baseOffset: offset + kept.start, leaderEpoch: 0 });
       out.addBatch(kept.bytes, { messages: kept.end - kept.start, timestampMs });
       gap = offsets - kept.end;
     }
-    const kept = joinsBatches ? mergeBatches(out, end.timestampMs) : out;
+    const kept = joinsBatches
+      ? mergeBatches(out, { ...end, baseOffset: firstOffset - end.gap })
+      : out;
     if (finalMarker !== null) {
       addGap(kept, { gap, timestampMs });
       kept.addBatch(finalMarker, { messages: 1, timestampMs, isBlank: true });
@@ -187,7 +192,10 @@ export class Cleaner {
  * Merges the messages into a few uncompressed batches. In the offsets topic, usually one message per batch survives,
  * and its batch header and gap record would be larger than the message. `timestampMs` is the largest earlier timestamp.
  */
-function mergeBatches({ bytes }: RecordBatch, timestampMs: number): RecordBatchBuilder {
+function mergeBatches(
+  { bytes }: RecordBatch,
+  { baseOffset, timestampMs }: { baseOffset: number; timestampMs: number },
+): RecordBatchBuilder {
   const out = new RecordBatchBuilder();
   const messages = [...messagesOf({ bytes, firstOffset: 0 })];
   for (let i = 0; i < messages.length;) {
@@ -199,6 +207,7 @@ function mergeBatches({ bytes }: RecordBatch, timestampMs: number): RecordBatchB
       offset - first < BATCH_MESSAGES_MAX;
     do batch.add(messages[i++]!); while (i < messages.length && fits(messages[i]!));
     const packed = batch.finish({ leaderEpoch: 0, crc32c: crc32cByTables });
+    assignBatch(packed, { baseOffset: baseOffset + first, leaderEpoch: 0 });
     timestampMs = Math.max(timestampMs, maxTimestampOf(packed));
     out.addBatch(packed, { messages: messages[i - 1]!.offset - first + 1, timestampMs });
   }

@@ -48,6 +48,8 @@ export interface CompactorDeps extends CompactionContext {
   /** The name of the compactor's background job. */
   jobName: string;
   startCleaner: () => CleanerThread;
+  /** Whether this node is salvaging a segment of the partition. A partition has one rewrite at a time. */
+  isSalvaging: (partition: string) => boolean;
   /** Returns the names of the partitions that this compactor is responsible for. */
   partitions: () => Iterable<string>;
 }
@@ -133,6 +135,11 @@ export class Compactor {
     if (partition !== undefined && isCompacted(partition.topic)) this.#checkIn(CHECK_DELAY_MS);
   }
 
+  /** Called when a log of the partition was deleted or replaced. It may have caused the last run's failure. */
+  logRemoved(name: string): void {
+    this.#job.forget(name);
+  }
+
   /** Schedules a check, unless an earlier one is already scheduled. */
   #checkIn(delayMs: number): void {
     const { clock, config } = this.#deps;
@@ -215,6 +222,7 @@ export class Compactor {
     const { metadata, nodeEpoch, routes } = this.#deps;
     const partition = routes.partitionNow(name);
     if (!partition?.compaction.rewrite || name === this.#running) return;
+    if (this.#deps.isSalvaging(name)) return;
     const { topicEpoch, compaction: { generation, rewrite } } = partition;
     const isOrphan = routes.segments.leaderSegment(name) !== undefined &&
       !this.#isRunOnOtherNode(partition);
@@ -244,7 +252,7 @@ export class Compactor {
       .sort(([, a], [, b]) => b.dirtyRatio - a.dirtyRatio);
     for (const [name] of due) {
       if (this.#stop.signal.aborted) break;
-      if (this.#job.isBackingOff(name, backoff)) continue;
+      if (this.#job.isBackingOff(name, backoff) || this.#deps.isSalvaging(name)) continue;
       const plan = this.#planOf(name);
       const partition = routes.partitionNow(name)!;
       if (plan?.isDue && !this.#isRunOnOtherNode(partition)) await this.#compact(partition, plan);

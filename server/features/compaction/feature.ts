@@ -22,12 +22,12 @@ export interface CompactionFeature extends Feature {
 /** Creates two compactors: one for the offsets topic, and one for all other topics. */
 export function compactionFeature(
   context: CompactionNeeds,
-  { backup, queues, startCleaner = () => new Cleaner() }:
-    & Pick<CompactorDeps, "backup" | "queues">
+  { backup, isSalvaging, queues, startCleaner = () => new Cleaner() }:
+    & Pick<CompactorDeps, "backup" | "isSalvaging" | "queues">
     & { startCleaner: (() => CleanerThread) | undefined },
 ): CompactionFeature {
   const { metadata, settings } = context;
-  const deps = { ...context, queues, startCleaner };
+  const deps = { ...context, isSalvaging, queues, startCleaner };
   const topics = new Compactor({
     ...deps,
     jobName: "compaction",
@@ -57,6 +57,9 @@ export function compactionFeature(
       offsets.partitionChanged(INTERNAL_OFFSETS_TOPIC);
     },
     metadataChanged(change) {
+      if (change?.kind === "gone" && change.partition !== null) {
+        for (const each of [topics, offsets]) each.logRemoved(change.partition);
+      }
       if (change !== null && change.kind !== "partition") return;
       const partition = change?.partition ?? INTERNAL_OFFSETS_TOPIC;
       (partition === INTERNAL_OFFSETS_TOPIC ? offsets : topics).partitionChanged(partition);

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Log, RecordBatch } from "../../../storage/mod.ts";
+import type { FsyncPolicy, Log, RecordBatch } from "../../../storage/mod.ts";
 import { UnavailableError } from "../../common/mod.ts";
 import { copiesNeeded, isInternal, type PartitionInfo } from "../../metadata/mod.ts";
 import { isSameDigest, openSegmentLog, type SegmentTarget } from "../../replication/mod.ts";
@@ -46,7 +46,7 @@ export function otherReplicasFor(context: CompactionNeeds, partition: PartitionI
   );
 }
 
-/** The log of a compacted segment. Create it only after metadata has assigned its generation to this node. */
+/** The log of a compacted or salvaged segment. Create it only after metadata has assigned it its generation. */
 export class NewLog {
   readonly #context: CompactionNeeds;
   readonly #target: SegmentTarget;
@@ -58,12 +58,16 @@ export class NewLog {
   #failure = "too few nodes are available";
   #uncopiedBytes = 0;
 
-  constructor(context: CompactionNeeds, partition: PartitionInfo, target: SegmentTarget) {
+  constructor(
+    context: CompactionNeeds,
+    target: SegmentTarget,
+    options: { durability: FsyncPolicy | null; others: readonly number[]; copiesNeeded: number },
+  ) {
     this.#context = context;
     this.#target = target;
-    this.#others = otherReplicasFor(context, partition);
-    this.#copiesNeeded = copiesNeeded(context.metadata.state, partition.topic);
-    this.#log = openSegmentLog(context.store, target, partition.topic.durability);
+    this.#others = options.others;
+    this.#copiesNeeded = options.copiesNeeded;
+    this.#log = openSegmentLog(context.store, target, options.durability);
   }
 
   /** Payload bytes written so far. */

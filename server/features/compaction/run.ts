@@ -11,6 +11,8 @@ import { RecordBatchBuilder } from "../../../storage/mod.ts";
 import type { NewLogUpload } from "../backup/mod.ts";
 import type { StoredRecords } from "../../records/mod.ts";
 import {
+  copiesNeeded,
+  hasControlRecords,
   isBackedUp,
   isHole,
   isInternal,
@@ -23,7 +25,7 @@ import { type OpenSegment, wallTimestampMs } from "../../replication/mod.ts";
 import { UnavailableError } from "../../common/mod.ts";
 import { addGap, type CleanerThread, type CleanResult, EMPTY_LOG, type LogEnd } from "./cleaner.ts";
 import { type CompactionContext, DISABLED_REASON } from "./context.ts";
-import { NewLog } from "./new_log.ts";
+import { NewLog, otherReplicasFor } from "./new_log.ts";
 import { endOf, mayJoin, type Plan } from "./plan.ts";
 
 /** The inputs of one {@link CompactionRun}. */
@@ -183,7 +185,11 @@ export class CompactionRun {
       segment: first.number,
       generation: this.#generation,
     };
-    const log = new NewLog(this.#context, partition, target);
+    const log = new NewLog(this.#context, target, {
+      durability: partition.topic.durability,
+      others: otherReplicasFor(this.#context, partition),
+      copiesNeeded: copiesNeeded(this.#context.metadata.state, partition.topic),
+    });
     const merged: SegmentInfo[] = [];
     let end = EMPTY_LOG;
     for (const segment of segments) {
@@ -206,7 +212,9 @@ export class CompactionRun {
     let keyless = 0;
     for await (const cleaned of this.#cleanChunks(segment, EMPTY_LOG)) {
       // In an already compacted segment, `hasGapsOrTxns` only indicates gap records, which need no rewrite.
-      if (cleaned.hasRemovals || (cleaned.hasGapsOrTxns && segment.generation === 0)) return false;
+      if (cleaned.hasRemovals || (cleaned.hasGapsOrTxns && hasControlRecords(segment))) {
+        return false;
+      }
       keyless += cleaned.keyless;
     }
     this.#keyless += keyless;

@@ -178,6 +178,12 @@ export class DelayListReader {
     const { position, segment, unsaved } = list;
     const bytes = unsaved?.[part] ??
       await this.#partition.requireLeader().queues.readPart({ segment, position: position + part });
+    if (bytes?.length === 0) {
+      // ⛔ Only the index is lost. Skipping the part would drop its intact messages.
+      if (this.#state.stored.lists.includes(list)) this.#partition.rewind(this.#state);
+      this.#onChange();
+      throw new UnavailableError(`a part of the delayed-message index of ${this.#subject} is lost`);
+    }
     return bytes && new PartReader(bytes);
   }
 

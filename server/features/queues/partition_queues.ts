@@ -21,6 +21,7 @@ import {
   withLimit,
 } from "../../common/mod.ts";
 import {
+  hasControlRecords,
   logStartOffsetOf,
   openSegmentOf,
   type PartitionInfo,
@@ -338,8 +339,14 @@ export class PartitionQueues {
   #rewindIfListIsMissing(state: QueueState): void {
     const partition = this.deps.routes.partitionNow(this.name);
     const isMissing = ({ segment }: StoredList) =>
-      segment >= this.firstSegment && segmentOf(partition!, segment)?.generation !== 0;
-    if (partition === undefined || !state.stored.lists.some(isMissing)) return;
+      segment >= this.firstSegment && !hasControlRecords(segmentOf(partition!, segment));
+    if (partition !== undefined && state.stored.lists.some(isMissing)) this.rewind(state);
+  }
+
+  /** Restarts a queue at its oldest pending message, because one of its delay lists is missing. */
+  rewind(state: QueueState): void {
+    const partition = this.deps.routes.partitionNow(this.name);
+    if (partition === undefined) return;
     const text = "the index of a queue's delayed messages is missing; messages will be redelivered";
     this.deps.logger.log("warn", text, {
       partition: this.name,

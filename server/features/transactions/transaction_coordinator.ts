@@ -88,7 +88,7 @@ export interface TransactionCoordinatorDeps extends IdLimits {
   readonly logger: Logger;
   readonly jobs: BackgroundJobs;
   readonly routes: Pick<Routes, "mustFindPartition">;
-  readonly committedOffsets: Pick<CommittedOffsets, "fetchOffsets" | "table">;
+  readonly committedOffsets: Pick<CommittedOffsets, "fetchOffsets" | "lostEnd" | "table">;
   readonly groups: Pick<
     GroupCoordinator,
     "log" | "prepareCommits" | "validateTransactionalCommit" | "writer"
@@ -702,10 +702,12 @@ export class TransactionCoordinator implements TransactionApi {
 
   /** Loads the ids from the offset table, which the group coordinator has already refreshed. */
   async #load(): Promise<void> {
-    const { clock, committedOffsets: { table } } = this.#deps;
+    const { clock, committedOffsets: { lostEnd, table } } = this.#deps;
     const ids: TransactionalId[] = [];
     await clock.scheduler.forEach([...table.transactionalIds], ([name, stored]) => {
-      ids.push(TransactionalId.decode(name, stored));
+      const id = TransactionalId.decode(name, stored);
+      if (stored.offset < lostEnd) id.fenceAfterLoss();
+      ids.push(id);
     });
     await clock.scheduler.forEach(ids.sort((a, b) => a.saved.usedMs - b.saved.usedMs), (id) => {
       if (id.isIdle) return this.#install(id);

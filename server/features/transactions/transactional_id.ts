@@ -532,6 +532,16 @@ export class TransactionalId {
     this.#touch(now);
   }
 
+  /**
+   * Fences all producers of an id whose later records may be lost. ⛔ Its epoch may be stale, so that a zombie would
+   * be accepted, and partitions would reject the next producer. With the last epoch, that one gets a new producer id.
+   */
+  fenceAfterLoss(): void {
+    const saved = this.#saved;
+    saved.producer = { ...saved.producer, epoch: EPOCH_MAX };
+    saved.previous = null;
+  }
+
   /** Called when the id's record and its {@link committedOffsets} are committed. */
   onWritten(): void {
     this.#unwritten = null;

@@ -13,6 +13,7 @@ import {
   abortList,
   type AbortListQuery,
   BUCKET,
+  logNameOf,
   openStoredLog,
   readAborts,
   type SegmentTarget,
@@ -26,21 +27,26 @@ import type { Routes } from "../routing/routes.ts";
 /** Memory used by one aborted range, in bytes. */
 const RANGE_BYTES = 84;
 
+const QUERY = { partition: string, segment: u32, position: u64, isLength: bool, knownBefore: u64 };
+
 /** Reads abort lists from a replica. */
 export const ABORTS_RPC = defineService("partitions", {
   aborts: rpc<SegmentTarget & AbortListQuery, AbortList>({
-    request: binary(
-      struct({ partition: string, segment: u32, position: u64, isLength: bool, knownBefore: u64 }),
-    ),
+    request: binary(struct(QUERY)),
+    response: binary(abortList),
+  }),
+  /** Like `aborts`, whose request has no generation. */
+  salvagedAborts: rpc<SegmentTarget & AbortListQuery, AbortList>({
+    request: binary(struct({ ...QUERY, generation: u32 })),
     response: binary(abortList),
   }),
 });
 
 /** Serves {@link ABORTS_RPC}. */
 export function serveAborts(routes: Routes): Endpoints {
-  return serve(ABORTS_RPC, {
-    aborts: (requested) => readAborts(routes.segments.requireReplica(requested), requested),
-  });
+  const aborts = (requested: SegmentTarget & AbortListQuery) =>
+    readAborts(routes.segments.requireReplica(requested), requested);
+  return serve(ABORTS_RPC, { aborts, salvagedAborts: aborts });
 }
 
 /** A segment, and the position up to which its aborted transactions are needed. */
@@ -64,8 +70,11 @@ class SegmentAborts {
   /** Adds ranges, skipping duplicates. */
   add(ranges: readonly AbortedRange[]): void {
     for (const range of ranges) {
-      if (range.last <= (this.ranges.at(-1)?.last ?? -1)) continue;
-      this.ranges.push(range);
+      const { first, last } = range, all = this.ranges;
+      // A range that hides a transaction with a lost marker may be out of order, and may share its end with others.
+      const at = bisect(all.length, (at) => (all[at]!.last - last || all[at]!.first - first) < 0);
+      if (all[at]?.last === last && all[at].first === first) continue;
+      all.splice(at, 0, range);
       this.#spanMax = Math.max(this.#spanMax, range.last - range.first);
     }
   }
@@ -99,7 +108,7 @@ export async function findAborts(
 ): Promise<AbortedRange[]> {
   const { cache } = routes;
   // Reload the list once the segment is sealed, because a seal with data loss may have lost abort markers.
-  const key = `${source.partition}/${source.segment} ${source.isLength}`;
+  const key = `${logNameOf(source)} ${source.isLength}`;
   const found = cache.find(ABORT_LISTS, key), aborts = found?.value ?? new SegmentAborts();
   const cached = found ?? cache.put(ABORT_LISTS, { key, value: aborts, priority: "blocking" });
   if (found !== null) cache.touch(found);
@@ -164,7 +173,8 @@ async function readFromAnySource(
         );
       }
       if (node === nodeId) return await readAborts(segments.requireReplica(requested), requested);
-      return await ABORTS_RPC.aborts.call(peers, node, requested);
+      const method = requested.generation ? ABORTS_RPC.salvagedAborts : ABORTS_RPC.aborts;
+      return await method.call(peers, node, requested);
     } catch (error) {
       failure = error;
     }

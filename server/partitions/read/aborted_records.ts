@@ -9,7 +9,13 @@
 import { RecordReader } from "../../../storage/mod.ts";
 import { UnavailableError } from "../../common/mod.ts";
 import { isTransactionalBatch, producerIdOf } from "../../records/mod.ts";
-import { type AbortedIn, foldedRangeOf, type SegmentInfo, segmentOf } from "../../metadata/mod.ts";
+import {
+  type AbortedIn,
+  foldedRangeOf,
+  hasControlRecords,
+  type SegmentInfo,
+  segmentOf,
+} from "../../metadata/mod.ts";
 import { type AbortedRange, requireManifest } from "../../replication/mod.ts";
 import type { LocatedMessages } from "../cache/mod.ts";
 import { type AbortSource, findAborts } from "./abort_lists.ts";
@@ -54,8 +60,8 @@ async function filterBatches(
     }
   }
   if (byProducer.size === 0) return;
-  // Reverse the lists, so that `pop()` removes each producer's oldest range.
-  for (const ranges of byProducer.values()) ranges.reverse();
+  // `pop()` removes each producer's oldest range. After data loss, ranges may overlap.
+  for (const ranges of byProducer.values()) ranges.sort((a, b) => b.first - a.first);
   const reader = new RecordReader(records.bytes);
   for (let offset = offsets.start; reader.next(); offset += reader.offsets) {
     if (!isInTransaction(reader)) continue;
@@ -82,12 +88,12 @@ async function sourcesOf(
       ? [info]
       : await foldedSourcesOf(routes, view, { ...aborted[at]!, start, end });
     // Compaction replaces the log, so the segment's length no longer points to its list of aborted transactions.
-    if (found === null || found.some(({ generation }) => generation > 0)) {
+    if (found === null || !found.every(hasControlRecords)) {
       throw new UnavailableError(`segment ${segment} of ${name} was deleted during the read`);
     }
     for (const known of found.reverse()) {
-      const { length: position, number: segment, replicas } = known;
-      const source = { partition: name, segment, replicas, known, isNonBlocking };
+      const { generation, length: position, number: segment, replicas } = known;
+      const source = { partition: name, segment, generation, replicas, known, isNonBlocking };
       sources.push({ ...source, position: position!, isLength: true });
     }
   }

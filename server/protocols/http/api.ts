@@ -4,6 +4,7 @@
  * @module
  */
 
+export type * from "./damage.ts";
 export type * from "./groups.ts";
 export type * from "./imports.ts";
 export type * from "./keys.ts";

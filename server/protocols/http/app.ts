@@ -35,6 +35,7 @@ import { TOPIC_ROUTES } from "./topics.ts";
 import { TRANSACTION_ROUTES } from "./transactions.ts";
 import { TRIM_ROUTE } from "./trim.ts";
 import { USER_ROUTES } from "./users.ts";
+import { DAMAGE_ROUTES } from "./damage.ts";
 
 const DESCRIPTION = "The HTTP API for producing, consuming and administering a Walrus cluster. " +
   "Errors use the media type `application/problem+json` and have a stable `code`. " +
@@ -46,6 +47,7 @@ const ROUTES: Readonly<Record<string, readonly Route[]>> = {
     ...TOPIC_ROUTES,
     TRIM_ROUTE,
     ...REPLICATION_ROUTES,
+    ...DAMAGE_ROUTES,
     ...IMPORT_ROUTES,
     LIST_OFFSETS_ROUTE,
   ],

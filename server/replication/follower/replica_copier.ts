@@ -11,7 +11,7 @@
  * @module
  */
 
-import { DiskFullError, type Log } from "../../../storage/mod.ts";
+import { CorruptionError, DiskFullError, type Log } from "../../../storage/mod.ts";
 import { assert, type Clock, Semaphore, sleep } from "../../../world/mod.ts";
 import {
   poolBytes,
@@ -102,7 +102,10 @@ export class ReplicaCopier {
 
   /** The first step of {@link complete}: truncates the replica, and replaces it if corrupt. It may stay incomplete. */
   async prepare(replica: Replica, source: CopySource): Promise<void> {
-    await replica.truncate(source.end);
+    await replica.truncate(source.end).catch((error) => {
+      // The sealed end is in a corrupt frame. The replacement ends there.
+      if (!(error instanceof CorruptionError)) throw error;
+    });
     const replace = () => this.#replaceIfCorrupt(replica, source);
     await (replica.log?.damage.length ? this.#replacements.take(replace) : replace());
   }

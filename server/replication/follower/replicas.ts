@@ -24,7 +24,7 @@ import {
   type Digest,
   emitterOf,
   isSegmentLogName,
-  lastControlOf,
+  lastIntactControl,
   logNameOf,
   parseSegmentLogName,
   replicaOfReplacement,
@@ -81,7 +81,7 @@ export interface FenceResponse {
    * doesn't count it toward the quorum.
    */
   isCertain: boolean;
-  /** The offset of the `GET` cursor in the last control record, if there is one. */
+  /** The offset of the `GET` cursor in the last readable control record, if there is one. */
   cursor: number | null;
   /** Bytes of control records that are not included in `bytes`. */
   extraBytes: number;
@@ -89,7 +89,7 @@ export interface FenceResponse {
   hasProducers: boolean;
   /** Whether the segment contains a queue state record. */
   hasQueues: boolean;
-  /** `Control.listsFrom` of the last control record. Valid only if `cursor` is not `null`. */
+  /** `Control.listsFrom` of the last control record. Valid only if `transactions` is not `null`. */
   listsFrom: number | null;
   /** The transaction state in the last control record, or `null` if there is no readable one. */
   transactions: TransactionSummary | null;
@@ -99,6 +99,8 @@ export interface FenceResponse {
 export class Replicas {
   /** Serves the chunks that other nodes copy from this node. */
   readonly chunks: ChunkStreams;
+  /** The sealed replicas that no other copy could complete so far. Only this class modifies the set. */
+  readonly unrepaired: Set<SegmentTarget> = new Set();
   readonly #deps: ReplicasDeps;
   /** Active replicas by log name: open segments, and sealed segments that are being truncated or completed. */
   readonly #live: Map<string, Replica> = new Map();
@@ -233,7 +235,10 @@ export class Replicas {
     const result = replica.repair(async () => {
       const { durable } = await replica.settle();
       const { log } = replica;
-      const control = await lastControlOf(log);
+      const newest = await lastIntactControl(log, this.#deps.crc32c);
+      const control = newest.isLast ? newest.control : null;
+      // A recovery on version 1 would take an older cursor as proof that the other fields are exact.
+      const cursor = (this.#deps.metadata().format >= 2 ? newest.control : control)?.cursor ?? null;
       requireNotDeleted(this.#deps.metadata(), target);
       if (!this.#isReady) {
         throw new UnavailableError(
@@ -248,7 +253,7 @@ export class Replicas {
         bytes: (log?.payloadBytes ?? 0) - (control?.extraBytes ?? 0),
         extraBytes: control?.extraBytes ?? 0,
         isCertain: this.#isCertain(logNameOf(target)),
-        cursor: control && control.cursor,
+        cursor,
         hasProducers: control === null ? hasControl : control.tableAt !== null,
         hasQueues: control === null ? hasControl : control.queuesAt !== null,
         listsFrom: control && control.listsFrom,
@@ -391,7 +396,12 @@ export class Replicas {
   #obsoleteLogsOf(partition: string | null): string[] {
     const { metadata, store } = this.#deps;
     const prefix = partition === null ? "" : segmentLogName(partition, "");
-    return store.list().map(({ name }) => name).filter((name) => {
+    // A replica whose log is missing is not in the store.
+    const names = new Set([
+      ...store.list().map(({ name }) => name),
+      ...this.unrepaired.values().map(logNameOf),
+    ]);
+    return [...names].filter((name) => {
       const target = name.startsWith(prefix) ? parseSegmentLogName(name) : null;
       return target !== null && metadata().isGone(target);
     });
@@ -400,7 +410,11 @@ export class Replicas {
   /** @param partition Used only for logging. `null` if the logs belong to several partitions. */
   async #deleteObsolete(names: readonly string[], partition: string | null): Promise<void> {
     const { isDeleteDeferred, logger, store } = this.#deps;
-    for (const name of names) this.#live.delete(name);
+    for (const name of names) {
+      const replica = this.#live.get(name);
+      if (replica !== undefined) this.#completionJob.forget(segmentSubject(replica));
+      this.#live.delete(name);
+    }
     const held = names.filter((name) => store.get(name) !== undefined && !isDeleteDeferred?.(name));
     try {
       // Concurrent deletions share syncs.
@@ -572,22 +586,25 @@ export class Replicas {
         const from = others[attempt % others.length], end = info.length!;
         await replica.repair(() =>
           from === undefined
-            ? replica.truncate(end)
+            ? alignSoleReplica(replica, end)
             : this.#copier.complete(replica, { from, end, isBackground: true })
         );
         if (replica.extent.end > info.length!) {
           throw new Error("the segment writer appended to the replica while it was truncated");
         }
-        if (others.length === 0 && replica.log === undefined && !replica.isDeleted) {
-          throw new Error("the segment's only replica is missing from this node's disk");
-        }
         if (this.#live.get(name) === replica) this.#live.delete(name);
-        return job.succeeded(subject);
+        job.succeeded(subject);
       } catch (error) {
+        if (this.#live.get(name) !== replica) break;
         job.failed(error, subject);
+        if (attempt + 1 >= others.length) {
+          this.unrepaired.add(target);
+          this.#deps.onUnrepaired?.(target);
+        }
         await sleep(clock, COMPLETE_BACKOFF.delayMs(attempt + 1, this.#deps.random));
       }
     }
+    this.unrepaired.delete(target);
     job.forget(subject);
   }
 
@@ -632,6 +649,19 @@ export class Replicas {
     this.#live.set(name, replica);
     return replica;
   }
+}
+
+/** Truncates and syncs a segment's only copy. @throws {Error} if it is missing, short or corrupt. */
+async function alignSoleReplica(replica: Replica, end: number): Promise<void> {
+  await replica.truncate(end);
+  const { durable } = await replica.settle(), { log } = replica;
+  if (replica.isDeleted || (durable >= end && !log?.damage.length)) return;
+  const state = log === undefined
+    ? "missing from this node's disk"
+    : durable < end
+    ? "incomplete"
+    : "corrupt";
+  throw new Error(`the segment's only replica is ${state}`);
 }
 
 /**

@@ -50,6 +50,8 @@ export interface ReplicasDeps {
   crc32c: Crc32c;
   /** ⛔ Called synchronously, before the fence is durable. It must stop the local writer of the segment. */
   onFenced: (partition: string, segment: number) => void;
+  /** Called after each failed attempt to complete a replica in `Replicas.unrepaired`. */
+  onUnrepaired?: (target: SegmentTarget) => void;
   diskSpace: Pick<DiskSpace, "rejectedLocally">;
   /** Rejects if there is not enough free space to extend a compacted segment. */
   requireSpaceForRewrite?: (partition: string) => Promise<void>;

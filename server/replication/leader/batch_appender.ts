@@ -25,6 +25,7 @@ import {
   SegmentClosedError,
   type TransactionEnd,
   type TransactionNumber,
+  UNKNOWN_TRANSACTION,
 } from "../../common/mod.ts";
 import {
   assignBatch,
@@ -79,10 +80,12 @@ export interface BatchAppenderDeps {
   /** Loads the producer state at the end of the previous segment. */
   inherited: () => Promise<ProducerTable>;
   /**
-   * Called if an evicted table can't be reloaded from the local log. The callback must seal the segment, because the
+   * Called if the table can't be reloaded from the local log. The callback must seal the segment, because the
    * next segment can load the table from any replica.
    */
   onUnreadable: () => void;
+  /** Returns the offset at which the last seal with possible data loss ended. Default: 0. */
+  lastLossOffset?: () => number;
   /** Whether the topic currently uses `LogAppendTime`. Default: false. */
   hasAppendTime?: () => boolean;
   /** Default: {@link TABLE_EVERY_BYTES}. */
@@ -232,14 +235,15 @@ export class BatchAppender {
     if (hasEnded) return await writer.allCommitted();
     // A seal with data loss dropped the end of an earlier transaction. That transaction may have had a different
     // outcome, so it stays open until an administrator resolves it.
-    const isHanging = latest !== null && openFrom !== null && latest.number < end.transaction &&
-      latest.epoch < end.producerEpoch;
+    const isEarlier = latest !== null && openFrom !== null && latest.number < end.transaction &&
+      latest.number !== UNKNOWN_TRANSACTION;
+    const isHanging = isEarlier && latest.epoch < end.producerEpoch;
     const rejection = isHanging || this.#isTableDue ? this.#writeTable({ isUrgent: true }) : null;
     if (rejection !== null) await rejection; // throws
     if (isHanging) return await writer.allCommitted();
     const ended = { ...end, producerEpoch: Math.max(end.producerEpoch, latest?.epoch ?? 0) };
     const position = writer.log.endPosition;
-    const committed = this.#appendEnd(ended, openFrom);
+    const committed = this.#appendEnd(ended, { openFrom, isEarlier });
     if (writer.log.endPosition !== position) {
       table.recordTransaction(ended, { openFrom: null, nowMs: clock.nowMs() });
     } else this.#recentAborts = null;
@@ -247,7 +251,10 @@ export class BatchAppender {
     await committed;
   }
 
-  #appendEnd(end: TransactionEnd, openFrom: number | null): Promise<number> {
+  #appendEnd(
+    end: TransactionEnd,
+    { isEarlier, openFrom }: { openFrom: number | null; isEarlier: boolean },
+  ): Promise<number> {
     const { baseOffset, clock, crc32c, number: leaderEpoch, writer } = this.#deps;
     const { control, log } = writer;
     const offset = baseOffset + log.endOffset;
@@ -256,8 +263,11 @@ export class BatchAppender {
       firstUnstableOffset: this.#table!.firstUnstableOffset(end.producerId),
     };
     let aborts: AbortList | null = null;
-    if (openFrom !== null && !end.isCommit) {
-      aborts = this.#abortListWith({ producerId: end.producerId, first: openFrom, last: offset });
+    // ⛔ In the same epoch, this transaction has continued the earlier one. Its commit must not reveal that part.
+    const unknownEnd = isEarlier ? this.#deps.lastLossOffset?.() ?? 0 : 0;
+    const last = end.isCommit ? unknownEnd - 1 : offset;
+    if (openFrom !== null && openFrom <= last) {
+      aborts = this.#abortListWith({ producerId: end.producerId, first: openFrom, last });
       const abortedFrom = Math.min(openFrom, transactions.abortedFrom ?? Infinity);
       transactions = { ...transactions, abortedFrom, abortsAt: log.endPosition };
     }
@@ -494,7 +504,6 @@ export class BatchAppender {
       const tableMs = this.#isDropped ? this.#writtenMs ?? nowMs : nowMs;
       this.#table = await replayProducers(durable, { tableAt, baseOffset, nowMs, tableMs })
         .catch((error) => {
-          if (!this.#isDropped) throw error;
           this.#deps.onUnreadable();
           throw new SegmentClosedError(`failed to reload the producer state: ${error.message}`);
         });
@@ -604,6 +613,7 @@ export async function inheritedProducers(
     segmentIn: ({ producersSegment }) => producersSegment,
     readLocalLog: (log, sealed) => readProducers(log, { ...sealed, nowMs: deps.clock.nowMs() }),
     readRemote: (node, sealedTarget, sealed) => deps.link.producers(node, sealedTarget, sealed),
+    readSalvaged: deps.salvagedProducers,
   });
   return table ?? new ProducerTable();
 }

@@ -7,18 +7,14 @@
 
 import { Backoff, sleep } from "../../../world/mod.ts";
 import { errorCodeOf, REQUEST_TIMEOUT_MS, UnavailableError } from "../../common/mod.ts";
-import {
-  isOffloaded,
-  type PartitionInfo,
-  type SegmentInfo,
-  segmentOf,
-} from "../../metadata/mod.ts";
+import { isHole, type PartitionInfo, type SegmentInfo, segmentOf } from "../../metadata/mod.ts";
 import {
   BoundedLog,
+  logNameOf,
   openStoredLog,
   type SealedEnd,
-  segmentLogName,
   type SegmentTarget,
+  targetOf,
 } from "../segment/mod.ts";
 import type { SegmentContext } from "./segment_context.ts";
 
@@ -28,7 +24,7 @@ const BACKOFF = new Backoff({ minMs: 10, maxMs: 200 });
 /** Dependencies of {@link readInherited}. */
 export type InheritedDeps = Pick<
   SegmentContext,
-  "clock" | "link" | "logger" | "metadata" | "nodeId" | "random" | "store" | "storedLogs"
+  "clock" | "link" | "metadata" | "nodeId" | "random" | "salvagedProducers" | "store" | "storedLogs"
 >;
 
 /** Describes where one kind of state is, and how to read it. */
@@ -39,10 +35,13 @@ export interface Inheritance<T> {
   /** Reads the state from the local replica or from the bucket. */
   readonly readLocalLog: (log: BoundedLog, sealed: SealedEnd) => Promise<T>;
   readonly readRemote: (node: number, target: SegmentTarget, sealed: SealedEnd) => Promise<T>;
+  /** Rebuilds the state from the intact records of a damaged segment, if that is safe. */
+  readonly readSalvaged?: ((target: SegmentTarget) => Promise<T | null>) | undefined;
 }
 
 /**
- * Loads inherited state. Returns `null` if no earlier segment has it, or if all replicas of that segment are lost.
+ * Loads inherited state. Returns `null` if no earlier segment has it, or if a restore has lost that segment.
+ * ⛔ Unreadable state never counts as empty. A forgotten open transaction would be visible even if it aborts.
  *
  * @throws {UnavailableError} if no replica is currently readable.
  */
@@ -56,48 +55,43 @@ export async function readInherited<T>(
   for (let failures = 1;; failures++) {
     const info = metadata.state.partitions.get(partition);
     const sealed = info && segmentOf(info, inheritance.segmentIn(info) ?? 0);
-    if (sealed === undefined || sealed.number >= segment) return null;
+    if (sealed === undefined || sealed.number >= segment || isHole(sealed)) return null;
     const found = await readFromAnyReplica(deps, { partition, sealed }, inheritance);
-    if (found !== undefined) return found;
+    if (found !== null) return found;
     if (clock.nowMs() >= deadlineMs) {
       throw new UnavailableError(
-        `failed to load the ${inheritance.what} of ${partition}: no replica of segment ${sealed.number} is readable`,
+        `failed to load the ${inheritance.what} of ${partition}: no replica of segment ${sealed.number} is readable. Run: walrus cli check`,
       );
     }
     await sleep(clock, BACKOFF.delayMs(failures, deps.random));
   }
 }
 
-/** Tries the local replica first and the bucket last. Returns `undefined` if a retry may succeed. */
+/** Tries the local replica first, and then the others and the bucket. Returns `null` if none is readable. */
 async function readFromAnyReplica<T>(
-  { logger, metadata, nodeId, store, storedLogs }: InheritedDeps,
+  { metadata, nodeId, store, storedLogs }: InheritedDeps,
   { partition, sealed }: { partition: string; sealed: SegmentInfo },
-  { readLocalLog, readRemote, what }: Inheritance<T>,
-): Promise<T | null | undefined> {
-  const target = { partition, segment: sealed.number };
+  { readLocalLog, readRemote, readSalvaged }: Inheritance<T>,
+): Promise<T | null> {
+  const target = targetOf(partition, sealed);
   const end = { length: sealed.length!, baseOffset: sealed.baseOffset };
   const isLocal = (id: number) => Number(id === nodeId);
-  // Never treat an offloaded segment as lost: the bucket may be misconfigured, or its directory not mounted.
-  let isLost = !isOffloaded(sealed);
+  let isLost = true;
   for (const node of [...sealed.replicas].sort((a, b) => isLocal(b) - isLocal(a))) {
     try {
       if (node !== nodeId) return await readRemote(node, target, end);
-      const replica = store.get(segmentLogName(partition, sealed.number));
-      return await readLocalLog(new BoundedLog(replica, end.length), end);
+      return await readLocalLog(new BoundedLog(store.get(logNameOf(target)), end.length), end);
     } catch (error) {
       const isGone = metadata.state.declaredLost.has(node) || !metadata.state.nodes.has(node);
       isLost &&= isGone || errorCodeOf(error) === "corrupt";
     }
   }
-  if (sealed.stored !== null && (isLost || isOffloaded(sealed))) {
+  if (sealed.stored !== null && isLost) {
     try {
       return await readLocalLog(new BoundedLog(openStoredLog(storedLogs, target), end.length), end);
     } catch {
-      // The reader has logged the error. If all replicas are lost, appends don't wait for the bucket.
+      // The reader has logged the error.
     }
   }
-  if (!isLost) return undefined;
-  // Continue without the state. Otherwise the partition could never serve an idempotent producer or a queue again.
-  logger.log("error", `lost the ${what} of a partition: no replica is readable`, target);
-  return null;
+  return await readSalvaged?.(target).catch(() => null) ?? null;
 }

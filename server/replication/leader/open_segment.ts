@@ -34,9 +34,12 @@ import { QueueRecords } from "./queue_records.ts";
 import { ReplicaStreams } from "./replica_feed.ts";
 import { type SegmentEnd, SegmentWriter } from "./segment_writer.ts";
 import { SharedCursor } from "./shared_cursor.ts";
+import { withLimit } from "../../common/mod.ts";
 
 /** Backoff before a failed seal is proposed again, in milliseconds. */
 const SEAL_RETRY_MS = 50;
+/** Maximum wait for the sync before a seal, in milliseconds. A stalled disk must not block the next segment. */
+const SEAL_SYNC_MS_MAX = 3000;
 
 /**
  * A wall-clock time before this date means that the clock was never set, for example because its battery is dead.
@@ -144,6 +147,8 @@ export class OpenSegment {
       budget: context.producerBudget,
       inherited: () => inheritedProducers(context, this.#target),
       onUnreadable: () => void this.seal(),
+      lastLossOffset: () =>
+        context.metadata.state.partitions.get(this.#partition)?.epochStarts?.at(-1)?.offset ?? 0,
       hasAppendTime: () =>
         hasAppendTime(context.metadata.state.partitions.get(this.#partition)?.topic.settings ?? {}),
       tableEveryBytes: context.limits.producersEveryBytes,
@@ -321,6 +326,11 @@ export class OpenSegment {
     }
     // After an early seal, the cursor move in flight isn't part of the segment, and is itself waiting for this seal.
     if (!this.writer.isSealedEarly) await this.#cursor?.settled();
+    // With a weaker `fsync` setting, a power loss could otherwise leave all replicas shorter than the seal.
+    const { committed, isSealedEarly, log } = this.writer;
+    if (!isSealedEarly && log.durablePosition < committed.position) {
+      await withLimit(clock, SEAL_SYNC_MS_MAX, log.sync().catch(() => {}));
+    }
     // If a recovery has fenced this node, the recovery determines the count. Its seal may not be in local metadata yet.
     while (!this.#hasSealStarted() && !this.writer.isAbandoned) {
       try {

@@ -6,7 +6,12 @@
  * @module
  */
 
-import { type PartitionInfo, segmentOf, topicOfPartition } from "../../metadata/mod.ts";
+import {
+  hasControlRecords,
+  type PartitionInfo,
+  segmentOf,
+  topicOfPartition,
+} from "../../metadata/mod.ts";
 import {
   BoundedLog,
   type DelayListRefs,
@@ -90,7 +95,7 @@ export class QueueRecords {
   }
 
   /**
-   * Returns a committed part of a delay list, or `null` if its segment was deleted or all replicas are lost.
+   * Returns a committed part of a delay list, `null` if its segment is gone, or no bytes if a salvage gave it up.
    *
    * @throws {UnavailableError | CorruptionError}
    */
@@ -100,7 +105,7 @@ export class QueueRecords {
     if (segment === this.#target.segment) return this.#readLocal(position);
     // In a compacted log, these positions refer to different records.
     return this.#readSealed(
-      (info) => segmentOf(info, segment)?.generation === 0 ? segment : null,
+      (info) => hasControlRecords(segmentOf(info, segment)) ? segment : null,
       position,
     );
   }

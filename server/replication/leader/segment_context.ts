@@ -108,6 +108,8 @@ export interface SegmentContext {
   /** Absent on a node without a bucket. */
   storedLogs?: StoredLogs | undefined;
   manifests?: Manifests | undefined;
+  /** Rebuilds a damaged segment's producer table. Returns `null` unless every transaction's state is known. */
+  salvagedProducers?: (target: SegmentTarget) => Promise<ProducerTable | null>;
   /** Chooses the leader and replica set of the partition's next segment. `leader` is the preferred leader, if any. */
   placeNext: (partition: PartitionInfo, leader?: number | null) => Placement;
   sourceOf: (partition: string) => MessageSource;

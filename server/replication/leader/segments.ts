@@ -5,7 +5,7 @@
  * @module
  */
 
-import { DiskFullError, type Log } from "../../../storage/mod.ts";
+import { CorruptionError, DiskFullError, type Log } from "../../../storage/mod.ts";
 import { type Timer, TurnTasks } from "../../../world/mod.ts";
 import {
   type BackgroundJob,
@@ -448,6 +448,15 @@ export class Segments {
     }
   }
 
+  /** Called when a read finds a corrupt frame in a local replica. Only a sealed segment can be repaired. */
+  damaged({ partition, segment }: SegmentTarget): void {
+    if (this.#isStopped) return;
+    const led = this.#leaderSegments.get(partition);
+    if (led?.number === segment) led.seal();
+    else this.#checkLeader(partition);
+    this.replicas.repairCorrupt();
+  }
+
   /** Called when the local replica is fenced. Stops the segment's writer if this node is the leader. */
   fenced(partition: string, segment: number): void {
     const led = this.#leaderSegments.get(partition);
@@ -534,12 +543,14 @@ export class Segments {
       this.#emitOpened(target, segment);
       segment.loadFirstUnstableOffset();
       if (this.#isHandingOver && this.#hasSuccessor(partition)) segment.seal();
+      else if (log.damage.length > 0) segment.seal();
     } catch (error) {
       rolloverJob.failed(error, partition.name);
       logger.log("error", "failed to open a segment as leader", {
         ...target,
         reason: (error as Error).message,
       });
+      if (error instanceof CorruptionError) requestRecovery(this.#context, target);
     } finally {
       this.#opening.delete(partition.name);
     }

@@ -215,7 +215,8 @@ export class Failover {
       const { name: partition } = info;
       if (this.#running.has(partition)) continue;
       const open = openSegmentOf(info);
-      if (!needsRecovery(open, state.nodes.get(open.leader), isAlive)) {
+      const isLost = state.declaredLost.has(open.leader) && !isAlive(open.leader);
+      if (!needsRecovery(open, isLost ? undefined : state.nodes.get(open.leader), isAlive)) {
         this.#failures.delete(partition); // the segment was sealed; perhaps only the response was lost
         continue;
       }
@@ -296,8 +297,9 @@ export class Failover {
 /**
  * Whether the open segment needs a recovery: its seal has started, its leader has restarted with a new node epoch
  * (which must not write to the segment), or its leader is unresponsive. An unreplicated segment waits for its node
- * instead, since no other node has the data. The exception is a node that was removed before the segment was assigned
- * to it, because that node never returns. Pure.
+ * instead, since no other node has the data. Pure.
+ *
+ * @param leader `undefined` if the node never returns, because it was removed or declared lost.
  */
 export function needsRecovery(
   open: SegmentInfo,

@@ -89,7 +89,12 @@ export async function recoverSegment(deps: RecoveryDeps, target: SegmentTarget):
   const responses = await fenceReplicas(deps, target, info);
   // Another recovery may have sealed and dropped the segment as empty. Then no replica responds.
   if (metadata.state.isGone(target)) return;
-  await sealLongest(deps, target, { responses, ...replicaSetOf(info, metadata) });
+  const replicaSet = replicaSetOf(info, metadata);
+  // ⛔ Only an operator's declaration gives up the records of replicas that don't respond.
+  if (responses.length === 0 && haveAllResponded(responses, replicaSet)) {
+    return await seal(deps, target, { ...EMPTY_SEAL, mayHaveLost: true });
+  }
+  await sealLongest(deps, target, { responses, ...replicaSet });
 }
 
 /** A segment's replica set, and those of its replicas that will never respond. */
@@ -140,11 +145,23 @@ async function sealLongest(
     const isCorrupt = errorCodeOf((error as Error).cause) === "corrupt";
     // ⛔ Drop a corrupt tail only if the other responses include a quorum of certain replicas. That quorum proves that
     // the tail was never acknowledged.
-    if (!isCorrupt || decideSeal(others, segment)?.mayHaveLost !== false) throw error;
-    return await sealLongest(deps, target, { ...segment, responses: others });
+    if (isCorrupt && decideSeal(others, segment)?.mayHaveLost === false) {
+      return await sealLongest(deps, target, { ...segment, responses: others });
+    }
+    // No further response can help. Seal the tail with its damage, which only an operator can give up.
+    if (!isCorrupt || !decision.mayHaveLost) throw error;
   }
   await seal(deps, target, decision);
-  if (decision.mayHaveLost) deps.onMayHaveLost?.(target, { entries: decision.longest.entries });
+}
+
+/** Whether every replica has responded or is permanently lost. */
+function haveAllResponded(
+  responses: readonly NodeFenceResponse[],
+  { permanentlyLost, replicas }: ReplicaSet,
+): boolean {
+  return replicas.every((id) =>
+    permanentlyLost.has(id) || responses.some(({ node }) => node === id)
+  );
 }
 
 /** Whether any `count` of the replicas leave too few others for a write quorum. */
@@ -199,7 +216,7 @@ export function decideSeal(
   responses: readonly NodeFenceResponse[],
   segment: ReplicaSet,
 ): SealDecision | null {
-  const { replicas, permanentlyLost } = segment;
+  const { replicas } = segment;
   if (responses.length === 0) return null;
   let longest = responses[0]!;
   let certain = 0;
@@ -208,10 +225,7 @@ export function decideSeal(
     if (response.length > longest.length) longest = response;
   }
   const mayHaveLost = certain < neededResponses(replicas.length);
-  const hasResponded = (id: number) => responses.some((response) => response.node === id);
-  if (mayHaveLost && !replicas.every((id) => permanentlyLost.has(id) || hasResponded(id))) {
-    return null;
-  }
+  if (mayHaveLost && !haveAllResponded(responses, segment)) return null;
   return { longest, mayHaveLost, responses };
 }
 
@@ -371,6 +385,7 @@ async function seal(
   } catch (error) {
     if (!(error instanceof RejectedError)) throw error; // a rejection means that another recovery won
   }
+  if (decision.mayHaveLost) deps.onMayHaveLost?.(target, { entries: longest.entries });
 }
 
 /**
@@ -379,7 +394,12 @@ async function seal(
  */
 function newestCursor(responses: readonly NodeFenceResponse[]): number | null {
   const readable = responses.filter(({ cursor }) => cursor !== null);
-  return readable.sort((a, b) => b.length - a.length)[0]?.cursor ?? null;
+  const exact = readable.sort((a, b) => b.length - a.length).findIndex(({ transactions }) =>
+    transactions !== null
+  );
+  // The cursor of a longer replica is from an older record, which may still be newer than the exact one.
+  const cursors = readable.slice(0, exact < 0 ? undefined : exact + 1).map(({ cursor }) => cursor!);
+  return cursors.length === 0 ? null : Math.max(...cursors);
 }
 
 /**
@@ -392,7 +412,7 @@ function sealedFlag(
   what: "hasProducers" | "hasQueues",
 ): boolean {
   const reliable = responses.filter((response) =>
-    response.length === longest.length && (response.cursor !== null || !response[what])
+    response.length === longest.length && (response.transactions !== null || !response[what])
   );
   return (reliable.length > 0 ? reliable : responses).some((response) => response[what]);
 }
@@ -405,8 +425,8 @@ function listsFromAtEnd(
   { responses, longest }: SealDecision,
   partition: PartitionInfo,
 ): number | null {
-  const exact = responses.find(({ cursor, length }) =>
-    length === longest.length && cursor !== null
+  const exact = responses.find(({ length, transactions }) =>
+    length === longest.length && transactions !== null
   );
   return exact ? exact.listsFrom : partition.listsFrom ?? openSegmentOf(partition).number;
 }

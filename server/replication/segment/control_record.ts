@@ -5,7 +5,7 @@
  *
  * | bytes | field |
  * | ----- | ----- |
- * | 1 | kind: 1 cursor; 2 cursor and producers; 3 transaction begin; 4 transaction end; 5 queue snapshot; 6 delay list part; 7 queue changes |
+ * | 1 | kind: 1 cursor; 2 cursor and producers; 3 transaction begin; 4 transaction end; 5 queue snapshot; 6 delay list part; 7 queue changes; 8 placeholder for a lost record, whose fields are 0 |
  * | 8 | shared cursor: offset of the message that the next `GET` returns. Kind 1 ends here |
  * | 8 | 1 + position of the last record with a producer table, which may be this record; 0 if none |
  * | 8 | 1 + position of the last record of kind 5 or 7; 0 if none |
@@ -48,6 +48,7 @@ const KIND_ENDED = 4;
 const KIND_QUEUES = 5;
 const KIND_LIST_PART = 6;
 const KIND_QUEUE_CHANGES = 7;
+const KIND_LOST = 8;
 
 /** The transaction state that reads need, at one position in a segment. Offsets are partition offsets. */
 export interface TransactionSummary {
@@ -177,6 +178,16 @@ export function encodeStep(
   const writer = beginRecord(step.isBegin ? KIND_BEGINS : KIND_ENDED, { ...before, transactions });
   STEP.write(writer, step);
   return writer.view;
+}
+
+/** Encodes the placeholder that keeps the position of a lost control record. It is never a log's last one. */
+export function encodePlaceholder(): Uint8Array {
+  return beginRecord(KIND_LOST, NO_CONTROL).view;
+}
+
+/** Whether a control record is the placeholder for a lost one. */
+export function isPlaceholder(payload: Uint8Array): boolean {
+  return payload[0] === KIND_LOST;
 }
 
 /** The delay lists that a queue state record references. */

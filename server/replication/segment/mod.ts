@@ -10,6 +10,7 @@ export * from "./bounded_log.ts";
 export * from "./control_record.ts";
 export * from "./digest.ts";
 export * from "./disk_space.ts";
+export * from "./intact_records.ts";
 export * from "./producer_table.ts";
 export * from "./read_aborts.ts";
 export * from "./read_producers.ts";

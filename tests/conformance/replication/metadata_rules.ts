@@ -54,7 +54,7 @@ function isAside({ kind }: Command): boolean {
     kind === "changeSettings" || kind === "beginRewrite" || kind === "replaceSegments" ||
     kind === "endCompaction" || kind === "storeSegments" || kind === "offloadSegments" ||
     kind === "foldSegments" || kind === "trimFolded" || kind === "unfoldSegments" ||
-    kind.includes("Backup");
+    kind === "salvageSegment" || kind.includes("Backup");
 }
 
 function learnAside(model: Model, event: EventOf<"learn">): void {

@@ -61,11 +61,14 @@ export type RecordSink<W> = (wanted: W, records: PlacedRecords) => void | Promis
 /** Whether a restore may need a segment's records from position `from` onward. */
 export type IsNeeded = (chunk: { partition: string; segment: number }, from: number) => boolean;
 
+/** The bucket and the prefix to read from. */
+export type BackupSource = Pick<Backup, "clusterId" | "crc32c" | "sha256" | "store">;
+
 /** Listed objects, by name. */
 export type Listing = Map<string, { isArchived: boolean }>;
 
 /** A block to read, and the range that needs it. */
-interface Part<W> {
+export interface Part<W> {
   readonly wanted: W;
   readonly object: string;
   readonly block: Block;
@@ -75,7 +78,7 @@ interface Part<W> {
 export class BackupRecords {
   /** Objects that are corrupt, or that were listed but are missing. */
   readonly lostObjects: Set<string> = new Set();
-  readonly #backup: Backup;
+  readonly #backup: BackupSource;
   readonly #tails: readonly string[];
   readonly #isNeeded: IsNeeded;
   /** The tail objects, in write order. */
@@ -93,7 +96,7 @@ export class BackupRecords {
 
   /** @param options.tails Names of tail objects that may not appear in listings yet. */
   constructor(
-    backup: Backup,
+    backup: BackupSource,
     { isNeeded, tails }: { tails: readonly string[]; isNeeded: IsNeeded },
   ) {
     this.#backup = backup;
@@ -107,16 +110,13 @@ export class BackupRecords {
     for (;;) {
       const largeReads: (() => Promise<void>)[] = [];
       await forEachConcurrently(unread(), async (wanted) => {
-        const reads = await this.#planObjectReads(wanted);
+        const reads = await this.objectParts(wanted);
         const read = () => this.#executeReads(reads, sink, REQUESTS_MAX / SEGMENT_BATCH_SIZE);
         if (requestsFor(reads).length > 1) largeReads.push(read);
         else await read();
       }, REQUEST_LIMIT);
       await forEachConcurrently(largeReads, (read) => read(), { concurrency: SEGMENT_BATCH_SIZE });
-      const rest = unread().filter((wanted) =>
-        wanted.id.generation === 0 &&
-        !this.#objectsOf(wanted).some((name) => this.#tampered.has(name))
-      );
+      const rest = unread().filter((wanted) => this.#mayUseTails(wanted));
       if (rest.length === 0) break;
       if (this.#tailListings.times === 0) await this.#listTails();
       await this.#readTails(rest, sink);
@@ -137,6 +137,22 @@ export class BackupRecords {
       const next = chunks.rows(this.#isUsable).find((row) => chunks.fromOf(row) > wanted.position);
       wanted.position = next === undefined ? wanted.end : chunks.fromOf(next);
     }
+  }
+
+  /** Returns the blocks of a range in the tail objects. They may overlap. @throws {ObjectStoreError} e.g. if archived. */
+  async tailParts(wanted: Wanted): Promise<Part<Wanted>[]> {
+    if (this.#mayUseTails(wanted)) await this.#listTails();
+    this.#throwIfArchived(wanted);
+    const chunks = this.#chunksOf(wanted.id);
+    return await this.#planTailReads([{
+      wanted,
+      spans: chunks.rows(this.#isUsable).map((row) => chunks.spanOf(row)),
+    }]);
+  }
+
+  #mayUseTails(wanted: Wanted): boolean {
+    return wanted.id.generation === 0 &&
+      !this.#objectsOf(wanted).some((name) => this.#tampered.has(name));
   }
 
   /** Reads a folded range's manifest. Returns `null` if it is lost. @throws {ObjectStoreError} e.g. if archived. */
@@ -169,7 +185,7 @@ export class BackupRecords {
       if (this.#objectsOf(wanted).some(isReadable)) return;
       const chunks = this.#chunksOf(wanted.id), last = chunks.cover(wanted, this.#isUsable).at(-1);
       if ((last === undefined ? 0 : chunks.toOf(last)) >= wanted.end) return;
-      if ((await this.#planObjectReads(wanted)).length > 0) return;
+      if ((await this.objectParts(wanted)).length > 0) return;
       this.#throwIfArchived(wanted);
       missing.push(wanted);
     }, REQUEST_LIMIT);
@@ -194,7 +210,8 @@ export class BackupRecords {
     return [...prefixes].map((prefix) => segmentObjectName(prefix, id));
   }
 
-  async #planObjectReads<W extends Wanted>(wanted: W): Promise<Part<W>[]> {
+  /** Returns the blocks of a range in the segment's object, or none if that object is lost. */
+  async objectParts<W extends Wanted>(wanted: W): Promise<Part<W>[]> {
     for (const object of this.#objectsOf(wanted)) {
       const read = () => readSegmentIndex(this.#backup, { name: object, sha256: wanted.sha256 });
       const index = await this.#unlessLost(object, read, { allowMissing: true });

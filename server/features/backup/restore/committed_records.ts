@@ -22,6 +22,7 @@ import { lastNumberOf } from "../../../metadata/mod.ts";
 import { decodeStep } from "../../../replication/segment/mod.ts";
 import { inBatches } from "./folded_ranges.ts";
 import type { RestorePlan, SegmentToRestore } from "./plan.ts";
+import { bisect } from "../../../../world/mod.ts";
 
 /** Log records, excluding control records. `firstOffset` is a partition offset. */
 export interface CommittedRecords extends RecordBatch {
@@ -104,6 +105,10 @@ class Outcomes {
     for (this.#end = offset; reader.next(); this.#end += reader.offsets) {
       const step = reader.isControl ? decodeStep(reader.payload()) : null, first = this.#end;
       if (step?.isBegin) this.#open.set(step.producerId, { first, transaction: step.transaction });
+      // ⛔ After data loss, a transaction may be aborted without a marker.
+      for (const { first, last, producerId } of step?.aborts?.ranges ?? []) {
+        this.#abort(producerId, [first, last]);
+      }
       const producer = producerOf(reader);
       if (producer === null) continue;
       this.hasTransactions = true;
@@ -128,9 +133,14 @@ class Outcomes {
   #close(producer: bigint, isCommit: boolean): void {
     const open = this.#open.get(producer);
     this.#open.delete(producer);
-    if (isCommit || open === undefined) return;
-    if (!this.#aborted.has(producer)) this.#aborted.set(producer, { ranges: [], passed: 0 });
-    this.#aborted.get(producer)!.ranges.push([open.first, this.#end]);
+    if (!isCommit && open !== undefined) this.#abort(producer, [open.first, this.#end - 1]);
+  }
+
+  #abort(producer: bigint, [first, last]: [number, number]): void {
+    const { ranges } = this.#aborted.getOrInsert(producer, { ranges: [], passed: 0 });
+    const at = bisect(ranges.length, (at) => ranges[at]![0] < first), known = ranges[at];
+    if (known?.[0] === first) known[1] = Math.max(known[1], last + 1);
+    else ranges.splice(at, 0, [first, last + 1]);
   }
 }
 

@@ -222,6 +222,7 @@ export class RestoredPartition {
   async replaceWith(all: Iterable<RecordBatch>): Promise<void> {
     const info = this.#info;
     info.segments.length = 0;
+    delete info.lost;
     Object.assign(info, { cursor: 0, deleteRecordsOffset: 0, compaction: NEVER_COMPACTED });
     Object.assign(info, { producersSegment: null, queuesSegment: null, listsFrom: null });
     const segment = this.#add({ number: this.#planned.nextSegment, baseOffset: 0, count: 0 });

@@ -147,10 +147,13 @@ export class KeyIndex {
     const records = await this.#fetchFrom(offset, { isUncommitted: true });
     if (records === null || !isUncompacted()) return;
     const record = new RecordReader(records.bytes);
+    const lostEnd = this.#deps.routes.partitionNow(this.partition)?.lost?.end ?? 0;
     for (let { firstOffset } = records; record.next(); firstOffset += record.offsets) {
       const { bytes, end, isBatch, isBlank, recordStart, start } = record;
       const endOffset = firstOffset + record.offsets;
       if (endOffset <= offset) continue;
+      // ⛔ A lost marker may have been an abort. `readStable` indexes the transactions that did commit.
+      if (isBlank && firstOffset < lostEnd) this.#openTransactions.clear();
       if (isBatch) {
         const keys = isTransactionalBatch(bytes, start)
           ? this.#unstableKeys(producerIdOf(bytes, start), endOffset)

@@ -55,7 +55,7 @@ export interface TableRow {
   readonly message: Message;
 }
 
-/** An offset range of a partition in which a restore has lost messages. */
+/** An offset range of a partition in which a restore or a salvage has lost messages. */
 export interface TableLoss extends OffsetRange {
   readonly partition: number;
 }
@@ -266,8 +266,12 @@ export class Tables implements TableApi {
     const losses: TableLoss[] = [];
     for (let partition = 0; partition < indexes.length; partition++) {
       const { lost, partition: name } = indexes[partition]!;
-      const info = lost && this.#deps.routes.partitionNow(name);
-      if (info && lost.end > logStartOffsetOf(info)) losses.push({ partition, ...lost });
+      const info = this.#deps.routes.partitionNow(name);
+      for (const range of [lost, info?.lost]) {
+        if (info && range && range.end > logStartOffsetOf(info)) {
+          losses.push({ partition, ...range });
+        }
+      }
     }
     return losses;
   }

@@ -123,6 +123,11 @@ export class CommittedOffsets {
     this.#caughtUpMs = Math.max(this.#caughtUpMs, startMs);
   }
 
+  /** The offset after the last record of the topic that a salvage has given up, or 0. */
+  get lostEnd(): number {
+    return this.#topic?.lost?.end ?? 0;
+  }
+
   get #topic(): PartitionInfo | undefined {
     return this.#routes.partitionNow(INTERNAL_OFFSETS_TOPIC);
   }

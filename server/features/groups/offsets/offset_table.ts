@@ -60,7 +60,7 @@ export class OffsetTable {
   readonly #partitions: Map<string, PartitionOffsets> = new Map();
   /** Keyed by group id. */
   readonly #groups: Map<string, GroupOffsets> = new Map();
-  readonly #transactionalIds: Map<string, StoredId> = new Map();
+  readonly #transactionalIds: Map<string, StoredId & { offset: number }> = new Map();
   /** Each owner's memory quota and usage. The coordinator adds the memory of its loaded groups. */
   readonly quotas: StateShares;
 
@@ -86,7 +86,11 @@ export class OffsetTable {
       // The id has no state if compaction has kept only a later state record, which supersedes the change.
       if (entry.change) this.#transactionalIds.get(entry.name)?.changes.push(entry.change.slice());
     } else if (entry.state === null) this.#transactionalIds.delete(entry.name);
-    else this.#transactionalIds.set(entry.name, { state: entry.state.slice(), changes: [] });
+    else {this.#transactionalIds.set(entry.name, {
+        state: entry.state.slice(),
+        changes: [],
+        offset,
+      });}
   }
 
   #applyCommit(commit: OffsetCommit & { owner: string }, at: number): void {
@@ -116,8 +120,8 @@ export class OffsetTable {
     return entry.kind === "id" && this.#transactionalIds.has(entry.name);
   }
 
-  /** The stored records of each transactional id. */
-  get transactionalIds(): ReadonlyMap<string, StoredId> {
+  /** The stored records of each transactional id, and the offset of its state record. */
+  get transactionalIds(): ReadonlyMap<string, StoredId & { offset: number }> {
     return this.#transactionalIds;
   }
 

@@ -1,0 +1,118 @@
+/**
+ * `damage` lists the ranges that have no intact copy, and `damage accept` gives them up.
+ *
+ * @module
+ */
+
+import type { Command } from "commander";
+import type { WalrusClient } from "../../client/mod.ts";
+import {
+  lossText,
+  offsetsText,
+  placeText,
+  rangeText,
+} from "../../server/features/salvage/loss_text.ts";
+import type { Damage } from "../../server/protocols/http/api.ts";
+import { printableText } from "../../world/mod.ts";
+import { FailureError } from "../common/mod.ts";
+import {
+  type JsonFlag,
+  printOk,
+  printTable,
+  requireConfirmation,
+  shellCommand,
+  type ShellDeps,
+  type YesFlag,
+} from "./parts.ts";
+import { pause } from "./signals.ts";
+
+const POLL_MS = 200;
+/** Time for which all remaining segments must keep failing before the command gives up, in milliseconds. */
+const FAILING_MS_MAX = 10_000;
+
+type Segment = Damage["segments"][number];
+
+/** Creates `damage` and its subcommand. */
+export function damageCommand(deps: ShellDeps): Command {
+  const table = ({ segments }: Damage) =>
+    segments.length > 0 ? segments.flatMap(linesOf) : ["No damage is known."];
+  return shellCommand(deps, {
+    name: "damage",
+    summary: "List messages that have no intact copy.",
+    examples: ["damage", "damage accept"],
+  }).option("--json", "print JSON")
+    .clientAction(async (client, { json }: JsonFlag) =>
+      printTable(deps, await client.http<Damage>("GET /v1/damage"), { json, table })
+    )
+    .addCommand(acceptCommand(deps));
+}
+
+function acceptCommand(deps: ShellDeps): Command {
+  return shellCommand(deps, {
+    name: "accept",
+    summary: "Give up those messages. This can't be undone.",
+    note: "Shows the loss, and prompts for confirmation if standard input is a terminal.\n" +
+      "Consumers then skip the lost offsets. All other messages are retained.",
+    examples: ["damage accept", "damage accept logs --yes"],
+  }).argument("[topic]", "only this topic")
+    .option("-y, --yes", "don't prompt for confirmation")
+    .clientAction(async (client, topic: string | undefined, { yes }: YesFlag) => {
+      const awaitLost = () =>
+        deps.interruptible((signal) => lostSegments(client, { topic, signal }));
+      let lost = await awaitLost();
+      if (lost.length === 0) {
+        return printOk(
+          deps.output,
+          ` no loss is known${topic ? ` in ${printableText(topic)}` : ""}`,
+        );
+      }
+      // A list is limited, and a rewrite may find more damage.
+      for (; lost.length > 0; lost = await awaitLost()) {
+        deps.output.out(`${lost.flatMap(linesOf).join("\n")}\n`);
+        const question = "Give this up permanently?";
+        await requireConfirmation(deps, {
+          question,
+          yes,
+          cancelMessage: "This loss was not accepted.",
+        });
+        for (const { id } of lost) await client.http("POST /v1/damage/accept", { id });
+      }
+      printOk(deps.output, ` accepted the loss. Now run: ${deps.prefix}check`);
+    });
+}
+
+/** Waits until no segment is examined or rewritten. Returns those that wait for an acceptance. */
+async function lostSegments(
+  client: WalrusClient,
+  { signal, topic }: { topic: string | undefined; signal: AbortSignal },
+): Promise<Segment[]> {
+  for (let progressMs = performance.now(); !signal.aborted; await pause(POLL_MS, signal)) {
+    const { segments } = await client.http<Damage>("GET /v1/damage");
+    const { busy = [], lost = [] } = Object.groupBy(
+      segments.filter((each) => each.topic === (topic ?? each.topic)),
+      ({ state }) => state === "lost" ? "lost" : "busy",
+    );
+    if (busy.some(({ problem }) => problem === null)) progressMs = performance.now();
+    else if (busy.length === 0 || lost.length > 0) return lost;
+    else if (performance.now() - progressMs >= FAILING_MS_MAX) {
+      throw new FailureError(
+        `Failed to salvage ${placeText(busy[0]!)}. The cluster keeps trying: ${busy[0]!.problem}`,
+      );
+    }
+  }
+  throw new FailureError("Interrupted. The cluster still applies each loss that was accepted.");
+}
+
+function linesOf(segment: Segment): string[] {
+  const { effects, hidden, lost, problem, state } = segment;
+  const summary = state === "examining" ? "is being examined" : `has lost ${lossText(segment)}`;
+  return [
+    `${placeText(segment)} ${summary}${state === "salvaging" ? ", and is being rewritten" : ""}`,
+    ...lost.length > 1 ? lost.map((range) => `  lost: ${rangeText(range)}`) : [],
+    ...hidden.map((range) =>
+      `  unknown outcome: the messages of producer ${range.producerId} at ${offsetsText(range)}`
+    ),
+    ...effects.map((text) => `  - ${text}`),
+    ...problem === null ? [] : [`  The last attempt failed: ${problem}`],
+  ].map((line) => printableText(line));
+}

@@ -1,0 +1,71 @@
+/**
+ * The backup as one more copy of a damaged segment (docs/internals/salvage.md). The records may be in the segment's
+ * object, or in tail objects from the time when it was open.
+ *
+ * @module
+ */
+
+import { isObjectStoreError, MalformedError } from "../../../world/mod.ts";
+import type { PartitionInfo, SegmentInfo } from "../../metadata/mod.ts";
+import type { IntactRecords, IntactRun } from "../../replication/mod.ts";
+import { readBlocks } from "./data_object.ts";
+import { segmentIdOf } from "./names.ts";
+import {
+  BackupRecords,
+  type BackupSource,
+  type Part,
+  type Wanted,
+} from "./restore/backup_records.ts";
+
+/** Reads one segment in order, block by block, so that a corrupt block costs no other. */
+export class BackupCopy {
+  /** Whether a read has needed a block that the segment's object lacks. */
+  isObjectDamaged = false;
+  readonly #source: BackupSource;
+  readonly #records: BackupRecords;
+  readonly #wanted: Wanted;
+  /** The unread blocks, the first one last. `null` before the first read. */
+  #parts: Part<Wanted>[] | null = null;
+
+  constructor(
+    source: BackupSource,
+    { partition, segment }: { partition: PartitionInfo; segment: SegmentInfo },
+  ) {
+    const id = segmentIdOf(partition, segment), { length, sha256, stored } = segment;
+    this.#source = source;
+    this.#wanted = { id, stored, sha256, position: 0, end: length! };
+    this.#records = new BackupRecords(source, {
+      tails: [],
+      isNeeded: (chunk) => chunk.partition === id.partition && chunk.segment === id.segment,
+    });
+  }
+
+  /** Returns the first intact block that ends after `position`. @throws {ObjectStoreError} if the bucket fails. */
+  async read(position: number): Promise<IntactRecords> {
+    const parts = this.#parts ??= (await this.#records.objectParts(this.#wanted)).reverse();
+    for (;;) {
+      const part = parts.pop(),
+        next = part ? part.block.position + part.block.count : this.#wanted.end;
+      if (part !== undefined && next <= position) continue;
+      // ⛔ As in a restore, a block is lost only if it is missing or corrupt twice.
+      const run = part && (await this.#readBlock(part) ?? await this.#readBlock(part));
+      if (run) return { runs: [run], next };
+      if (!this.isObjectDamaged) {
+        this.isObjectDamaged = true;
+        for (const tail of await this.#records.tailParts(this.#wanted)) parts.push(tail);
+        parts.sort((a, b) => b.block.position - a.block.position);
+      } else if (part === undefined) return { runs: [], next };
+    }
+  }
+
+  async #readBlock({ block, object }: Part<Wanted>): Promise<IntactRun | null> {
+    try {
+      const [records] = await readBlocks(this.#source, object, [block]);
+      return { position: block.position, offset: block.offset, bytes: records!.bytes };
+    } catch (error) {
+      const isLost = isObjectStoreError(error, "missing") || isObjectStoreError(error, "invalid");
+      if (isLost || error instanceof MalformedError) return null;
+      throw error;
+    }
+  }
+}

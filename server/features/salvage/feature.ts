@@ -1,0 +1,85 @@
+/**
+ * Adds the salvage of damaged segments to a node.
+ *
+ * @module
+ */
+
+import { ByteReader, bytes, orNull } from "../../../world/mod.ts";
+import { RejectedError } from "../../common/mod.ts";
+import { defineMetrics, gauge } from "../../metrics/mod.ts";
+import { ProducerTable, type SegmentTarget, segmentWith } from "../../replication/mod.ts";
+import { binary, defineService, rpc, serve } from "../../rpc/mod.ts";
+import type { Feature, NodeContext } from "../contract/mod.ts";
+import { Copies } from "./copies.ts";
+import type { DamagedSegment } from "./damage_report.ts";
+import { Salvager, type SalvagerDeps } from "./salvager.ts";
+
+const SALVAGE_RPC = defineService("salvage", {
+  accept: rpc<string, boolean>(),
+  producers: rpc<SegmentTarget, Uint8Array | null>({ response: binary(orNull(bytes)) }),
+});
+
+/** A damaged segment, and the node that reports it. */
+export type ReportedDamage = DamagedSegment & { readonly node: number };
+
+/** The salvage feature. */
+export interface SalvageFeature
+  extends Feature<{ acceptLoss(damage: ReportedDamage): Promise<void> }> {
+  readonly report: () => DamagedSegment[];
+  /** Called when a segment may have no complete copy. */
+  readonly check: (target: SegmentTarget) => void;
+  readonly isSalvaging: (partition: string) => boolean;
+  /** See `SegmentContext.salvagedProducers`. */
+  readonly producersOf: (target: SegmentTarget) => Promise<ProducerTable | null>;
+}
+
+/** Creates the node's salvager. It has no timer while no segment is suspect. */
+export function salvageFeature(deps: SalvagerDeps & Pick<NodeContext, "raft">): SalvageFeature {
+  const { backup, clock, metadata, nodeId, peers, raft } = deps;
+  const copies = new Copies(deps), salvager = new Salvager(deps, copies);
+  const accept = (id: string) => salvager.accept(id),
+    producers = (target: SegmentTarget) => salvager.producersOf(target);
+  // Until then, the node replays old metadata, in which a deleted replica seems to be missing.
+  let isRegistered = false;
+  const check = (target?: SegmentTarget) => void (isRegistered && salvager.check(target));
+  backup?.onUnreadable(check);
+  return {
+    calls: {
+      async acceptLoss({ id, node }) {
+        if (await (node === nodeId ? accept(id) : SALVAGE_RPC.accept.call(peers, node, id))) return;
+        throw new RejectedError(`the loss ${id} is no longer current: list the damage again`);
+      },
+    },
+    endpoints: [copies.endpoints, serve(SALVAGE_RPC, { accept, producers })],
+    metrics: [defineMetrics({
+      walrus_damaged_segments: gauge(
+        "Segments without a complete copy, reported by one node each. Capped at 100. See `walrus cli damage`.",
+        () => salvager.report.length,
+      ),
+    })],
+    onRegistered() {
+      isRegistered = true;
+      check();
+    },
+    metadataChanged(change) {
+      if ((change === null || change.kind === "node") && metadata.state.declaredLost.size > 0) {
+        check();
+      }
+    },
+    expire: () => Promise.resolve(backup?.unreadable().forEach((target) => check(target))),
+    stop: () => salvager.stop(),
+    report: () => salvager.report,
+    check,
+    isSalvaging: (partition) => salvager.rewriting === partition,
+    async producersOf(target) {
+      const segment = segmentWith(metadata.state, target);
+      const node = segment && (copies.holdersOf(segment)[0] ?? raft.status.leader);
+      if (!node || !deps.isLive(node)) return null;
+      const table =
+        await (node === nodeId
+          ? producers(target)
+          : SALVAGE_RPC.producers.call(peers, node, target));
+      return table && ProducerTable.read(new ByteReader(table), clock.nowMs());
+    },
+  };
+}

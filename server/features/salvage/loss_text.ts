@@ -1,0 +1,51 @@
+/**
+ * Formats a loss for the log, `check` and the CLI. The CLI loads this file at startup, so it imports only types.
+ *
+ * @module
+ */
+
+import type { DamagedSegment, Loss } from "./damage_report.ts";
+
+/** Formats `[firstOffset, endOffset)`: `offset 7`, `offsets 7 to 9`. */
+export function offsetsText(
+  { endOffset, firstOffset }: { firstOffset: number; endOffset: number },
+): string {
+  return endOffset - firstOffset === 1
+    ? `offset ${firstOffset}`
+    : `offsets ${firstOffset} to ${endOffset - 1}`;
+}
+
+/** Formats a range with the timestamps of its neighbors. */
+export function rangeText(range: Loss["lost"][number]): string {
+  const [from, until] = [range.fromMs, range.untilMs].map((ms) => ms && new Date(ms).toISOString());
+  const times = from && until
+    ? `between ${from} and ${until}`
+    : from
+    ? `after ${from}`
+    : until && `before ${until}`;
+  return offsetsText(range) + (times ? ` (${times})` : "");
+}
+
+/** Summarizes a loss in one phrase. */
+export function lossText(
+  { hidden, lost, lostControlCount: controls, lostOffsetCount }: Loss,
+): string {
+  const [first] = lost, parts: string[] = [];
+  if (first !== undefined) {
+    const { endOffset, untilMs } = lost.at(-1)!;
+    parts.push(
+      (lost.length > 1 ? `${lostOffsetCount} of ` : "") +
+        rangeText({ ...first, endOffset, untilMs }),
+    );
+  }
+  if (controls > 0) parts.push(`${controls} control record${controls === 1 ? "" : "s"}`);
+  if (hidden.length > 0) {
+    parts.push(`the outcome of ${hidden.length === 1 ? "a transaction" : "transactions"}`);
+  }
+  return parts.join(" and ") || "nothing";
+}
+
+/** Names a damaged segment: `orders, partition 0, segment 3`. */
+export function placeText({ partition, segment, topic }: DamagedSegment): string {
+  return `${topic}, partition ${partition}, segment ${segment}`;
+}

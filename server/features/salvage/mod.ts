@@ -1,0 +1,15 @@
+/**
+ * Salvage: the way out for a sealed segment that has no complete copy (docs/internals/salvage.md).
+ *
+ * - `salvager.ts` finds such segments, reports them, and rewrites them once an operator has accepted the loss.
+ * - `copies.ts` reads the replicas and the backup. `patched_log.ts` merges their records, and fills the holes.
+ * - `rebuild.ts` derives the segment's final state from that log. `transaction_replay.ts` does so for transactions.
+ * - `damage_report.ts` describes the loss.
+ *
+ * Uses `server/{metadata,records,partitions,replication}`, and the log writer of compaction.
+ *
+ * @module
+ */
+
+export * from "./damage_report.ts";
+export * from "./feature.ts";

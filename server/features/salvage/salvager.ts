@@ -1,0 +1,355 @@
+/**
+ * Handles the sealed segments that repair can't complete. Rules D1 to D3 are defined in docs/internals/salvage.md.
+ *
+ * ```text
+ * suspect ─► examining ─► lost ─(an operator accepts)─► salvaging ─► replaced in metadata
+ *                └─(the copies together have every record)─┘
+ * ```
+ *
+ * Nothing here is persisted. After a restart, the log store and metadata show the same damage again.
+ *
+ * @module
+ */
+
+import { majorityOf } from "../../../raft/mod.ts";
+import { assert, ByteWriter, type Timer } from "../../../world/mod.ts";
+import { type BackgroundJob, RejectedError } from "../../common/mod.ts";
+import {
+  foldedRangeOf,
+  parsePartitionName,
+  requireFormat,
+  type SegmentInfo,
+  segmentOf,
+} from "../../metadata/mod.ts";
+import { segmentsIn } from "../../partitions/mod.ts";
+import {
+  CURSOR_RECORD_BYTES,
+  logNameOf,
+  type SegmentTarget,
+  segmentWith,
+  targetOf,
+} from "../../replication/mod.ts";
+import type { CompactionNeeds } from "../compaction/context.ts";
+import { NewLog } from "../compaction/new_log.ts";
+import type { NodeContext } from "../contract/mod.ts";
+import type { Copies, CopiesDeps, Sealed } from "./copies.ts";
+import { type DamagedSegment, type Loss, lossOf, UNKNOWN_LOSS } from "./damage_report.ts";
+import { lossText } from "./loss_text.ts";
+import { rebuildSegment, type Rebuilt } from "./rebuild.ts";
+
+/** Interval between passes while there are suspects, in milliseconds. */
+const PASS_MS = 1000;
+/** Backoff after a failure. An attempt may read a whole segment. */
+const BACKOFF = { stepMs: PASS_MS, doublingsMax: 6 };
+/** Time after which a segment is examined again, in milliseconds. A disk or an object may have come back. */
+const EXAMINE_EVERY_MS = 3_600_000;
+/** Maximum number of segments in a node's status. */
+const REPORTED_MAX = 100;
+const SALVAGE = { name: "salvaging a damaged segment", format: 2 };
+
+/** Dependencies of {@link Salvager}. */
+export type SalvagerDeps = CompactionNeeds & CopiesDeps & Pick<NodeContext, "isRaftLeader">;
+
+/** A segment that may have no complete copy. */
+interface Suspect {
+  readonly target: SegmentTarget;
+  /** `null` as long as repair may still succeed. */
+  state: DamagedSegment["state"] | null;
+  loss: Loss;
+  examinedMs: number;
+  /** See {@link Salvager.producersOf}. */
+  producers: Uint8Array | null;
+}
+
+/** Examines, reports and rewrites the damaged segments that this node is responsible for, one at a time. */
+export class Salvager {
+  /** The partition that is being rewritten. */
+  rewriting: string | null = null;
+  readonly #deps: SalvagerDeps;
+  readonly #copies: Copies;
+  readonly #job: BackgroundJob;
+  /** By log name. */
+  readonly #suspects: Map<string, Suspect> = new Map();
+  readonly #stop = new AbortController();
+  #timer: Timer | null = null;
+  #isRunning = false;
+  #isRequested = false;
+
+  constructor(deps: SalvagerDeps, copies: Copies) {
+    this.#deps = deps;
+    this.#copies = copies;
+    this.#job = deps.jobs.register({
+      name: "salvage",
+      impact: "a damaged segment can't be examined or rewritten, so its consumers stay blocked",
+      advice: "See docs/operating/runbooks/lost-messages.md",
+    });
+  }
+
+  stop(): void {
+    this.#stop.abort(new Error("the node is shutting down"));
+    this.#timer?.cancel();
+  }
+
+  /** Starts a pass, unless `target` is already known. */
+  check(target?: SegmentTarget): void {
+    if (target !== undefined && this.#suspects.has(logNameOf(target))) return;
+    this.#isRequested = true;
+    if (!this.#isRunning) this.#passIn(0);
+  }
+
+  /** The damaged segments. Those that wait for an operator come first. */
+  get report(): DamagedSegment[] {
+    const all = [...this.#suspects].flatMap(([name, { loss, state, target }]) => {
+      if (state === null || this.#deps.metadata.state.isGone(target)) return [];
+      const { index: partition, topic } = parsePartitionName(target.partition);
+      const problem = this.#job.failureOf(name)?.error.message ?? null;
+      return [{ topic, partition, segment: target.segment, state, problem, ...loss }];
+    });
+    return all.sort((a, b) => Number(b.state === "lost") - Number(a.state === "lost")).slice(
+      0,
+      REPORTED_MAX,
+    );
+  }
+
+  /** Accepts the loss with this id, and returns whether this node knows it. @throws {RejectedError} */
+  accept(id: string): boolean {
+    requireFormat(this.#deps.metadata.state, SALVAGE);
+    const suspect = this.#suspects.values().find(({ loss, state }) =>
+      state !== null && id !== "" && loss.id === id
+    );
+    if (suspect === undefined) return false;
+    suspect.state = "salvaging";
+    this.#job.forget(logNameOf(suspect.target));
+    this.check();
+    return true;
+  }
+
+  /**
+   * Returns the encoded producer table of a segment that waits for an operator, if no transaction is in doubt. Producers
+   * can then continue. That skips no message, and a retried batch is stored again only if the original is lost.
+   */
+  producersOf(target: SegmentTarget): Uint8Array | null {
+    return this.#suspects.get(logNameOf(target))?.producers ?? null;
+  }
+
+  #passIn(delayMs: number): void {
+    if (this.#stop.signal.aborted) return;
+    this.#timer?.cancel();
+    this.#timer = this.#deps.clock.after(delayMs, async () => {
+      this.#isRunning = true;
+      this.#isRequested = false;
+      await this.#job.run(() => this.#pass());
+      this.#isRunning = false;
+      const isIdle = this.#suspects.size === 0 && this.#deps.metadata.state.declaredLost.size === 0;
+      if (this.#isRequested || !isIdle) this.#passIn(this.#isRequested ? 0 : PASS_MS);
+    });
+  }
+
+  async #pass(): Promise<void> {
+    const suspects = this.#suspects,
+      found = new Map((await this.#findSuspects()).map((each) => [logNameOf(each), each]));
+    for (const name of suspects.keys()) if (!found.has(name)) suspects.delete(name);
+    this.#job.retain((name) => found.has(name));
+    for (const [name, target] of found) {
+      const suspect = suspects.getOrInsert(name, {
+        target,
+        state: null,
+        loss: UNKNOWN_LOSS,
+        examinedMs: -Infinity,
+        producers: null,
+      });
+      if (this.#job.isBackingOff(name, BACKOFF) || this.#stop.signal.aborted) continue;
+      await this.#job.run(() => this.#advance(suspect), name);
+    }
+  }
+
+  /** Returns the local replicas and the objects that are unreadable, and the segments whose nodes are all lost. */
+  async #findSuspects(): Promise<SegmentTarget[]> {
+    const { backup, clock, isRaftLeader, metadata, segments } = this.#deps,
+      { declaredLost, partitions } = metadata.state;
+    const found = [...segments.replicas.unrepaired, ...backup?.unreadable() ?? []];
+    await clock.scheduler.forEach(
+      declaredLost.size > 0 && isRaftLeader() ? partitions.values() : [],
+      (partition) => {
+        for (const segment of partition.segments) {
+          const { count, replicas } = segment;
+          if (
+            count === null || !declaredLost.has(replicas[0]!) ||
+            this.#copies.holdersOf(segment).length > 0
+          ) continue;
+          found.push(targetOf(partition.name, segment));
+        }
+      },
+    );
+    return found.filter((target) => !metadata.state.isGone(target));
+  }
+
+  async #advance(suspect: Suspect): Promise<void> {
+    const { clock, isLive, nodeId } = this.#deps, sealed = await this.#find(suspect.target);
+    if (sealed === null) return dismiss(suspect);
+    // ⛔ D1. A node that is down may have the records. The first holder acts for all of them.
+    const holders = this.#copies.holdersOf(sealed.segment);
+    if ((holders[0] ?? nodeId) !== nodeId || !holders.every(isLive)) return dismiss(suspect);
+    const conditions = await this.#copies.conditionsOf(sealed);
+    if (conditions.includes("complete")) return dismiss(suspect);
+    if (suspect.state !== "salvaging" && clock.nowMs() - suspect.examinedMs >= EXAMINE_EVERY_MS) {
+      const isOnlyInBucket = holders.length === 0 && sealed.segment.stored !== null;
+      if (!isOnlyInBucket) suspect.state ??= "examining";
+      const rebuilt = await this.#rebuild(sealed);
+      suspect.examinedMs = clock.nowMs();
+      if (isOnlyInBucket && rebuilt.log.isComplete && !rebuilt.isObjectDamaged) {
+        return void (suspect.state = null);
+      }
+      const isShort = conditions.includes("short") && !conditions.includes("corrupt") &&
+        holders.length === sealed.segment.replicas.length;
+      const isPermitted = isShort && rebuilt.log.isPrefix && this.#mayLoseUnsynced(sealed);
+      this.#recordLoss(suspect, { sealed, rebuilt, isPermitted });
+    }
+    if (suspect.state !== "salvaging") return;
+    this.rewriting = sealed.partition.name;
+    await this.#rewrite(suspect, sealed).finally(() => this.rewriting = null);
+  }
+
+  /** Whether the topic acknowledges records before they are synced. */
+  #mayLoseUnsynced({ partition }: Sealed): boolean {
+    return (partition.topic.durability ?? this.#deps.config.durability) !== "each";
+  }
+
+  /** Returns a copy of the segment's metadata, also from a manifest, or `null` if this generation doesn't exist. */
+  async #find(target: SegmentTarget): Promise<Sealed | null> {
+    const partition = this.#deps.metadata.state.partitions.get(target.partition);
+    const entry = partition &&
+      (segmentOf(partition, target.segment) ?? foldedRangeOf(partition, target.segment));
+    if (!partition || !entry) return null;
+    const segment = [...await segmentsIn(this.#deps, { partition, entry })].find(({ number }) =>
+      number === target.segment
+    );
+    return segment?.generation === (target.generation ?? 0)
+      ? { partition, segment: { ...segment } }
+      : null;
+  }
+
+  #rebuild(sealed: Sealed, log?: NewLog): Promise<Rebuilt> {
+    const pause = async () => {
+      this.#job.progressed();
+      await this.#deps.clock.scheduler.rest();
+      this.#stop.signal.throwIfAborted();
+    };
+    return rebuildSegment(
+      { ...this.#deps, copies: this.#copies, pause },
+      sealed,
+      log && ((records) => log.append(records)),
+    );
+  }
+
+  /** ⛔ D2. A loss that differs from the recorded one needs a new acceptance. */
+  #recordLoss(
+    suspect: Suspect,
+    { isPermitted = false, rebuilt, sealed }: {
+      sealed: Sealed;
+      rebuilt: Rebuilt;
+      isPermitted?: boolean;
+    },
+  ): void {
+    const { backup, logger, metadata } = this.#deps, { partition, segment } = sealed;
+    const hasQueues = metadata.state.queues.of(partition.topic.name).size > 0;
+    const loss = lossOf(sealed, rebuilt, { hasQueues, hasBucket: backup !== null });
+    if (suspect.state !== null && loss.id === suspect.loss.id) return;
+    suspect.loss = loss;
+    suspect.state = isPermitted || (rebuilt.log.isComplete && rebuilt.hidden.length === 0)
+      ? "salvaging"
+      : "lost";
+    suspect.producers = null;
+    if (partition.producersSegment === segment.number && rebuilt.hidden.length === 0) {
+      const writer = new ByteWriter();
+      rebuilt.table.write(writer, 0);
+      suspect.producers = writer.view;
+    }
+    if (suspect.state !== "lost") return;
+    const fields = {
+      partition: partition.name,
+      segment: segment.number,
+      id: loss.id,
+      lost: lossText(loss),
+    };
+    logger.log(
+      "error",
+      "records have no intact copy; to give them up, run: walrus cli damage accept",
+      fields,
+    );
+  }
+
+  /** Writes the new log, and swaps it in. The compactor ends a rewrite that is abandoned. */
+  async #rewrite(suspect: Suspect, { partition }: Sealed): Promise<void> {
+    const { backup, logger, metadata, nodeEpoch, nodeId } = this.#deps;
+    const { name, topic: { durability }, topicEpoch } = partition,
+      { segment: number } = suspect.target;
+    requireFormat(metadata.state, SALVAGE);
+    const target = {
+      partition: name,
+      segment: number,
+      generation: partition.compaction.generation + 1,
+    };
+    await metadata.propose({
+      kind: "beginRewrite",
+      ...target,
+      topicEpoch,
+      node: nodeId,
+      nodeEpoch,
+    });
+    const range = foldedRangeOf(partition, number);
+    if (range !== undefined) await backup?.unfold({ partition, segment: range });
+    const sealed = segmentWith(metadata.state, suspect.target) && await this.#find(suspect.target);
+    if (!sealed) throw new RejectedError(`segment ${number} of ${name} was modified concurrently`);
+    const others = this.#copies.holdersOf(sealed.segment).filter((id) => id !== nodeId);
+    const log = new NewLog(this.#deps, target, {
+      durability,
+      others,
+      copiesNeeded: majorityOf(others.length + 1),
+    });
+    const acceptedId = suspect.loss.id, rebuilt = await this.#rebuild(sealed, log);
+    this.#recordLoss(suspect, { sealed, rebuilt });
+    if (suspect.state !== "salvaging") return;
+    assert(
+      rebuilt.log.isComplete || suspect.loss.id === acceptedId,
+      "D2: only the accepted loss is given up",
+    );
+    const replicas = await log.finish(), fields = fieldsOf(sealed.segment, rebuilt);
+    await metadata.propose({ kind: "salvageSegment", ...target, ...fields, replicas });
+    logger.log("warn", "salvaged a damaged segment", {
+      partition: name,
+      segment: number,
+      lost: lossText(suspect.loss),
+    });
+  }
+}
+
+function dismiss(suspect: Suspect): void {
+  Object.assign(suspect, {
+    state: null,
+    loss: UNKNOWN_LOSS,
+    examinedMs: -Infinity,
+    producers: null,
+  });
+}
+
+/** Returns the fields of `salvageSegment` that describe the old and the new log. */
+function fieldsOf(
+  { count, replicaChanges }: SegmentInfo,
+  { control, hidden, length, log }: Rebuilt,
+) {
+  const ranges = [
+    ...log.lost,
+    ...hidden.map(({ first, last }) => ({ firstOffset: first, endOffset: last + 1 })),
+  ];
+  const first = ranges.reduce((first, { firstOffset }) => Math.min(first, firstOffset), Infinity);
+  const end = ranges.reduce((end, { endOffset }) => Math.max(end, endOffset), 0);
+  return {
+    expectedChanges: replicaChanges,
+    length,
+    bytes: log.batchBytes + CURSOR_RECORD_BYTES * (length - count!),
+    timestampMsMax: log.timestampMsMax,
+    abortedFrom: control.transactions.abortedFrom,
+    lost: first < end ? { first, end } : null,
+  };
+}

@@ -1,0 +1,60 @@
+/**
+ * Reports the segments that have no complete copy (docs/internals/salvage.md).
+ *
+ * @module
+ */
+
+import { lossText, placeText } from "../features/salvage/loss_text.ts";
+import type { ReportedDamage } from "../features/salvage/mod.ts";
+import type { NodeStatus } from "./node_status.ts";
+import { type ClusterProblem, NAMED_MAX } from "./problem.ts";
+
+/** Returns each damaged segment once. Several nodes may have found the same unreadable object. */
+export function damageOf(statuses: readonly NodeStatus[]): ReportedDamage[] {
+  const all = statuses.toSorted((a, b) => a.id - b.id)
+    .flatMap(({ damage = [], id: node }) => damage.map((each) => ({ ...each, node })));
+  return [...Map.groupBy(all, placeText).values()].map((same) =>
+    same.find(({ state }) => state === "salvaging") ?? same[0]!
+  );
+}
+
+/** Returns a problem for each of the first damaged segments, and one for all others. */
+export function damageProblems(statuses: readonly NodeStatus[]): ClusterProblem[] {
+  const all = damageOf(statuses), problems = all.slice(0, NAMED_MAX).map(problemOf);
+  const more = statuses.reduce(
+    (sum, { hiddenDamageCount = 0 }) => sum + hiddenDamageCount,
+    all.length - problems.length,
+  );
+  if (more === 0) return problems;
+  const text = `other segments without a complete copy: ${more}`;
+  return [...problems, {
+    severity: "error",
+    text,
+    advice: "An administrator can list them: walrus cli damage",
+  }];
+}
+
+function problemOf(damage: ReportedDamage): ClusterProblem {
+  const { problem, state } = damage, place = placeText(damage);
+  if (state === "lost") {
+    return {
+      severity: "error",
+      text: `${place}: no intact copy is left of ${lossText(damage)}, so ` +
+        (damage.topic.startsWith("$")
+          ? "groups and transactions may be blocked"
+          : "consumers stop there"),
+      advice: "To review the loss and continue without it, run: walrus cli damage accept",
+    };
+  }
+  const step = state === "examining"
+    ? "searching its replicas and the backup"
+    : "writing a new copy";
+  return {
+    severity: "error",
+    text: `${place} is damaged, and node ${damage.node} is ${step}`,
+    advice: problem === null
+      ? "Wait until that has finished"
+      : `The last attempt failed: ${problem}`,
+    isPending: problem === null,
+  };
+}
