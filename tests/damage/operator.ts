@@ -6,7 +6,6 @@
 
 import assert from "node:assert/strict";
 import type { Cluster } from "../../server/protocols/http/api.ts";
-import { pause } from "../cluster/load.ts";
 import type { Site } from "./site.ts";
 import type { Written } from "./template.ts";
 
@@ -15,11 +14,11 @@ interface OffsetRange {
   endOffset: number;
 }
 
-/** A segment in the output of `walrus cli damage --json`. */
+/** A segment in the output of `walrus cli damage accept`. */
 interface AnnouncedLoss {
   topic: string;
   lost: OffsetRange[];
-  hidden: (OffsetRange & { producerId: string | number })[];
+  hidden: (OffsetRange & { producerId: string })[];
 }
 
 /** The commands in the advice of `check` that change something, and need no argument from the operator. */
@@ -81,18 +80,8 @@ export class Operator {
   }
 
   async #run(command: string): Promise<void> {
-    const readLosses = async () => {
-      if (!command.includes("damage")) return;
-      this.#losses.push(
-        ...(await this.#site.http<{ segments: AnnouncedLoss[] }>("GET /damage")).segments,
-      );
-    };
-    await readLosses();
-    let isRunning = true;
-    const running = this.#site.shell(`${command} --yes`).finally(() => isRunning = false);
-    // The probes may find more damage while the command starts.
-    while (isRunning) await readLosses().then(() => pause(20));
-    const { success, text } = await running;
+    const { success, text } = await this.#site.shell(`${command} --yes`);
+    this.#losses.push(...parseLosses(text));
     assert.ok(success, `${command} failed: ${text}`);
     this.commands.push(command);
   }
@@ -113,4 +102,27 @@ export class Operator {
       hidden.some((range) => `${range.producerId}` === producerId && covers(range))
     );
   }
+}
+
+/** Parses the output of the command itself, because it also accepts damage that is found while it runs. */
+function parseLosses(text: string): AnnouncedLoss[] {
+  const rangeOf = (match: RegExpMatchArray) => ({
+    firstOffset: Number(match.groups!.first),
+    endOffset: Number(match.groups!.last ?? match.groups!.first) + 1,
+  });
+  return text.split(/^(?=\S)/m).filter((block) => block.includes(" has lost ")).map((block) => {
+    const rangesAfter = (
+      prefix: string,
+    ) => [
+      ...block.matchAll(new RegExp(`${prefix} offsets? (?<first>\\d+)( to (?<last>\\d+))?`, "g")),
+    ];
+    return {
+      topic: block.split(",")[0]!,
+      lost: rangesAfter("lost:?").map(rangeOf),
+      hidden: rangesAfter("producer (\\d+) at").map((match) => ({
+        ...rangeOf(match),
+        producerId: match[1]!,
+      })),
+    };
+  });
 }

@@ -5,6 +5,7 @@
  */
 
 import assert from "node:assert/strict";
+import { readdirSync } from "node:fs";
 import type { Cluster } from "../../server/protocols/http/api.ts";
 import { RollbackCounterLog } from "../../server/cluster/rollback_detection/rollback_counter_log.ts";
 import { Fences } from "../../server/replication/mod.ts";
@@ -63,6 +64,7 @@ export const USER = "reader";
 
 /** Enough metadata changes for a Raft snapshot. */
 const SETTING_CHANGES = 1030;
+const COMPLETE_RESTORE_POINT = /restore-points\/.+\/(?!.*partial)/;
 const TICK_MS = 500;
 const ROUNDS_PER_RUN = 9;
 /** Some messages share a sector, and others span several. */
@@ -152,16 +154,17 @@ async function addClusterRecords(folder: string): Promise<void> {
 }
 
 async function untilBackedUp(site: Site): Promise<void> {
-  const startMs = Date.now();
-  await until("a whole backup cycle has run", async () => {
+  // The HTTP API caches its list of restore points for a minute.
+  const count = (pattern: RegExp) =>
+    readdirSync(`${site.folder}/bucket`, { recursive: true, encoding: "utf8" }).filter((path) =>
+      pattern.test(path)
+    ).length;
+  const before = count(COMPLETE_RESTORE_POINT);
+  await until("a whole backup cycle has run, and segments are in a manifest", async () => {
     // An idle cluster rarely writes a restore point.
     await site.http("POST /topics/ticks/messages", { value: "tick" });
     await pause(TICK_MS);
-    const { restorePoints } = await site.http<
-      { restorePoints: { time: string; isComplete: boolean }[] }
-    >("GET /backup/restore-points");
-    return restorePoints.filter(({ isComplete, time }) => isComplete && Date.parse(time) > startMs)
-      .length >= 2;
+    return count(COMPLETE_RESTORE_POINT) >= before + 2 && count(/manifests/) > 0;
   });
 }
 
