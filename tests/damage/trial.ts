@@ -14,8 +14,8 @@ import type { Contents } from "./template.ts";
 /** The acceptable ends of a case. `restore` and `dump` are the remedies of a refused start. */
 export const OUTCOMES = ["unharmed", "commands", "object version", "restore", "dump"] as const;
 
-/** Time after which a client counts as stuck. */
-const STUCK_MS = 30_000;
+/** Time after which a client counts as stuck. It exceeds the backoff of failed bucket reads. */
+const STUCK_MS = 60_000;
 const POLL_MS = 150;
 
 /** Runs a case, and kills the node. @throws if data is wrong, a client is stuck, or a remedy fails. */
