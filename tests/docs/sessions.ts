@@ -54,6 +54,7 @@ export const SESSIONS: readonly Session[] = [
       "docs/operating/runbooks/disk-full.md",
       "docs/operating/runbooks/node-down.md",
       "docs/operating/runbooks/corrupt-data.md",
+      "docs/operating/runbooks/lost-messages.md",
       "docs/operating/runbooks/replace-node.md",
     ],
   },

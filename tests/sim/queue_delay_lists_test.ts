@@ -13,6 +13,7 @@ import { DiskCorruption } from "./disk_corruption.ts";
 import { QUEUE, setUp } from "./queues/directed.ts";
 import { readAll } from "./queues/storage.ts";
 import { SeededRandom } from "./world/mod.ts";
+import { damageOf } from "../../server/reports/mod.ts";
 
 const LATER_MS = 40_000;
 
@@ -113,7 +114,7 @@ Deno.test("A message that is trimmed while in a delay list counts as lost, with 
   finish();
 });
 
-Deno.test("An unreadable delay list blocks only delay lists, and one that is corrupt on all replicas is lost", async () => {
+Deno.test("An unreadable delay list blocks only delay lists, and its accepted loss costs no message", async () => {
   const cluster = await setUp("lists corrupt");
   const { clock, leader, machines, put, report, take, wait } = cluster;
   const dueMs = await listInEmptySegment(cluster);
@@ -134,8 +135,11 @@ Deno.test("An unreadable delay list blocks only delay lists, and one that is cor
   assert.match((await report()).problem!, /failed to read delayed messages/);
   away.start();
   await wait(10_000);
+  assert.deepEqual(await take("a"), []);
+  await cluster.call(async (broker) => broker.acceptLoss(damageOf(await broker.allStatuses())[0]!));
+  await wait(5000);
   const got = await take("a"), { delayed, lostTotal, problem } = await report();
-  assert.deepEqual([lostTotal > 0, got.length + lostTotal, delayed, problem], [true, 4, 0, null]);
+  assert.deepEqual([got, lostTotal, delayed, problem], [[0, 1, 2, 3, 4], 0, 0, null]);
   for (const machine of machines) machine.kill();
 });
 

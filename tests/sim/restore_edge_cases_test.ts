@@ -34,6 +34,7 @@ import type { Shape } from "./shape.ts";
 import { SeededRandom } from "./world/mod.ts";
 import { NON_MEMBER } from "../../server/features/groups/mod.ts";
 import { committedOffset } from "./committed_offset.ts";
+import { damageOf } from "../../server/reports/mod.ts";
 
 const EVERY_MS = 200;
 const DAY_MS = 86_400_000;
@@ -666,4 +667,33 @@ Deno.test("A restored cluster has its own secret, and can rotate it", async () =
   await restoreCluster();
   assert.equal((await call((broker) => broker.rotateSecret())).generation, 1);
   finish();
+});
+
+Deno.test("A salvaged segment is backed up, and a transaction whose abort it has lost stays hidden in a restore", async () => {
+  const cluster = await backedUp("salvaged", "backup.enable=false"),
+    { call, clock, first, wait } = cluster;
+  const transact = async (key: string, isCommit: boolean) =>
+    (await openTransaction(cluster, "id", { t: [{ key, value: "" }] }))({ isCommit });
+  await cluster.put(2);
+  await transact("aborted", false);
+  await transact("4", true);
+  const log = first.node!.inspect().store.get("segment/t/1")!;
+  await clock.settle(log.truncateTail(log.endPosition - 2)); // the abort's control record and marker
+  first.kill();
+  await cluster.start();
+  await wait(5000);
+  await call(async (broker) => broker.acceptLoss(damageOf(await broker.allStatuses())[0]!));
+  await wait(5000);
+  await call((broker) => broker.changeSettings("t", { "backup.enable": "true" }));
+  await cluster.nextRestorePoint();
+  const plan = await clock.settle(cluster.plan()), offsets: number[] = [];
+  const segments = wantedOf(plan.partitions.find(({ info }) => info.name === "t")!);
+  await clock.settle(readCommitted(plan, { segments }, (records) => {
+    for (const { offset } of messagesOf(records)) offsets.push(offset);
+  }));
+  assert.deepEqual(offsets, [0, 1, 4]);
+  cluster.loseAll();
+  assert.deepEqual(await cluster.restoreCluster(), []);
+  assert.deepEqual(await cluster.keysFrom(0), [0, 1, 4]);
+  cluster.finish();
 });

@@ -18,7 +18,6 @@ async function setUp() {
     for (const payload of payloads) await clock.settle(log.append(batchOf(payload)));
   }
   let corruptions = 0;
-  const open = new Set<number>();
   const scrub = new Scrub({
     jobs: silentJobs(clock),
     store,
@@ -29,14 +28,13 @@ async function setUp() {
     isSoleReplica: () => false,
     onCorruption: () => corruptions++,
   });
-  return { clock, drive, store, scrub, open, corruptions: () => corruptions };
+  return { clock, drive, store, scrub, corruptions: () => corruptions };
 }
 
 const HOUR_MS = 3600 * 1000;
 
-Deno.test("Scrub reads every sealed segment once a day, within its rate", async () => {
-  const { clock, open, scrub } = await setUp();
-  open.add(2);
+Deno.test("Scrub reads every segment once a day, within its rate", async () => {
+  const { clock, scrub } = await setUp();
   scrub.start();
   await clock.runFor(9_999);
   assert.equal(scrub.progress.bytes, 0);
@@ -48,13 +46,12 @@ Deno.test("Scrub reads every sealed segment once a day, within its rate", async 
   const { passes, segments, segmentsLeft, corrupt } = scrub.progress;
   assert.deepEqual({ passes, segments, segmentsLeft, corrupt }, {
     passes: 1,
-    segments: 2,
+    segments: 3,
     segmentsLeft: 0,
     corrupt: 0,
   });
-  open.clear();
   await clock.runFor(24 * HOUR_MS);
-  assert.deepEqual([scrub.progress.passes, scrub.progress.segments], [2, 5]);
+  assert.deepEqual([scrub.progress.passes, scrub.progress.segments], [2, 6]);
   scrub.stop();
   await clock.runFor(48 * HOUR_MS);
   assert.equal(scrub.progress.passes, 2);

@@ -14,7 +14,7 @@
 import { batchOf, type Crc32c, type RecordBatch, RecordReader } from "../../../storage/mod.ts";
 import { joinBytes } from "../../../world/mod.ts";
 import { UNKNOWN_TRANSACTION } from "../../common/mod.ts";
-import { type FoldedSegment, hasControlRecords, isHole, segmentOf } from "../../metadata/mod.ts";
+import { hasControlRecords, isHole } from "../../metadata/mod.ts";
 import { type Routes, segmentsIn } from "../../partitions/mod.ts";
 import {
   type AbortedRange,
@@ -89,14 +89,17 @@ export async function rebuildSegment(
 ): Promise<Rebuilt> {
   const { partition, segment } = sealed, seal = sealedTransactionsOf(sealed);
   const needs = {
-    tableAt: !seal.isSuperseded || (seal.abortedFrom ?? Infinity) < segment.baseOffset,
+    tableAt: partition.producersSegment === segment.number ||
+      seal.committedBefore < segment.baseOffset,
     queuesAt: partition.queuesSegment === segment.number,
   };
   const { isObjectDamaged, last, log, queues, transactions } = await replay(deps, sealed, {
     needs,
     write,
   });
-  const { aborted, hidden } = transactions.finish(seal), { table } = transactions;
+  const mayLackHidden = segment.generation > 0 && log.lostControlCount > 0;
+  const { aborted, hidden } = transactions.finish(seal, { mayLackHidden }),
+    { table } = transactions;
   let control = { ...NO_CONTROL, cursor: last.cursor, extraBytes: last.extraBytes },
     length = segment.length!;
   const add = (record: Uint8Array) => {
@@ -147,17 +150,20 @@ function encodeAborts(
 }
 
 function sealedTransactionsOf({ partition, segment }: Sealed): SealedTransactions {
-  const { aborted, firstUnstableOffset, producersSegment } = partition;
-  const isLatest = producersSegment === segment.number,
-    latest = segmentOf(partition, producersSegment ?? 0);
-  const entry = "abortedFrom" in segment
-    ? segment as FoldedSegment
-    : aborted.find((each) => each.segment === segment.number);
+  const { firstUnstableOffset, producersSegment } = partition;
+  const aborted = partition.aborted.filter(({ endOffset }) => endOffset > segment.baseOffset);
+  const { abortedFrom = null } = aborted.find((each) => each.segment <= segment.number) ?? {};
+  // Only a recovery's estimate has the same offset in both fields.
+  const isExact = producersSegment === segment.number && segment.generation === 0 &&
+    segment.count! > 0 &&
+    (firstUnstableOffset === null || firstUnstableOffset !== abortedFrom);
   return {
-    abortedFrom: entry?.abortedFrom ?? null,
-    firstUnstableOffset: isLatest ? firstUnstableOffset : undefined,
-    // If a later segment only seems to have a table, its own salvage replays this segment's open transactions.
-    isSuperseded: !isLatest && !(latest?.mayHaveLost && latest.number > segment.number),
+    abortedFrom,
+    firstUnstableOffset: isExact ? firstUnstableOffset : undefined,
+    committedBefore: aborted.reduce(
+      (min, each) => Math.min(min, each.abortedFrom),
+      firstUnstableOffset ?? Infinity,
+    ),
   };
 }
 
@@ -182,7 +188,7 @@ async function replay(
   const maybeInherit = async () => {
     const earlier = needsTable && !transactions.hasSnapshot &&
       await replayEarlier(deps, sealed, "tableAt");
-    if (earlier) transactions.inherit(earlier.transactions);
+    if (earlier) transactions.inherit(earlier.transactions, sealedTransactionsOf(sealed));
     needsTable = false;
   };
   for await (const chunk of log.chunks()) {

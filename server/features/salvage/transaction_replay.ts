@@ -34,10 +34,10 @@ interface Doubt extends AbortedRange, ProducerTransaction {
 export interface SealedTransactions {
   /** See `AbortedIn`. `null` if no transaction was aborted in the segment. */
   readonly abortedFrom: number | null;
-  /** `undefined` if it is no longer known. */
+  /** The exact value at the end of the segment, or `undefined` if it is unknown. */
   readonly firstUnstableOffset: number | null | undefined;
-  /** Whether a later segment has the producer table, and with it all transactions that were still open. */
-  readonly isSuperseded: boolean;
+  /** A transaction that began before this offset is neither aborted in this or a later segment, nor still open. */
+  readonly committedBefore: number;
 }
 
 /** Replays one segment. All times in its table are 0, so the ages of a snapshot are preserved. */
@@ -53,8 +53,14 @@ export class TransactionReplay {
   #isAfterPlaceholder = false;
 
   /** Continues the replay of an earlier segment, because the first snapshot of this one may be lost. */
-  inherit(earlier: TransactionReplay): void {
+  inherit(
+    earlier: TransactionReplay,
+    { committedBefore }: Pick<SealedTransactions, "committedBefore">,
+  ): void {
     this.table = earlier.table;
+    for (const open of [...this.table.openTransactions()]) {
+      if (open.openFrom < committedBefore) this.#record(open, null);
+    }
     this.#doubts = earlier.#doubts.filter(({ hasEnded }) => !hasEnded);
   }
 
@@ -77,20 +83,27 @@ export class TransactionReplay {
     }
   }
 
-  /** Ends the replay. `aborted` includes `hidden`, and is ordered by the last offset. */
-  finish(sealed: SealedTransactions): { aborted: AbortedRange[]; hidden: AbortedRange[] } {
-    const { abortedFrom, firstUnstableOffset, isSuperseded } = sealed;
-    // Only an estimate has the same value in both fields.
-    const isExact = firstUnstableOffset === null || firstUnstableOffset !== abortedFrom;
-    if (firstUnstableOffset !== undefined && isExact) this.#learnFirstUnstable(firstUnstableOffset);
+  /**
+   * Ends the replay. `aborted` includes `hidden`, and is ordered by the last offset.
+   *
+   * @param options.mayLackHidden Whether the list of the transactions that an earlier salvage has hidden may be lost.
+   */
+  finish(
+    sealed: SealedTransactions,
+    { mayLackHidden }: { mayLackHidden: boolean },
+  ): { aborted: AbortedRange[]; hidden: AbortedRange[] } {
+    const { abortedFrom, committedBefore, firstUnstableOffset } = sealed;
+    if (firstUnstableOffset !== undefined) this.#learnFirstUnstable(firstUnstableOffset);
     const known = [...this.#aborted.values()],
       byProducer = Map.groupBy(known, ({ producerId }) => producerId);
     const isKnown = ({ first, last, producerId }: Doubt) =>
       first > last ||
       byProducer.get(producerId)?.some((range) => range.first <= first && last <= range.last);
     const hidden = this.#doubts.filter((doubt) => {
-      const mayBeAborted = doubt.abort !== "none" && doubt.first >= (abortedFrom ?? Infinity);
-      return (mayBeAborted || !(doubt.hasEnded || isSuperseded)) && !isKnown(doubt);
+      const mayBeAborted = (doubt.abort !== "none" || mayLackHidden) &&
+        doubt.first >= (abortedFrom ?? Infinity);
+      const mayBeOpen = !doubt.hasEnded && doubt.first >= committedBefore;
+      return (mayBeAborted || mayBeOpen) && !isKnown(doubt);
     }).map(({ first, last, producerId }) => ({ producerId, first, last }));
     // The table lists open transactions in the order in which they were recorded.
     const open = [...this.table.openTransactions()].sort((a, b) => a.openFrom - b.openFrom);
