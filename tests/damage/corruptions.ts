@@ -39,7 +39,15 @@ const FILE_FAULTS = ["truncation", "deletion"] as const;
 
 /** Returns all targets of a template. */
 export async function findTargets(folder: string): Promise<Target[]> {
-  const targets = [...await logTargets(folder), ...fileTargets(folder)];
+  const logs = await logTargets(folder);
+  const isOffloaded = (path: string) => {
+    const segment = /segments\/tiered~\d+\/0\/0*(\d+)/.exec(path)?.[1];
+    return segment !== undefined && logs.every(({ name }) => name !== `segment/tiered/${segment}`);
+  };
+  const files = fileTargets(folder).map((file) =>
+    isOffloaded(file.path) ? { ...file, kind: "bucket segments, offloaded" } : file
+  );
+  const targets = [...logs, ...files];
   return targets.filter(({ kind, lengthBytes }) => lengthBytes > 0 && kind !== "topic ticks")
     .filter(({ kind }, i, all) => !SUPERSEDED_KINDS.includes(kind) || all[i + 1]?.kind !== kind);
 }
@@ -84,7 +92,7 @@ function fileTargets(folder: string): Target[] {
       if (top === "bucket") {
         return [{
           ...file,
-          kind: `bucket ${path.includes("/segments/tiered") ? "segments, tiered" : objectKind}`,
+          kind: `bucket ${objectKind}`,
         }];
       }
       const whole = { ...file, kind: `file ${name.split(/[-.]/)[0]}` };
