@@ -51,7 +51,7 @@ async function assertStartupFails(
   const before = await contentOf(dataDir);
   node.start();
   assert.equal(await exitCodeOf(node), 1);
-  const line = running.logOf(nodeId).at(-1)!;
+  const line = running.logOf(nodeId).findLast((line) => line.startsWith("walrus: "))!;
   assert.match(line, why);
   assert.match(line, /Nothing was changed\. Restore the files and start again/);
   assert.deepEqual(await contentOf(dataDir), before, "nothing was changed");
