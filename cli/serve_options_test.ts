@@ -36,6 +36,8 @@ Deno.test("planServe() applies the documented defaults", () => {
     autoCreateTopics: true,
     numPartitions: 1,
     isAutoCreateForText: false,
+    offsetsReplicationFactor: 3,
+    transactionsReplicationFactor: 3,
     groupInitialDelayMs: 3000,
     transactionTimeoutMsMax: 900_000,
     join: null,

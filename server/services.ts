@@ -16,7 +16,13 @@ import {
   type NodeComponents,
 } from "./features/mod.ts";
 import { membersOf, type Passwords, REQUEST_TIMEOUT_MS } from "./common/mod.ts";
-import { ClusterBroker, IsolationDetector, NodeSettings, UsableNodes } from "./broker/mod.ts";
+import {
+  ClusterBroker,
+  IsolationDetector,
+  maybeRaiseOffsetsFactor,
+  NodeSettings,
+  UsableNodes,
+} from "./broker/mod.ts";
 import {
   AvailabilityAnnouncer,
   ClusterClock,
@@ -301,6 +307,11 @@ export class Services {
       clock: world.clock,
       everyMs: config.monitorCheckMs,
       balancer: new LeaderBalancer({ ...readOnly, liveness, topology, afterMs: balanceAfterMs }),
+      replicateOffsets: () =>
+        maybeRaiseOffsetsFactor(metadata, {
+          nodeId: config.nodeId,
+          replicationFactor: settings.internalReplicationFactor,
+        }),
       expireOffsets: async () => {
         for (const feature of all) await feature.expire?.();
       },

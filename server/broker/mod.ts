@@ -19,3 +19,4 @@ export * from "./node_settings.ts";
 export { IsolationDetector } from "./isolation_detector.ts";
 export { UsableNodes } from "./usable_nodes.ts";
 export type { ImportApi } from "./topic_imports.ts";
+export { maybeRaiseOffsetsFactor } from "./reassignments.ts";

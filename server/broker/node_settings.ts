@@ -16,6 +16,7 @@ import {
   explicitValueOf,
   FSYNC_POLICY,
   integer,
+  INTERNAL_REPLICATION_FACTOR_MIN,
   InvalidSettingError,
   NODE_ID_MAX,
   NODE_SETTINGS,
@@ -81,6 +82,16 @@ export class NodeSettings {
       explicitValueOf(setting, nodeSettings.get(ALL_NODES) ?? {}) ??
       this.#config[key] ?? setting.default;
     return value as NodeSettingValues[Key];
+  }
+
+  /** The replication factor of internal topics. A smaller cluster has one replica on each node. */
+  get internalReplicationFactor(): number {
+    return Math.max(
+      INTERNAL_REPLICATION_FACTOR_MIN,
+      this.get("replicationFactor"),
+      this.get("offsetsReplicationFactor"),
+      this.get("transactionsReplicationFactor"),
+    );
   }
 
   /** Returns the value of a cluster setting. The local startup value applies only while metadata is empty. */

@@ -93,6 +93,27 @@ export async function startReassignment(
   });
 }
 
+/**
+ * Raises the replication factor of the offsets topic, which 0.1.0 or other settings may have created with a lower one.
+ * Only the topic's leader does so, because concurrent reassignments are rejected.
+ */
+export async function maybeRaiseOffsetsFactor(
+  metadata: ReassignmentDeps["metadata"],
+  { nodeId, replicationFactor }: { nodeId: number; replicationFactor: number },
+): Promise<void> {
+  const topic = metadata.state.topics.get(INTERNAL_OFFSETS_TOPIC);
+  if (topic === undefined || topic.replicationFactor >= replicationFactor) return;
+  if (openSegmentOf(topic.partitions[0]!).leader !== nodeId) return;
+  await metadata.propose({
+    kind: "reassignTopic",
+    topic: topic.name,
+    topicEpoch: topic.topicEpoch,
+    expectedReassignments: topic.reassignments,
+    replicationFactor,
+    assignments: [],
+  });
+}
+
 /** Reports the named topics, skipping unknown ones. `null` selects all topics that were ever reassigned. */
 export async function listReassignments(
   deps: ReassignmentDeps,

@@ -77,7 +77,7 @@ export interface TopicAdminDeps {
   logger: Logger;
   metadata: Pick<Metadata, "propose" | "refresh" | "state">;
   topicIds: TopicIds;
-  defaults: Pick<NodeSettings, "get" | "validateForTopic">;
+  defaults: Pick<NodeSettings, "get" | "internalReplicationFactor" | "validateForTopic">;
   placer: Pick<Placer, "placeFirst">;
   /** Fetches the high watermark from the partition's leader. */
   endOf: (partition: string) => Promise<number>;
@@ -371,7 +371,7 @@ export class TopicAdmin {
     },
   ): CommandOf<"createTopic"> {
     const { defaults, metadata, placer } = this.#deps;
-    const replicationFactor = Number(
+    const replicationFactor = isInternal(topic) ? defaults.internalReplicationFactor : Number(
       settings["replication.factor"] ?? defaults.get("replicationFactor"),
     );
     if (!(replicationFactor >= 1 && replicationFactor <= REPLICATION_FACTOR_MAX)) {

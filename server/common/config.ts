@@ -254,6 +254,19 @@ const SCRUB_RATE: SettingType<number | "auto"> = {
   encode: (value) => value === "auto" ? value : RATE.encode(value),
 };
 
+/** Minimum replication factor of the offsets topic. All groups and transactions stop if it is unavailable. */
+export const INTERNAL_REPLICATION_FACTOR_MIN = 3;
+
+const INTERNAL_REPLICATION_FACTOR = {
+  type: integer(1, REPLICATION_FACTOR_MAX),
+  default: INTERNAL_REPLICATION_FACTOR_MIN,
+  description:
+    "Minimum replication factor of the internal topic for offsets and transactions. Its factor is also at least 3 " +
+    "and at least default.replication.factor, and never decreases.",
+  isReadOnly: true,
+  kafka: { default: "3", difference: "A minimum. Values below 3 have no effect." },
+};
+
 /**
  * The node settings. `walrus serve` reads each from `--config` or its environment variable, and stores it under its key
  * in {@link NodeConfig}. Kafka's config APIs can change a setting at run time unless it is read-only.
@@ -283,6 +296,14 @@ export const NODE_SETTINGS = defineSettings("node", {
     default: 3,
     description: "Default replication factor for new topics.",
     kafka: { default: "1", difference: "With fewer nodes, replicas are added as nodes join." },
+  },
+  offsetsReplicationFactor: {
+    ...INTERNAL_REPLICATION_FACTOR,
+    name: "offsets.topic.replication.factor",
+  },
+  transactionsReplicationFactor: {
+    ...INTERNAL_REPLICATION_FACTOR,
+    name: "transaction.state.log.replication.factor",
   },
   durability: {
     name: "fsync",

@@ -1,6 +1,7 @@
 /**
  * Periodic maintenance on each node. It rolls over misplaced open segments, rebalances leadership, deletes obsolete
- * replicas, and repairs corrupt ones. It also expires unused committed offsets, groups and transactional ids.
+ * replicas, and repairs corrupt ones. It also expires unused committed offsets, groups and transactional ids, and
+ * raises the replication factor of the offsets topic.
  *
  * Rule Z3 is defined in docs/internals/placement.md.
  *
@@ -26,6 +27,7 @@ export interface HousekeepingDeps {
   volumes: Pick<Volumes, "maybeReport">;
   balancer: Pick<LeaderBalancer, "plan">;
   expireOffsets: () => Promise<void>;
+  replicateOffsets: () => Promise<void>;
   meter: Pick<AppendMeter, "maybeSample">;
   jobs: BackgroundJobs;
   clock: Clock;
@@ -40,6 +42,7 @@ export class Housekeeping {
   readonly #checkJob: BackgroundJob;
   readonly #cleanupJob: BackgroundJob;
   readonly #expiryJob: BackgroundJob;
+  readonly #replicationJob: BackgroundJob;
   #timer: Timer | null = null;
   #isChecking = false;
   #mustCheckAgain = false;
@@ -63,6 +66,11 @@ export class Housekeeping {
       advice: "Check the consumer groups: their coordinator cannot read or write its log",
       severity: "note",
     });
+    this.#replicationJob = deps.jobs.register({
+      name: "offset-replication",
+      impact: "the offsets topic keeps a replication factor that is too low",
+      advice: "Check that a majority of the nodes is running",
+    });
   }
 
   start(): void {
@@ -75,6 +83,7 @@ export class Housekeeping {
       segments.replicas.repairCorrupt();
       segments.replicas.sealCompleteLogs();
       if (!this.#expiryJob.isRunning) this.#expiryJob.run(expireOffsets);
+      if (!this.#replicationJob.isRunning) this.#replicationJob.run(this.#deps.replicateOffsets);
       jobs.logProblems();
       this.start();
     });
