@@ -83,3 +83,18 @@ Deno.test("A shared dead-letter topic that is backed up gets no copy of a messag
   assert.deepEqual([sent, await cluster.take("b")], [1, [0]]);
   cluster.finish();
 });
+
+Deno.test("A new dead-letter topic has the replicas of its source, or the default if that is higher", async () => {
+  for (const [source, replicationFactor] of [[3, 1], [1, 3], [5, 1]] as const) {
+    const { call, finish, put, say, take, wait } = await setUpQueues(
+      "replicas",
+      `replication.factor=${source}`,
+      { replicationFactor },
+    );
+    await put(1);
+    assert.ok(await say("a", "reject", (await take("a"))[0]!));
+    await wait(3000);
+    assert.equal((await call((broker) => broker.describeTopic("dlq.t.q")))!.replicationFactor, 3);
+    finish();
+  }
+});

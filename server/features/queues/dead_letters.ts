@@ -59,7 +59,7 @@ const DECODER = new TextDecoder();
 export type DeadLetterDeps =
   & Pick<
     NodeContext,
-    "broker" | "crc32c" | "grantedAclsOf" | "metadata" | "routes" | "storageQuotas"
+    "broker" | "crc32c" | "grantedAclsOf" | "metadata" | "routes" | "settings" | "storageQuotas"
   >
   & { readonly clock: Clock };
 
@@ -215,14 +215,17 @@ export async function allOf<T>(promises: readonly Promise<T>[]): Promise<T[]> {
 
 /** Checks that the topic accepts dead letters. Creates it if necessary, charged to the queue's owner. */
 async function ensureDeadLetterTopic(
-  { broker }: DeadLetterDeps,
+  { broker, metadata, settings: defaults }: DeadLetterDeps,
   topic: string,
   { queue, source }: { queue: QueueInfo; source: TopicInfo },
 ): Promise<{ settings: SettingValues }> {
   const { acceptsDeadLetters } = TOPIC_SETTINGS;
   // Only the default topic inherits retention. A custom one may also serve sources that need longer retention.
   const retentionMs = topic === defaultDeadLetterTopicOf(queue) ? retentionOf(source).ms : null;
+  // A dead letter may outlive its original, so it must not have fewer replicas.
+  const replicas = metadata.state.replicasFor(source.replicationFactor);
   const settings = {
+    ...replicas > defaults.get("replicationFactor") && { "replication.factor": `${replicas}` },
     [acceptsDeadLetters.name]: "true",
     ...!isBackedUp(source) && NOT_BACKED_UP,
     ...retentionMs !== null && { "retention.ms": `${Math.max(retentionMs, RETENTION_MS_MIN)}` },

@@ -33,6 +33,7 @@ type QueuesNeeds = Pick<
   | "metadata"
   | "random"
   | "routes"
+  | "settings"
   | "storageQuotas"
 >;
 
