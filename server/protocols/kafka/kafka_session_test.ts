@@ -408,6 +408,25 @@ Deno.test("KafkaSession rejects DeleteRecords with an invalid offset", async () 
   assert.equal(await deleteBefore(-1), 3, "all");
 });
 
+Deno.test("KafkaSession rejects DeleteRecords only if the cleanup policy is compact alone", async () => {
+  for (const value of ["compact", "compact,delete", ""]) {
+    const client = new TestClient(new MemoryBroker()),
+      configs = [{ name: "cleanup.policy", value }];
+    await client.ask("CreateTopics", 7, {
+      topics: [{ name: "t", numPartitions: 1, replicationFactor: -1, configs }],
+    });
+    await produce(client, batchOf("a"));
+    const partitions = [0, 1].map((partitionIndex) => ({ partitionIndex, offset: -1 }));
+    const { topics } = await client.ask("DeleteRecords", 2, {
+      topics: [{ name: "t", partitions }],
+    });
+    assert.deepEqual(topics[0]!.partitions.map(({ errorCode }) => errorCode), [
+      value === "compact" ? ERROR_CODES.POLICY_VIOLATION : ERROR_CODES.NONE,
+      ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION,
+    ]);
+  }
+});
+
 Deno.test("KafkaSession releases the response memory if a Fetch fails", async () => {
   const responses = new MemoryPool(1e7, new RealClock());
   const topicName = () => Promise.reject(new UnavailableError("this node is starting"));

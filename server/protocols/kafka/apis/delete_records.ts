@@ -4,7 +4,9 @@
  * @module
  */
 
-import { api, KafkaError, mapPartitions, outcomeOf } from "./api.ts";
+import { valueOf } from "../../../common/mod.ts";
+import { TOPIC_SETTINGS } from "../../../metadata/mod.ts";
+import { api, type Call, KafkaError, mapPartitions, outcomeOf } from "./api.ts";
 import { partitionOf } from "./names.ts";
 
 /** Fields of an error response that differ from their defaults. */
@@ -40,8 +42,24 @@ export const DeleteRecords = api({
       const { broker } = call;
       const partition = partitionOf(name, partitionIndex);
       if (offset < ALL) throw new KafkaError("OFFSET_OUT_OF_RANGE", `invalid offset ${offset}`);
+      await validatePolicy(call, { name, index: partitionIndex });
       const end = offset === ALL ? (await broker.listOffsets(partition)).highWatermark : offset;
       return { lowWatermark: await broker.deleteRecords(partition, end) };
     }, "produce"),
   })),
 }));
+
+/** Protects the live keys of a compact-only topic, as Kafka does. Walrus's own trim has no such limit. */
+async function validatePolicy(
+  { broker, may }: Call,
+  { index, name }: { index: number; name: string },
+): Promise<void> {
+  // The broker reports a missing ACL or partition, and those errors take precedence.
+  const topic = may("delete", "topic", name) ? await broker.describeTopic(name) : null;
+  if (topic?.partitions[index] === undefined) return;
+  if (valueOf(TOPIC_SETTINGS.cleanupPolicy, topic.settings) !== "compact") return;
+  throw new KafkaError(
+    "POLICY_VIOLATION",
+    `topic ${name} has cleanup.policy=compact: write tombstones instead`,
+  );
+}
