@@ -8,7 +8,7 @@
  */
 
 import type { GroupOffset, GroupReport, TopicLag } from "../common/mod.ts";
-import type { StoredOffset } from "../features/groups/offsets/mod.ts";
+import { inCurrentEpoch, type StoredOffset } from "../features/groups/offsets/mod.ts";
 import type { MembersReport } from "../features/groups/mod.ts";
 import { logStartOffsetOf, type PartitionInfo, partitionName } from "../metadata/mod.ts";
 
@@ -69,11 +69,13 @@ export async function groupsReport(view: GroupsView): Promise<GroupReport[]> {
       groupRows.set(name, rowOf(partition, view.ends.get(name)?.next ?? null, position)),
     );
   };
-  for (const { groupId, commitMetadata, offset, partition } of positions) {
+  for (const stored of positions) {
     if (++rowCount % ROWS_PER_CHECK === 0) await maybeYield();
-    if (partitionNow(partition.name)?.topicEpoch !== partition.topicEpoch) continue;
+    const partition = partitionNow(stored.partition.name);
+    if (partition?.topicEpoch !== stored.partition.topicEpoch) continue;
+    const { commitMetadata, offset } = inCurrentEpoch(partition, stored);
     const committed_ms = commitMetadata?.committedMs ?? null;
-    put(groupId, partition.name, { committedOffset: offset, committed_ms, member: null });
+    put(stored.groupId, partition.name, { committedOffset: offset, committed_ms, member: null });
   }
   const summaries = new Map<string, Omit<GroupReport, "positions" | "topics" | "lag">>();
   for (const { group, members: each, ...summary } of members) {

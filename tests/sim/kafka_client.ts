@@ -37,6 +37,7 @@ export type Produced = ReceivedResponse<
 
 /** An offset that a group commits. */
 export interface OffsetToCommit {
+  leaderEpoch?: number;
   readonly partition: string;
   /** -1 deletes the committed offset. */
   readonly offset: number;
@@ -142,7 +143,13 @@ export class SimKafkaClient {
     await this.ask("FindCoordinator", 2, { key: groupId });
     const { index: partitionIndex, topic: name } = parsePartitionName(commit.partition);
     const { metadata: committedMetadata = "", offset: committedOffset } = commit;
-    const partitions = [{ partitionIndex, committedOffset, committedMetadata }];
+    const committedLeaderEpoch = commit.leaderEpoch ?? -1;
+    const partitions = [{
+      partitionIndex,
+      committedOffset,
+      committedLeaderEpoch,
+      committedMetadata,
+    }];
     const request = { groupId, memberId: "", topics: [{ name, partitions }] };
     const { topics } = await this.ask("OffsetCommit", 8, request);
     return errorNameOf(topics[0]!.partitions[0]!.errorCode);

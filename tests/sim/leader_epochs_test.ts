@@ -62,6 +62,50 @@ Deno.test("A consumer is told if a power failure has lost messages that it has r
   cluster.finish();
 });
 
+Deno.test("A committed offset is lowered to the end of its leader epoch, if it has one", async () => {
+  const shape = { durability: "each", maxSegmentEntries: 1000 } as const;
+  const cluster = await startedCluster("lost commits", { nodes: 1, shape });
+  const { administer, clock, machines: [machine] } = cluster;
+  const put = async (count: number) => {
+    const ask = await cluster.connect("n1");
+    assert.equal(await ask("REGISTER t fsync=none"), "OK");
+    for (let i = 0; i < count; i++) assert.equal(await ask("PUT t value"), "OK");
+  };
+  const commit = async (
+    groupId: string,
+    { leaderEpoch, offset }: { leaderEpoch: number; offset: number },
+  ) => {
+    const kafka = await cluster.connectKafka();
+    assert.equal(await kafka.commit(groupId, { partition: "t", leaderEpoch, offset }), "NONE");
+  };
+  await put(2);
+  machine!.stop();
+  await clock.runFor(3000);
+  machine!.start();
+  await clock.runFor(3000);
+  await commit("none", { leaderEpoch: -1, offset: 5 });
+  await commit("zero", { leaderEpoch: 0, offset: 5 });
+  await commit("behind", { leaderEpoch: 1, offset: 1 });
+  await commit("ahead", { leaderEpoch: 1, offset: 5 });
+  await put(3);
+  machine!.crash("lost");
+  machine!.start();
+  await clock.runFor(3000);
+  await put(6);
+  const kafka = await cluster.connectKafka(), { leaderEpoch } = (await kafka.epochOf("t"))!;
+  await commit("current", { leaderEpoch, offset: 5 });
+  for (
+    const [group, offset] of Object.entries({ none: 5, zero: 5, behind: 1, ahead: 2, current: 5 })
+  ) {
+    assert.equal(await kafka.committed(group, "t"), offset, group);
+    const [report] = await administer((broker) => broker.groupReports(group));
+    assert.equal(report!.lag, 8 - offset, group);
+  }
+  const served = await administer(({ groups }) => groups.fetchOffsets("ahead", null));
+  assert.partialDeepStrictEqual(served.get("t"), { commitMetadata: { leaderEpoch } });
+  cluster.finish();
+});
+
 Deno.test("The leader rejects an invalid offset or epoch before it redirects a consumer to its zone", async () => {
   const cluster = directedCluster("redirect");
   Object.assign(cluster.shape, { maxSegmentEntries: 1000, replicationFactor: 3 });

@@ -17,11 +17,13 @@ import {
   encodeOffsetKey,
   encodeOffsetValue,
   GROUP_STATE,
+  inCurrentEpoch,
   type OffsetCommit,
   type OffsetTable,
   type PartitionIdentity,
   type StoredOffset,
 } from "../../groups/offsets/mod.ts";
+import type { PartitionInfo } from "../../../metadata/mod.ts";
 import { KeyedMessages, ValueBatches } from "../../../records/mod.ts";
 import { TransactionalId } from "../../transactions/transactional_id.ts";
 
@@ -65,12 +67,13 @@ export class CoordinatorState {
 
   /** Returns the committed offsets of a partition. `metadata` is `null` for one that never expires. */
   offsetsOf(
-    partition: PartitionIdentity,
+    partition: PartitionInfo,
   ): { group: string; owner: string; offset: number; metadata: string | null }[] {
     const table = this.#table;
     return Array.from(
       table.committedOffsetsOf(partition),
-      ([group, { commitMetadata, offset }]) => {
+      ([group, stored]) => {
+        const { commitMetadata, offset } = inCurrentEpoch(partition, stored);
         const { owner } = table.groups.get(group)!;
         return { group, owner, offset, metadata: commitMetadata?.metadata ?? null };
       },

@@ -11,6 +11,8 @@
 import { fallbackOn, type NodeConfig, valueOf } from "../../../common/mod.ts";
 import { MessageReader } from "../../../records/mod.ts";
 import {
+  endOfEarlierEpoch,
+  leaderEpochOf,
   logStartOffsetOf,
   openSegmentOf,
   type PartitionInfo,
@@ -50,6 +52,26 @@ export interface CommittedGroupOffset {
   readonly commitMetadata: CommitMetadata | null;
 }
 
+/**
+ * Translates a commit of an earlier leader epoch to the current one. Offsets beyond the end of that epoch were lost and
+ * may be reused, so the offset is lowered to that end. librdkafka doesn't validate a committed offset itself.
+ */
+export function inCurrentEpoch(
+  partition: PartitionInfo,
+  stored: CommittedGroupOffset,
+): CommittedGroupOffset {
+  const { commitMetadata, offset } = stored, leaderEpoch = leaderEpochOf(partition);
+  if (commitMetadata === null || commitMetadata.leaderEpoch >= leaderEpoch) return stored;
+  // Clients that track no epoch commit -1 or 0. A topic's first epoch is at least 1.
+  if (commitMetadata.leaderEpoch < partition.topicEpoch) return stored;
+  const { endOffset } = endOfEarlierEpoch(partition, commitMetadata.leaderEpoch);
+  // A client may repeat the fetched epoch in its commits. With the old epoch, each restart would rewind it.
+  return {
+    offset: Math.min(offset, endOffset),
+    commitMetadata: { ...commitMetadata, leaderEpoch },
+  };
+}
+
 /** Owns the node's offset table and keeps it in sync with the offsets topic. The coordinators and reports read it. */
 export class CommittedOffsets {
   readonly #routes: Routes;
@@ -77,7 +99,11 @@ export class CommittedOffsets {
     const committedOffsets = [...this.table.committedOffsetsOf(partition)].sort(([a], [b]) =>
       a < b ? -1 : 1
     );
-    return new Map(committedOffsets.map(([name, { offset }]) => [name, Math.max(offset, first)]));
+    return new Map(
+      committedOffsets.map((
+        [name, stored],
+      ) => [name, Math.max(inCurrentEpoch(partition, stored).offset, first)]),
+    );
   }
 
   /**
@@ -93,7 +119,7 @@ export class CommittedOffsets {
     for (const name of partitions ?? this.table.partitions.map(({ name }) => name)) {
       const partition = this.#routes.partitionNow(name);
       const stored = partition && this.table.offsetOf(partition, groupId);
-      if (stored !== undefined) found.set(name, stored);
+      if (stored !== undefined) found.set(name, inCurrentEpoch(partition!, stored));
     }
     return found;
   }
