@@ -34,32 +34,37 @@ export const DeleteRecords = api({
       partitions: [{ partitionIndex: "int32", lowWatermark: "int64", errorCode: "int16" }],
     }],
   },
-}, async ({ topics }, call) => ({
-  topics: await mapPartitions(topics, call, async ({ name }, { partitionIndex, offset }) => ({
-    partitionIndex,
-    ...ON_ERROR,
-    ...await outcomeOf(async () => {
-      const { broker } = call;
-      const partition = partitionOf(name, partitionIndex);
-      if (offset < ALL) throw new KafkaError("OFFSET_OUT_OF_RANGE", `invalid offset ${offset}`);
-      await validatePolicy(call, { name, index: partitionIndex });
-      const end = offset === ALL ? (await broker.listOffsets(partition)).highWatermark : offset;
-      return { lowWatermark: await broker.deleteRecords(partition, end) };
-    }, "produce"),
-  })),
-}));
+}, async ({ topics }, call) => {
+  const compacted = new Map<string, Promise<number>>();
+  return {
+    topics: await mapPartitions(topics, call, async ({ name }, { partitionIndex, offset }) => ({
+      partitionIndex,
+      ...ON_ERROR,
+      ...await outcomeOf(async () => {
+        const { broker } = call;
+        const partition = partitionOf(name, partitionIndex);
+        if (offset < ALL) throw new KafkaError("OFFSET_OUT_OF_RANGE", `invalid offset ${offset}`);
+        // As in Kafka, this protects live keys. Walrus's own trim has no such limit.
+        if (
+          partitionIndex <
+            await compacted.getOrInsertComputed(name, () => compactOnlyPartitions(call, name))
+        ) {
+          throw new KafkaError(
+            "POLICY_VIOLATION",
+            `topic ${name} has cleanup.policy=compact: write tombstones instead`,
+          );
+        }
+        const end = offset === ALL ? (await broker.listOffsets(partition)).highWatermark : offset;
+        return { lowWatermark: await broker.deleteRecords(partition, end) };
+      }, "produce"),
+    })),
+  };
+});
 
-/** Protects the live keys of a compact-only topic, as Kafka does. Walrus's own trim has no such limit. */
-async function validatePolicy(
-  { broker, may }: Call,
-  { index, name }: { index: number; name: string },
-): Promise<void> {
-  // The broker reports a missing ACL or partition, and those errors take precedence.
+/** Returns the topic's partition count if its cleanup policy is `compact` alone, and otherwise 0. */
+async function compactOnlyPartitions({ broker, may }: Call, name: string): Promise<number> {
+  // The broker reports a missing ACL or topic, and those errors take precedence.
   const topic = may("delete", "topic", name) ? await broker.describeTopic(name) : null;
-  if (topic?.partitions[index] === undefined) return;
-  if (valueOf(TOPIC_SETTINGS.cleanupPolicy, topic.settings) !== "compact") return;
-  throw new KafkaError(
-    "POLICY_VIOLATION",
-    `topic ${name} has cleanup.policy=compact: write tombstones instead`,
-  );
+  const policy = topic && valueOf(TOPIC_SETTINGS.cleanupPolicy, topic.settings);
+  return policy === "compact" ? topic!.partitions.length : 0;
 }
