@@ -540,8 +540,9 @@ testCli("walrus cli shows the cluster as tables and lines, and checks it", async
   deepStrictEqual([look.nodes.length, look.topics[0].name], [1, "t"]);
   deepStrictEqual(await cli("check"), {
     code: 0,
-    out:
-      "     Walrus test (unknown) on node 1\nOK   1 node, 1 topic, 1 segment: all live and fully replicated\n",
+    out: "NOTE the cluster has one node, so each message has only one copy. " +
+      "If a disk fails, only a backup can recover its messages. To replicate them, add nodes\n" +
+      "     Walrus test (unknown) on node 1\nOK   1 node, 1 topic, 1 segment: all live\n",
     error: "",
   });
 });

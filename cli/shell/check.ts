@@ -66,7 +66,9 @@ export async function checkCluster(
     const builds = buildTexts(nodes);
     // Different builds are listed in a note.
     if (builds.length === 1) output.out(`     Walrus ${printableText(builds[0]!)}\n`);
-    output.out(`${output.paint("green", "OK")}   ${counts}: all live and fully replicated\n`);
+    const isReplicated = nodes.length > 1 && !cluster.singleReplicaPartitions;
+    const verdict = isReplicated ? "all live and fully replicated" : "all live";
+    output.out(`${output.paint("green", "OK")}   ${counts}: ${verdict}\n`);
   }
   return exitCode;
 }

@@ -94,7 +94,8 @@ export function topicsTable(topics: readonly Topic[], columns?: number): string[
     countText(topic.messageCount) + (topic.isCompacted && topic.messageCount ? " offsets" : ""),
     countText(topic.sharedCursorLag),
     (topic.bytes / MEGABYTE).toFixed(1),
-    String(topic.replicationFactor),
+    (topic.replicaCount < topic.replicationFactor ? `${topic.replicaCount} of ` : "") +
+    topic.replicationFactor,
     topic.fsync ?? "default",
   ]);
   return alignedTable(head, rows, { columns, right: counts });

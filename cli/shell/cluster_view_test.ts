@@ -50,6 +50,7 @@ function topic(name: string, more: Partial<Topic> = {}): Topic {
     partitionCount: 1,
     leaders: [1],
     replicationFactor: 3,
+    replicaCount: 3,
     fsync: null,
     messageCount: null,
     appended: null,

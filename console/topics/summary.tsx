@@ -29,6 +29,11 @@ export function retentionText({ isCompacted, retention: { bytes, messages, ms } 
   ].join(", ") || "unlimited";
 }
 
+/** Formats a topic's replicas: `3`, or `1 of 3` if it has fewer than its replication factor. */
+export function replicasText({ replicaCount, replicationFactor }: Topic): string {
+  return (replicaCount < replicationFactor ? `${replicaCount} of ` : "") + replicationFactor;
+}
+
 /** Shows a topic's size, rate and retention. @param perSecond Appended messages; `null` until it is known. */
 export function Summary(
   { perSecond, topic }: { topic: TopicDetails; perSecond: number | null },
@@ -46,7 +51,7 @@ export function Summary(
     "On disk": bytesText(bytes - offloadedBytes),
     ...offloadedBytes > 0 && { "Only in the bucket": bytesText(offloadedBytes) },
     "Partitions": count(topic.partitionCount),
-    "Replicas": topic.replicationFactor,
+    "Replicas": replicasText(topic) + (topic.replicaCount === 1 ? " (only one copy)" : ""),
   };
   return (
     <div class="topic-summary">

@@ -22,7 +22,7 @@ import {
   Select,
 } from "../ui/mod.ts";
 import { replicaCounts } from "./settings.tsx";
-import { retentionText } from "./summary.tsx";
+import { replicasText, retentionText } from "./summary.tsx";
 
 /** Lists the topics with their size, message rate and retention. */
 export function TopicsPage(
@@ -50,13 +50,14 @@ export function TopicsPage(
         ["Rate", ({ name }) => <Rate perSecond={history.rateOf(`topic ${name}`)} />, "number"],
         ["Size", ({ bytes }) => bytesText(bytes), "number"],
         ["Partitions", ({ partitionCount }) => partitionCount, "number"],
-        ["Replicas", ({ replicationFactor }) => replicationFactor, "number"],
+        ["Replicas", replicasText, "number"],
         ["Retention", retentionText],
       ]}
-      badges={({ isRecovering, underReplicatedSegments }) => (
+      badges={({ isRecovering, replicaCount, underReplicatedSegments }) => (
         <>
           {isRecovering && <span class="badge bad">no leader</span>}
           {underReplicatedSegments > 0 && <span class="badge">under-replicated</span>}
+          {replicaCount === 1 && <span class="badge">one copy</span>}
         </>
       )}
       button={may("create", "topic") &&

@@ -250,6 +250,26 @@ export function lossProblems({ lossy }: UnhealthyPartitions): ClusterProblem[] {
   }];
 }
 
+/** Returns one note for all partitions with a single replica. */
+export function singleReplicaProblems(
+  { unreplicated }: UnhealthyPartitions,
+  nodeCount: number,
+): ClusterProblem[] {
+  if (unreplicated.partitions === 0) return [];
+  const isAlone = nodeCount === 1;
+  return [{
+    severity: "note",
+    text: isAlone
+      ? "the cluster has one node, so each message has only one copy"
+      : `${partitionsText(unreplicated)}: each message has only one copy`,
+    runbook: isAlone ? "scaling.md" : "scaling.md#change-the-replication-factor",
+    advice: "If a disk fails, only a backup can recover its messages. " +
+      (isAlone
+        ? "To replicate them, add nodes"
+        : "To replicate them, run: walrus cli topics replication TOPIC " + Math.min(3, nodeCount)),
+  }];
+}
+
 /** The note for a restored cluster. It is shown while any segment that the restore truncated still exists. */
 export const RESTORED_NOTE: ClusterProblem = {
   severity: "note",

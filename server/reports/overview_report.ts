@@ -82,6 +82,10 @@ export async function overviewReport(
     isRestored ||= partition.segments.some(({ isTruncatedByRestore }) => isTruncatedByRestore);
     // Internal topics appear only among the problems.
     if (isInternal(partition.topic.name)) continue;
+    unhealthy.unreplicated.add(
+      partition.name,
+      Number(openSegmentOf(partition).replicas.length === 1),
+    );
     topics.add(partition.topic.name);
     if (!isBackedUp(partition.topic)) notBackedUp.add(partition.topic.name);
     partitions++;

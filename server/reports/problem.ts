@@ -6,7 +6,7 @@
 
 /** A condition that needs an operator's attention. */
 export interface ClusterProblem {
-  /** With a `note`, no data is at risk, and it is safe to stop a node. */
+  /** A `note` doesn't fail `check`: it is no reason to wait before stopping a node. */
   readonly severity: "error" | "warning" | "note";
   readonly text: string;
   readonly advice: string;

@@ -31,6 +31,8 @@ export class UnhealthyPartitions {
   /** Segments that a restore could not recover. */
   readonly holes: AffectedSegments = new AffectedSegments();
   readonly underReplicated: AffectedSegments = new AffectedSegments();
+  /** Open segments that have only one replica, also if that is the target. */
+  readonly unreplicated: AffectedSegments = new AffectedSegments();
   /** The highest replication factor of an under-replicated partition. */
   replicationFactorMax = 0;
   /** Whether a segment has not reached a raised replication factor yet. */

@@ -35,7 +35,14 @@ const SETTINGS = { WALRUS_BACKUP_INTERVAL_MS: "1000", WALRUS_MAX_SEGMENT_ENTRIES
 
 /** Returns the operator actions that the tests run against the first node. */
 function operatorOf({ clientPorts: [port], logOf }: RunningCluster) {
-  const overview = () => requestHttp<Cluster>(port!, "GET /v1/cluster");
+  const overview = async () => {
+    const cluster = await requestHttp<Cluster>(port!, "GET /v1/cluster");
+    // A single node always has this note.
+    return {
+      ...cluster,
+      problems: cluster.problems.filter(({ text }) => !text.includes("only one copy")),
+    };
+  };
   const lagMs = async () => 1000 * await valueOf(port!, "walrus_backup_lag_seconds");
   return {
     overview,

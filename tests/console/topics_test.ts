@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
 import { WalrusClient } from "../../client/mod.ts";
 import type { TopicDetails } from "../../server/protocols/http/api.ts";
-import { openTransaction, stepsOf, until, withCluster } from "../cluster/mod.ts";
+import { openTransaction, stepsOf, until, walrus, withCluster } from "../cluster/mod.ts";
 import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { inFolder } from "../helpers/world/mod.ts";
 import { assertUsable, BROWSER_PATH, WHY_SKIPPED, withBrowser } from "./browser.ts";
@@ -165,6 +165,26 @@ const TASKS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await open(scene, "archive");
     await fact(page, /Only in the bucket\s*10\d kB/i);
     await fact(page, /On disk\s*\d+ B/i);
+  },
+
+  "says that a topic has only one copy, as check does": async (scene) => {
+    const { client, page, port } = scene;
+    await client.register("lone", { replicationFactor: 1 });
+    await page.goto(`http://127.0.0.1:${port}/#/topics`);
+    await page.locator("tr", { hasText: /lone.*one copy/ }).waitFor();
+    await open(scene, "lone");
+    await fact(page, /Replicas\s*1 \(only one copy\)$/);
+    await assertUsable(page, "one-copy");
+    const { code, out } = await walrus([
+      "cli",
+      "--addr",
+      `127.0.0.1:${port}`,
+      "check",
+      "--within",
+      "120s",
+    ]);
+    assert.match(out, /NOTE .*lone: each message has only one copy[^]*: all live\n$/);
+    assert.equal(code, 0);
   },
 };
 

@@ -14,6 +14,7 @@ import {
   problemsOf,
   RESTORED_NOTE,
   segmentStateOf,
+  singleReplicaProblems,
   tieredStorageLines,
   transactionProblems,
   verificationLines,
@@ -117,6 +118,7 @@ export const Cluster = z.object({
   ),
   topicCount: count,
   partitionCount: count,
+  singleReplicaPartitions: count.describe("Partitions whose open segment has only one replica"),
   segmentCount: count,
   problems: z.array(ClusterProblem),
   backgroundJobs: z.array(BackgroundJob).describe("Background jobs of all reachable nodes"),
@@ -297,6 +299,8 @@ async function describeCluster(call: RouteCall): Promise<Cluster> {
     ...withRunbook("runbooks/long-running-transaction.md", await oldTransactions(broker, statuses)),
   );
   if (overview.isRestored) problems.push(RESTORED_NOTE);
+  // This note may be permanent. It comes last, because the console's header shows only the first problem.
+  problems.push(...singleReplicaProblems(overview.unhealthy, nodes.length));
   return {
     id: local.clusterId,
     time: new Date(clock.wallMs()).toISOString(),
@@ -306,6 +310,7 @@ async function describeCluster(call: RouteCall): Promise<Cluster> {
     nodes,
     topicCount: topics,
     partitionCount: partitions,
+    singleReplicaPartitions: overview.unhealthy.unreplicated.partitions,
     segmentCount: segments,
     problems,
     repairs: {

@@ -46,6 +46,9 @@ export const Topic = z.object({
   partitionCount: count,
   leaders: z.array(count).describe("The nodes that lead its partitions"),
   replicationFactor: count,
+  replicaCount: count.describe(
+    "The fewest replicas of any open segment. Below the factor if the cluster has fewer nodes",
+  ),
   fsync: z.string().nullable().describe("The fsync policy; null for the node default"),
   messageCount: count.nullable().describe(
     "Retained offsets, including gaps left by compaction; null if a leader is unavailable",
@@ -298,6 +301,7 @@ function topicOf(selected: SelectedTopic): Topic {
     id: topicId,
     partitionCount: partitions.length,
     replicationFactor,
+    replicaCount: Math.min(...partitions.map(({ replicas }) => replicas.length)),
     leaders: [...new Set(rows.map((row) => row.leader_node))],
     fsync: settings["fsync"] ?? null,
     messageCount: sum(({ first_offset: first, next_offset: next }) => next && next - first),
