@@ -70,7 +70,7 @@ const TASKS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await save();
     await page.getByText("Only 1 replica of each message will remain.").waitFor();
     await page.getByRole("button", { name: "Change topic" }).click();
-    await fact(page, /Replicas\s*1$/);
+    await fact(page, /Replicas\s*1 \(only one copy\)$/);
     const { settings } = await details(scene, "prices");
     assert.ok(!settings.find(({ name }) => name === "message.timestamp.type")!.isOverridden);
   },
@@ -140,6 +140,26 @@ const TASKS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await page.keyboard.press("Escape");
   },
 
+  "says that a topic has only one copy, as check does": async (scene) => {
+    const { client, page, port } = scene;
+    await client.register("lone", { replicationFactor: 1 });
+    await page.goto(`http://127.0.0.1:${port}/#/topics`);
+    await page.getByRole("row", { name: /lone.*one copy/ }).waitFor();
+    await open(scene, "lone");
+    await fact(page, /Replicas\s*1 \(only one copy\)$/);
+    await assertUsable(page, "one-copy");
+    const { code, out } = await walrus([
+      "cli",
+      "--addr",
+      `127.0.0.1:${port}`,
+      "check",
+      "--within",
+      "120s",
+    ]);
+    assert.match(out, /NOTE .*lone: each message has only one copy[^]*: all live\n$/);
+    assert.equal(code, 0);
+  },
+
   "says that an open transaction hides messages": async (scene) => {
     const { client, page, port } = scene;
     await client.register("payments");
@@ -165,26 +185,6 @@ const TASKS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await open(scene, "archive");
     await fact(page, /Only in the bucket\s*10\d kB/i);
     await fact(page, /On disk\s*\d+ B/i);
-  },
-
-  "says that a topic has only one copy, as check does": async (scene) => {
-    const { client, page, port } = scene;
-    await client.register("lone", { replicationFactor: 1 });
-    await page.goto(`http://127.0.0.1:${port}/#/topics`);
-    await page.locator("tr", { hasText: /lone.*one copy/ }).waitFor();
-    await open(scene, "lone");
-    await fact(page, /Replicas\s*1 \(only one copy\)$/);
-    await assertUsable(page, "one-copy");
-    const { code, out } = await walrus([
-      "cli",
-      "--addr",
-      `127.0.0.1:${port}`,
-      "check",
-      "--within",
-      "120s",
-    ]);
-    assert.match(out, /NOTE .*lone: each message has only one copy[^]*: all live\n$/);
-    assert.equal(code, 0);
   },
 };
 

@@ -81,6 +81,7 @@ Deno.test("__consumer_offsets ends with a message, and omits transactional ids a
   await clock.runFor(1000); // the tombstone of the first offset
   const { host } = machines[topic().segments.at(-1)!.leader - 1]!;
   await administer((broker) => broker.transactions.init("id", { timeoutMs: 1000 }), host);
+  await clock.runFor(1000); // node 1 catches up, so that one fetch returns all records
   const found = await read();
   assert.deepEqual(found.map(({ key }) => key), [KEY, NOBODYS_KEY]);
   assert.equal(found[0]!.value!.slice(4, 20), "2".padStart(16, "0"));

@@ -123,8 +123,8 @@ Deno.test("A reassignment moves individual partitions, and rejects unsupported r
     await alter([[1, 2, 3]], { name: INTERNAL_OFFSETS_TOPIC }),
     ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION,
   );
-  assert.equal(await alter([[1, 2, 3]], { name: OFFSETS }), 0);
-  await clock.runUntil(() => sizes(INTERNAL_OFFSETS_TOPIC).has(3), WAIT);
+  assert.equal(await alter([[1, 2, 3, 4]], { name: OFFSETS }), 0);
+  await clock.runUntil(() => sizes(INTERNAL_OFFSETS_TOPIC).has(4), WAIT);
   assert.equal(await alter([[1]], { name: OFFSETS }), INVALID_REPLICATION_FACTOR);
   finish();
 });
