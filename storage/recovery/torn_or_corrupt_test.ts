@@ -99,6 +99,19 @@ Deno.test("Recovery treats a corrupt last journal frame as torn, and marks every
   assert.equal((await open(drive)).get("log")!.certain, false, "it stays uncertain");
 });
 
+Deno.test("Recovery reports a lost sector in the last journal frame, although it looks like an unfinished write", async () => {
+  const length = 2 * SECTOR_BYTES, drive = await storeOf([SMALL, length]);
+  for (const name of drive.names()) {
+    const bytes = drive.copyFile(name), at = indexOf(bytes, new Uint8Array(length).fill(2), 0);
+    if (at < 0) continue;
+    const sector = Math.floor((at + length - 1) / SECTOR_BYTES) * SECTOR_BYTES;
+    drive.putFile(name, bytes.fill(0, sector, sector + SECTOR_BYTES));
+  }
+  const store = await open(drive), { certain, endPosition } = store.get("log")!;
+  assert.deepEqual(store.recovery.torn.map(({ log }) => log), ["catalog"]);
+  assert.deepEqual([endPosition, certain], [1, false]);
+});
+
 Deno.test("Recovery detects a torn journal again until a checkpoint marks its logs as uncertain", async () => {
   const drive = await storeOf([SMALL, SMALL, SMALL]);
   corrupt(drive, 2);
