@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
 import { WalrusClient } from "../../client/mod.ts";
 import type { TopicDetails } from "../../server/protocols/http/api.ts";
-import { openTransaction, stepsOf, until, withCluster } from "../cluster/mod.ts";
+import { openTransaction, stepsOf, until, walrus, withCluster } from "../cluster/mod.ts";
 import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { inFolder } from "../helpers/world/mod.ts";
 import { assertUsable, BROWSER_PATH, WHY_SKIPPED, withBrowser } from "./browser.ts";
@@ -70,7 +70,7 @@ const TASKS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await save();
     await page.getByText("Only 1 replica of each message will remain.").waitFor();
     await page.getByRole("button", { name: "Change topic" }).click();
-    await fact(page, /Replicas\s*1$/);
+    await fact(page, /Replicas\s*1 \(only one copy\)$/);
     const { settings } = await details(scene, "prices");
     assert.ok(!settings.find(({ name }) => name === "message.timestamp.type")!.isOverridden);
   },
@@ -138,6 +138,26 @@ const TASKS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await page.getByRole("dialog").getByRole("alert").waitFor();
     assert.equal((await details(scene, "again")).messageCount, 200);
     await page.keyboard.press("Escape");
+  },
+
+  "says that a topic has only one copy, as check does": async (scene) => {
+    const { client, page, port } = scene;
+    await client.register("lone", { replicationFactor: 1 });
+    await page.goto(`http://127.0.0.1:${port}/#/topics`);
+    await page.getByRole("row", { name: /lone.*one copy/ }).waitFor();
+    await open(scene, "lone");
+    await fact(page, /Replicas\s*1 \(only one copy\)$/);
+    await assertUsable(page, "one-copy");
+    const { code, out } = await walrus([
+      "cli",
+      "--addr",
+      `127.0.0.1:${port}`,
+      "check",
+      "--within",
+      "120s",
+    ]);
+    assert.match(out, /NOTE .*lone: each message has only one copy[^]*: all live\n$/);
+    assert.equal(code, 0);
   },
 
   "says that an open transaction hides messages": async (scene) => {
