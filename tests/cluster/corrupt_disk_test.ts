@@ -31,6 +31,7 @@ import {
   withCluster,
 } from "./mod.ts";
 import { blocksOf } from "../docs/doc_blocks.ts";
+import { inFolder } from "../helpers/world/mod.ts";
 
 const ACKNOWLEDGED = 300;
 const ENVIRONMENT = { WALRUS_MAX_SEGMENT_ENTRIES: "300", WALRUS_MONITOR_CHECK_MS: "500" };
@@ -220,48 +221,50 @@ Deno.test("A node with a corrupt journal refuses to start, and the steps in its 
 });
 
 Deno.test("The runbook for lost messages gives up one message that is corrupt on all nodes, and nothing else", async () => {
-  await withCluster(ENVIRONMENT, async (running) => {
-    const ports = running.clientPorts,
-      main = fileURLToPath(new URL("../../main.ts", import.meta.url));
-    const run = async (line: string) => {
-      const args = [
-        "run",
-        "-q",
-        "-A",
-        main,
-        "cli",
-        "--addr",
-        `127.0.0.1:${ports[1]}`,
-        ...line.trim().split(" ").slice(2),
-      ];
-      const { code, stdout } = await new Deno.Command(Deno.execPath(), { args }).output();
-      return `${code} ${new TextDecoder().decode(stdout)}`;
-    };
-    await registerTopics(ports[0]!, ["bits"]);
-    const values = Array.from({ length: 20 }, (_, i) => `entry-${i}-`);
-    for (const value of values) {
-      assert.equal(await requestOnce(ports[0]!, `PUT bits ${value}`), "OK");
-    }
-    for (const node of running.nodes) await node.stop({ timeoutMs: STOP_TIMEOUT_MS });
-    for (const node of running.nodes) {
-      assert.ok(await flipBits(node.options.dataDir, [values[7]!]) > 0);
-    }
-    await running.restart();
-    await until("check fails", async () => {
-      assert.match(await requestOnce(ports[0]!, "GET bits"), /^ERR/);
-      return /^1 .*offset 7 \(between .*damage accept/s.test(await run("walrus cli check"));
-    });
-
-    const runbook = new URL("../../docs/operating/runbooks/lost-messages.md", import.meta.url);
-    for (const { kind, text } of blocksOf(await Deno.readTextFile(runbook))) {
-      if (kind === "run") {
-        assert.match(
-          await run(text),
-          text.includes("damage") ? /^0 bits.* has lost offset 7 / : /^0 /,
-        );
+  await inFolder((folder) =>
+    withCluster({ ...ENVIRONMENT, WALRUS_AUDIT_LOG: `${folder}/audit` }, async (running) => {
+      const ports = running.clientPorts,
+        main = fileURLToPath(new URL("../../main.ts", import.meta.url));
+      const run = async (line: string) => {
+        const args = [
+          "run",
+          "-q",
+          "-A",
+          main,
+          "cli",
+          "--addr",
+          `127.0.0.1:${ports[1]}`,
+          ...line.trim().split(" ").slice(2),
+        ];
+        const { code, stdout } = await new Deno.Command(Deno.execPath(), { args }).output();
+        return `${code} ${new TextDecoder().decode(stdout)}`;
+      };
+      await registerTopics(ports[0]!, ["bits"]);
+      const values = Array.from({ length: 20 }, (_, i) => `entry-${i}-`);
+      for (const value of values) {
+        assert.equal(await requestOnce(ports[0]!, `PUT bits ${value}`), "OK");
       }
-    }
-    assert.deepEqual(await drainTopic("bits", ports), values.toSpliced(7, 1));
-    assert.match(running.logOf(2).join("\n"), /audit.*accept loss.*offset 7/);
-  });
+      for (const node of running.nodes) await node.stop({ timeoutMs: STOP_TIMEOUT_MS });
+      for (const node of running.nodes) {
+        assert.ok(await flipBits(node.options.dataDir, [values[7]!]) > 0);
+      }
+      await running.restart();
+      await until("check fails", async () => {
+        assert.match(await requestOnce(ports[0]!, "GET bits"), /^ERR/);
+        return /^1 .*offset 7 \(between .*damage accept/s.test(await run("walrus cli check"));
+      });
+
+      const runbook = new URL("../../docs/operating/runbooks/lost-messages.md", import.meta.url);
+      for (const { kind, text } of blocksOf(await Deno.readTextFile(runbook))) {
+        if (kind === "run") {
+          assert.match(
+            await run(text),
+            text.includes("damage") ? /^0 bits.* has lost offset 7 / : /^0 /,
+          );
+        }
+      }
+      assert.deepEqual(await drainTopic("bits", ports), values.toSpliced(7, 1));
+      assert.match(await Deno.readTextFile(`${folder}/audit`), /accept loss.*offset 7/);
+    })
+  );
 });

@@ -510,8 +510,8 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "the next leader has each producer's last batches",
     edits: [{
       file: "server/replication/leader/inherited.ts",
-      from: "if (sealed === undefined || sealed.number >= segment) return",
-      to: "if (sealed === undefined || sealed.number !== segment) return",
+      from: "if (sealed === undefined || sealed.number >= segment ||",
+      to: "if (sealed === undefined || sealed.number !== segment ||",
     }],
     scenario: "repetitions",
   },

@@ -43,7 +43,7 @@ export const PLANTED_TRUST_BUGS: Readonly<Record<string, PlantedBug>> = {
     RESTORE_TEST,
     "a forged segment",
   ], {
-    file: "server/features/backup/restore/backup_records.ts",
+    file: "server/features/backup/backup_records.ts",
     from: "if (error instanceof DigestMismatchError) this.#tampered.add(object);",
     to: "",
   }),

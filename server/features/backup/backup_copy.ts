@@ -10,12 +10,7 @@ import type { PartitionInfo, SegmentInfo } from "../../metadata/mod.ts";
 import type { IntactRecords, IntactRun } from "../../replication/mod.ts";
 import { readBlocks } from "./data_object.ts";
 import { segmentIdOf } from "./names.ts";
-import {
-  BackupRecords,
-  type BackupSource,
-  type Part,
-  type Wanted,
-} from "./restore/backup_records.ts";
+import { BackupRecords, type BackupSource, type Part, type Wanted } from "./backup_records.ts";
 
 /** Reads one segment in order, block by block, so that a corrupt block costs no other. */
 export class BackupCopy {

@@ -4,6 +4,7 @@ import { crc32cByTables, RecordBatchBuilder, RecordReader } from "../../../stora
 import { keyedBatch } from "../../../tests/helpers/records/mod.ts";
 import { getInt32 } from "../../../world/mod.ts";
 import {
+  assignBatch,
   BatchWriter,
   CODECS,
   decodeBatchHeader,
@@ -158,7 +159,9 @@ Deno.test("Cleaner keeps headers, and recompresses large batches in every codec"
 Deno.test("Cleaner keeps a malformed batch, which supersedes no value", () => {
   const broken = keyedBatch([{ key: "a", value: "new" }, { key: "b", value: "x" }]);
   broken[broken.length - 1] = 9; // its number of headers
-  const old = logOf([keyedBatch([{ key: "a", value: "old" }]), broken]);
+  const batches = [keyedBatch([{ key: "a", value: "old" }]), broken];
+  batches.forEach((batch, i) => assignBatch(batch, { baseOffset: FIRST + i, leaderEpoch: 0 }));
+  const old = logOf(batches);
   assert.deepEqual(compacted(old), old);
 });
 

@@ -177,26 +177,24 @@ Deno.test("recoverSegment() doesn't seal if too few replicas can store the tail"
   assert.equal(state.partitions.get("t")!.segments[0]!.count, 3);
 });
 
-Deno.test("recoverSegment() discards a corrupt tail if the other replicas are certain", async () => {
-  const { metadata, state } = metadataWith([1, 2, 3]);
-  // Only node 1 has its last records, and they are unreadable.
-  let isTwoCertain = false;
-  const link: RecoveryLink = {
-    fence: (node) => {
-      const isCertain = node === 3 || (node === 2 && isTwoCertain);
-      return Promise.resolve(
-        response(node, node === 1 ? 10 : 6 + node, isCertain) as FenceResponse,
-      );
-    },
-    complete: (_node, _target, { from }) =>
-      from === 1 ? Promise.reject(new RemoteCorruptionError("a frame")) : Promise.resolve(),
-  };
-  await assert.rejects(recoveryOf(metadata, link, new SimClock()), /failed to copy the tail/);
-  assert.equal(state.partitions.get("t")!.segments.length, 1);
-  isTwoCertain = true;
-  await recoveryOf(metadata, link, new SimClock());
-  const [sealed] = state.partitions.get("t")!.segments;
-  assert.deepEqual([sealed!.count, sealed!.mayHaveLost], [9, false]);
+Deno.test("recoverSegment() discards a corrupt tail only if the other replicas are certain", async () => {
+  for (const isTwoCertain of [false, true]) {
+    const { metadata, state } = metadataWith([1, 2, 3]);
+    // Only node 1 has its last records, and they are unreadable.
+    const link: RecoveryLink = {
+      fence: (node) => {
+        const isCertain = node === 3 || (node === 2 && isTwoCertain);
+        return Promise.resolve(
+          response(node, node === 1 ? 10 : 6 + node, isCertain) as FenceResponse,
+        );
+      },
+      complete: (_node, _target, { from }) =>
+        from === 1 ? Promise.reject(new RemoteCorruptionError("a frame")) : Promise.resolve(),
+    };
+    await recoveryOf(metadata, link, new SimClock());
+    const [sealed] = state.partitions.get("t")!.segments;
+    assert.deepEqual([sealed!.count, sealed!.mayHaveLost], isTwoCertain ? [9, false] : [10, true]);
+  }
 });
 
 Deno.test("recoverSegment() waits only for the required copies", async () => {

@@ -19,7 +19,7 @@ import {
   withAborts,
 } from "../../../metadata/mod.ts";
 import { RestoreError } from "./backup.ts";
-import { type Listing, REQUEST_LIMIT } from "./backup_records.ts";
+import { type Listing, REQUEST_LIMIT } from "../backup_records.ts";
 import {
   expectedOf,
   type PlannedPartition,

@@ -15,7 +15,7 @@ import { listEntries } from "../segment_listing.ts";
 import { forEachConcurrently } from "../../../common/mod.ts";
 import { isFolded, isInternal, segmentCountOf, type SegmentInfo } from "../../../metadata/mod.ts";
 import type { StoredLogs } from "../../../replication/mod.ts";
-import { REQUEST_LIMIT } from "./backup_records.ts";
+import { REQUEST_LIMIT } from "../backup_records.ts";
 import {
   downloadedRangesOf,
   listUnfoldedObjects,

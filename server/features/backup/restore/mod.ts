@@ -1,7 +1,7 @@
 /**
  * Restores a cluster or a topic from one restore point of a backup (docs/internals/restore.md).
  *
- * - `backup.ts` selects the cluster and the restore point. `backup_records.ts` and `tail_chunks.ts` read the records.
+ * - `backup.ts` selects the cluster and the restore point.
  * - `plan.ts` determines what is restored. `coordinator_state.ts` has the groups and the transaction outcomes.
  * - `restore.ts` writes a data directory, with `restored_partition.ts`, `closing_segment.ts` and `restored_logs.ts`.
  * - `in_place_restore.ts` excludes sealed segments from the download.

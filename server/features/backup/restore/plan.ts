@@ -35,7 +35,7 @@ import {
 } from "../../../metadata/mod.ts";
 import { decodeStep } from "../../../replication/segment/mod.ts";
 import { type Backup, isoText, RestoreError, withUntrusted } from "./backup.ts";
-import { BackupRecords, type Wanted } from "./backup_records.ts";
+import { BackupRecords, type Wanted } from "../backup_records.ts";
 import { CoordinatorState } from "./coordinator_state.ts";
 
 /**

@@ -38,7 +38,7 @@ import {
   type StoredLogs,
   targetOf,
 } from "../../../replication/segment/mod.ts";
-import type { PlacedRecords } from "./backup_records.ts";
+import type { PlacedRecords } from "../backup_records.ts";
 import { type Closing, encodeClosing, restoredQueues } from "./closing_segment.ts";
 import { readCommitted } from "./committed_records.ts";
 import type { Hole } from "./folded_ranges.ts";

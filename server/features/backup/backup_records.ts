@@ -11,20 +11,25 @@
  * @module
  */
 
-import { type RecordBatch, RecordReader } from "../../../../storage/mod.ts";
-import { isObjectStoreError, listObjects, MalformedError } from "../../../../world/mod.ts";
+import { type RecordBatch, RecordReader } from "../../../storage/mod.ts";
+import {
+  isObjectStoreError,
+  listObjects,
+  MalformedError,
+  type ObjectStore,
+} from "../../../world/mod.ts";
 import {
   type Block,
   DigestMismatchError,
+  type ObjectSource,
   readBlocks,
   readSegmentIndex,
   readTailIndex,
-} from "../data_object.ts";
-import { type Folded, manifestObjectOf, readRange } from "../manifest.ts";
-import { parseTailName, type SegmentId, segmentIdOf, segmentObjectName } from "../names.ts";
-import { forEachConcurrently, segmentSubject } from "../../../common/mod.ts";
-import type { RangeSegments } from "../../../replication/mod.ts";
-import type { Backup } from "./backup.ts";
+} from "./data_object.ts";
+import { type Folded, manifestObjectOf, readRange } from "./manifest.ts";
+import { parseTailName, type SegmentId, segmentIdOf, segmentObjectName } from "./names.ts";
+import { forEachConcurrently, segmentSubject } from "../../common/mod.ts";
+import type { RangeSegments } from "../../replication/mod.ts";
 import { type Span, TailChunks } from "./tail_chunks.ts";
 
 /** Maximum size of a request that spans several blocks, in bytes. */
@@ -62,7 +67,11 @@ export type RecordSink<W> = (wanted: W, records: PlacedRecords) => void | Promis
 export type IsNeeded = (chunk: { partition: string; segment: number }, from: number) => boolean;
 
 /** The bucket and the prefix to read from. */
-export type BackupSource = Pick<Backup, "clusterId" | "crc32c" | "sha256" | "store">;
+export interface BackupSource extends ObjectSource {
+  readonly store: Pick<ObjectStore, "get" | "list" | "url">;
+  /** The backup prefix. */
+  readonly clusterId: string;
+}
 
 /** Listed objects, by name. */
 export type Listing = Map<string, { isArchived: boolean }>;

@@ -5,7 +5,7 @@
  * @module
  */
 
-import type { Block } from "../data_object.ts";
+import type { Block } from "./data_object.ts";
 
 /** Number of fields per row. */
 const ROW = 8;
