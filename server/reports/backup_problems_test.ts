@@ -81,7 +81,7 @@ Deno.test("backupProblems() reports missing objects, unresponsive partitions, an
 
 Deno.test("backupProblems() gives the remedy for a lost manifest", () => {
   const advice = (name: string) => backupProblems(nodes({ missing: [name] }))[0]!.advice;
-  const hasRemedy = (name: string) => /SHA-256.* trim /.test(advice(name)!);
+  const hasRemedy = (name: string) => /SHA-256.* damage accept/.test(advice(name)!);
   deepStrictEqual(["c/manifests/t~1/0/1-a", "c/segments/t~1/0/1-0-0"].map(hasRemedy), [
     true,
     false,

@@ -66,16 +66,12 @@ async function runCase(
   assert.ok((await site.shell(`cp -a ../${template.name}/. .`)).success);
   const target = random.pick(template.targets.filter(isOfKind));
   const fault = corrupt(site.folder, { random, target });
-  const restoreObject = () => {
-    assert.match(target.path, /^bucket/, "check blames an intact bucket");
-    Deno.copyFileSync(`${folder}/${template.name}/${target.path}`, `${site.folder}/${target.path}`);
-  };
   const report = (result: string) => {
     const seconds = ((performance.now() - startMs) / 1000).toFixed(1);
     console.log(`case ${number} (${template.name}, ${fault}, ${seconds} s): ${result}`);
   };
   try {
-    const outcome = await runTrial(site, { ...template, restoreObject });
+    const outcome = await runTrial(site, template.contents);
     report(outcome);
     rmSync(site.folder, { recursive: true });
     return outcome;

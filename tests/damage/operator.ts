@@ -30,15 +30,11 @@ export class Operator {
   readonly commands: string[] = [];
   /** How the node was rebuilt after a refused start. */
   rebuiltBy: "restore" | "dump" | null = null;
-  /** Whether `check` asked for an earlier version of an object, which needs a versioned bucket. */
-  hasRestoredObject = false;
   readonly #site: Site;
-  readonly #restoreObject: () => void;
   readonly #losses: AnnouncedLoss[] = [];
   #dumpOutput = "";
 
-  constructor(site: Site, restoreObject: () => void) {
-    this.#restoreObject = restoreObject;
+  constructor(site: Site) {
     this.#site = site;
   }
 
@@ -64,16 +60,7 @@ export class Operator {
   async attend(): Promise<boolean> {
     const { problems } = await this.#site.http<Cluster>("GET /cluster");
     const failures = problems.filter(({ severity }) => severity !== "note");
-    if (!failures.some(({ advice }) => advice.match(REMEDIES))) {
-      if (
-        !this.hasRestoredObject &&
-        failures.some(({ advice }) => advice.includes("earlier object versions"))
-      ) {
-        this.hasRestoredObject = true;
-        this.#restoreObject();
-      }
-      return failures.length === 0;
-    }
+    if (!failures.some(({ advice }) => advice.match(REMEDIES))) return failures.length === 0;
     const { success, text } = await this.#site.shell("walrus cli check");
     for (const command of new Set(success ? [] : text.match(REMEDIES))) await this.#run(command);
     return false;

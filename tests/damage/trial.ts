@@ -12,7 +12,7 @@ import type { Site } from "./site.ts";
 import type { Contents } from "./template.ts";
 
 /** The acceptable ends of a case. `restore` and `dump` are the remedies of a refused start. */
-export const OUTCOMES = ["unharmed", "commands", "object version", "restore", "dump"] as const;
+export const OUTCOMES = ["unharmed", "commands", "restore", "dump"] as const;
 
 /** Time after which a client counts as stuck. It exceeds the backoff of failed bucket reads. */
 const STUCK_MS = 60_000;
@@ -21,9 +21,9 @@ const POLL_MS = 150;
 /** Runs a case, and kills the node. @throws if data is wrong, a client is stuck, or a remedy fails. */
 export async function runTrial(
   site: Site,
-  { contents, restoreObject }: { contents: Contents; restoreObject: () => void },
+  contents: Contents,
 ): Promise<typeof OUTCOMES[number]> {
-  const operator = new Operator(site, restoreObject), stop = new AbortController();
+  const operator = new Operator(site), stop = new AbortController();
   const probes = new Probes(site, { contents, operator, signal: stop.signal });
   const attendTo = async (work: Promise<Verdict[]>) => {
     let isDone = false;
@@ -45,7 +45,6 @@ export async function runTrial(
   try {
     await operator.start();
     await attendTo(probes.useAll());
-    if (operator.hasRestoredObject) return "object version";
     if (operator.commands.length === 0) return operator.rebuiltBy ?? "unharmed";
     // The result of the commands must be durable.
     await site.node.kill();

@@ -51,6 +51,7 @@ export interface SalvageBackup {
   /** Returns the segments whose objects this node has failed to read. The Raft leader adds those that are missing. */
   unreadable(): SegmentTarget[];
   onUnreadable(listener: (target: SegmentTarget) => void): void;
+  isManifestLost(folded: Code.Folded): Promise<boolean>;
   readonly unfold: Code.Folding["unfold"];
 }
 
@@ -151,11 +152,14 @@ export function backupFeature(context: BackupNeeds, bucket: Bucket | undefined):
       unreadable: () => [
         ...failedReads.targets,
         ...context.isRaftLeader()
-          ? backup.status.missing.flatMap((name) => code.parseSegmentObjectName(name) ?? [])
+          ? backup.status.missing.flatMap((text) =>
+            code.missingSegmentOf(context.metadata.state, text) ?? []
+          )
           : [],
       ],
       onUnreadable: (listener) => failedReads.onFailure = listener,
-      unfold: (range) => new code.Folding(backup.context).unfold(range),
+      isManifestLost: (folded) => code.isManifestLost(objects, folded),
+      unfold: (range, options) => new code.Folding(backup.context).unfold(range, options),
     },
     isDeleteDeferred: (name) => backup.isDeleteDeferred(name),
   };

@@ -32,6 +32,7 @@ import type { BackupContext } from "./backup_calls.ts";
 import { encodeManifest, type Folded, readManifest, readRange } from "./manifest.ts";
 import { manifestObjectName } from "./names.ts";
 import { isUnusable } from "./object_check.ts";
+import { segmentsFromObjects } from "./lost_manifest.ts";
 
 /** Number of segments awaiting rehydration at which no further range is unfolded for rehydration. */
 const REHYDRATING_MAX = 10_000;
@@ -168,16 +169,18 @@ export class Folding {
     });
   }
 
-  /** Replaces the range in metadata with its segments. */
-  async unfold({ partition, segment }: Due): Promise<void> {
+  /** Replaces the range in metadata with its segments. With `isManifestLost`, they are derived from their objects. */
+  async unfold({ partition, segment }: Due, { isManifestLost = false } = {}): Promise<void> {
     const range = segment as FoldedRange;
     if (estimatedSnapshotBytes(this.#context.metadata.state) >= METADATA_WARNING_BYTES) {
       throw new Error(
         "cannot load more offloaded segments from their manifests: the cluster metadata is near its size limit",
       );
     }
-    const segments = (await readRange(this.#context, { partition, range }))
-      .all() as UnfoldedSegment[];
+    const segments = isManifestLost
+      ? await segmentsFromObjects(this.#context, { partition, range })
+      : (await readRange(this.#context, { partition, range }))
+        .all() as UnfoldedSegment[];
     if (!this.#isCurrent(partition) || !partition.segments.includes(range)) return;
     await this.#context.metadata.propose({
       kind: "unfoldSegments",

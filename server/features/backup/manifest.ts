@@ -37,7 +37,7 @@ import {
   offloadedSegment,
   type PartitionInfo,
 } from "../../metadata/mod.ts";
-import type { RangeSegments } from "../../replication/mod.ts";
+import type { RangeSegments, SegmentTarget } from "../../replication/mod.ts";
 import {
   BUCKET_FORMAT,
   type ObjectSource,
@@ -97,6 +97,17 @@ export function describeMissing(state: MetadataState, name: string): string | nu
   if (range === undefined) return null;
   const { baseOffset, count } = range;
   return `${name} (offsets ${baseOffset} to ${baseOffset + count! - 1} of ${id.partition})`;
+}
+
+/** Returns the segment that a result of {@link describeMissing} names. For a manifest, that is its first segment. */
+export function missingSegmentOf(
+  { partitions }: MetadataState,
+  text: string,
+): SegmentTarget | null {
+  const id = parseManifestName(text.split(" ")[0]!);
+  if (id === null) return parseSegmentObjectName(text);
+  const range = partitions.get(id.partition)?.segments.find(({ sha256 }) => sha256 === id.sha256);
+  return range ? { partition: id.partition, segment: range.number } : null;
 }
 
 /** Encodes adjacent offloaded segments. */

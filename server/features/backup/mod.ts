@@ -21,6 +21,7 @@ export { Folding } from "./folding.ts";
 export * from "./data_object.ts";
 export * from "./failed_reads.ts";
 export * from "./guard.ts";
+export { isManifestLost } from "./lost_manifest.ts";
 export * from "./manifest.ts";
 export * from "./restore_point.ts";
 export * from "./restore_point_types.ts";

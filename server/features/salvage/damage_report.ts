@@ -5,7 +5,7 @@
  */
 
 import { sha256Of } from "../../../world/mod.ts";
-import { isCompacted, isInternal } from "../../metadata/mod.ts";
+import { type FoldedRange, isCompacted, isInternal } from "../../metadata/mod.ts";
 import { logNameOf, targetOf } from "../../replication/mod.ts";
 import type { Sealed } from "./copies.ts";
 import type { LostRange } from "./patched_log.ts";
@@ -23,6 +23,8 @@ export interface Loss {
   readonly lostOffsetCount: number;
   readonly lostControlCount: number;
   readonly lost: LostRange[];
+  /** The offsets that a lost segment manifest has listed. Their messages are not lost. */
+  readonly manifest: { firstOffset: number; endOffset: number } | null;
   /** The offsets in which a producer's transactional messages are hidden, because their outcome is lost. */
   readonly hidden: { producerId: string; firstOffset: number; endOffset: number }[];
   /** What can follow from the acceptance, as sentences. */
@@ -46,6 +48,7 @@ export const UNKNOWN_LOSS: Loss = {
   lostOffsetCount: 0,
   lostControlCount: 0,
   lost: [],
+  manifest: null,
   hidden: [],
   effects: [],
 };
@@ -89,8 +92,23 @@ export function lossOf(sealed: Sealed, rebuilt: Rebuilt, context: LossContext): 
     ),
     lostControlCount,
     lost,
+    manifest: null,
     hidden: hidden.slice(0, RANGES_MAX),
     effects: effectsOf(sealed, rebuilt, context),
+  };
+}
+
+/** Describes the loss of a folded range's manifest. */
+export function manifestLossOf({ baseOffset, count, sha256 }: FoldedRange): Loss {
+  return {
+    ...UNKNOWN_LOSS,
+    id: sha256!.slice(0, 16),
+    manifest: { firstOffset: baseOffset, endOffset: baseOffset + count! },
+    effects: [
+      "No message is given up: the manifest is rebuilt from the segment objects.",
+      "If someone has replaced those objects, that can no longer be detected.",
+      "Retention treats these segments as having the age of the newest one.",
+    ],
   };
 }
 

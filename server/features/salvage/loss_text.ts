@@ -28,8 +28,9 @@ export function rangeText(range: Loss["lost"][number]): string {
 
 /** Summarizes a loss in one phrase. */
 export function lossText(
-  { hidden, lost, lostControlCount: controls, lostOffsetCount }: Loss,
+  { hidden, lost, lostControlCount: controls, lostOffsetCount, manifest }: Loss,
 ): string {
+  if (manifest) return `the segment manifest for ${offsetsText(manifest)}`;
   const [first] = lost, parts: string[] = [];
   if (first !== undefined) {
     const { endOffset, untilMs } = lost.at(-1)!;

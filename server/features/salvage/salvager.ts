@@ -33,7 +33,13 @@ import type { CompactionNeeds } from "../compaction/context.ts";
 import { NewLog } from "../compaction/new_log.ts";
 import type { NodeContext } from "../contract/mod.ts";
 import type { Copies, CopiesDeps, Sealed } from "./copies.ts";
-import { type DamagedSegment, type Loss, lossOf, UNKNOWN_LOSS } from "./damage_report.ts";
+import {
+  type DamagedSegment,
+  type Loss,
+  lossOf,
+  manifestLossOf,
+  UNKNOWN_LOSS,
+} from "./damage_report.ts";
 import { lossText } from "./loss_text.ts";
 import { rebuildSegment, type Rebuilt } from "./rebuild.ts";
 
@@ -185,6 +191,7 @@ export class Salvager {
   }
 
   async #advance(suspect: Suspect): Promise<void> {
+    if (await this.#advanceManifest(suspect)) return;
     const { clock, isLive, nodeId } = this.#deps, sealed = await this.#find(suspect.target);
     if (sealed === null) return dismiss(suspect);
     // ⛔ D1. A node that is down may have the records. The first holder acts for all of them.
@@ -208,6 +215,27 @@ export class Salvager {
     if (suspect.state !== "salvaging") return;
     this.rewriting = sealed.partition.name;
     await this.#rewrite(suspect, sealed).finally(() => this.rewriting = null);
+  }
+
+  /** Returns whether the suspect starts a folded range whose manifest is lost. Unfolds it once that is accepted. */
+  async #advanceManifest(suspect: Suspect): Promise<boolean> {
+    const { backup, metadata } = this.#deps, { loss, state, target } = suspect;
+    const partition = metadata.state.partitions.get(target.partition);
+    const range = partition && foldedRangeOf(partition, target.segment);
+    if (!partition || range?.number !== target.segment || backup === null) {
+      if (loss.manifest !== null) dismiss(suspect);
+      return false;
+    }
+    if (state === "lost") return loss.manifest !== null;
+    const found = manifestLossOf(range), isLost = await backup.isManifestLost({ partition, range });
+    if (loss.id === found.id) {
+      if (isLost) await backup.unfold({ partition, segment: range }, { isManifestLost: true });
+      dismiss(suspect);
+    } else if (isLost) {
+      Object.assign(suspect, { state: "lost", loss: found });
+      this.#logLoss(suspect);
+    }
+    return isLost;
   }
 
   /** Whether the topic acknowledges records before they are synced. */
@@ -251,7 +279,7 @@ export class Salvager {
       isPermitted?: boolean;
     },
   ): void {
-    const { backup, logger, metadata } = this.#deps, { partition, segment } = sealed;
+    const { backup, metadata } = this.#deps, { partition, segment } = sealed;
     const hasQueues = metadata.state.queues.of(partition.topic.name).size > 0;
     const loss = lossOf(sealed, rebuilt, { hasQueues, hasBucket: backup !== null });
     if (suspect.state !== null && loss.id === suspect.loss.id) return;
@@ -265,14 +293,12 @@ export class Salvager {
       rebuilt.table.write(writer, 0);
       suspect.producers = writer.view;
     }
-    if (suspect.state !== "lost") return;
-    const fields = {
-      partition: partition.name,
-      segment: segment.number,
-      id: loss.id,
-      lost: lossText(loss),
-    };
-    logger.log(
+    if (suspect.state === "lost") this.#logLoss(suspect);
+  }
+
+  #logLoss({ loss, target: { partition, segment } }: Suspect): void {
+    const fields = { partition, segment, id: loss.id, lost: lossText(loss) };
+    this.#deps.logger.log(
       "error",
       "records have no intact copy; to give them up, run: walrus cli damage accept",
       fields,

@@ -29,6 +29,9 @@ export const Damage = z.object({
       fromMs: count.nullable().describe("Timestamp before the range, in Unix milliseconds"),
       untilMs: count.nullable().describe("Timestamp after the range, in Unix milliseconds"),
     })).describe("At most 50 ranges. The last one also spans all further ones"),
+    manifest: z.object(offsets).nullable().describe(
+      "The offsets of a lost segment manifest. Their messages are not lost",
+    ),
     hidden: z.array(z.object({ producerId: z.string(), ...offsets }))
       .describe("The first 50 transactions whose outcome is lost. They will count as aborted"),
     effects: z.array(z.string()).describe("What can follow from the acceptance"),

@@ -30,6 +30,7 @@ import { openTransaction } from "../open_transaction.ts";
 import { setUp } from "../queues/directed.ts";
 import { SeededRandom } from "../world/mod.ts";
 import { metricValue } from "../../helpers/metric_value.ts";
+import { damageOf } from "../../../server/reports/mod.ts";
 
 const EVERY_MS = 200;
 const SWEEPS = { cycleMsMax: 400, sweepEveryMs: 500 };
@@ -278,6 +279,34 @@ Deno.test("A missing manifest can be fixed by a copy or by a trim", async () => 
   for (const { copy, name } of lost) bucket.objects.set(name, copy);
   await until("nothing is reported", () => missing() === "");
   assert.deepEqual(await keys(16), upTo(32, 16));
+  finish();
+});
+
+Deno.test("Lost manifests are rebuilt after an acceptance, and aborted messages stay hidden", async () => {
+  const cluster = await folding("rebuilt manifests");
+  const { bucket, call, fill, finish, keys, machine, named, partition, until, wait } = cluster;
+  const damage = () => call(async (broker) => damageOf(await broker.allStatuses()));
+  const abort = await openTransaction(cluster, "a", { t: [{ key: "-1", value: "v" }] });
+  await fill(6);
+  await abort({ isCommit: false });
+  await fill(4);
+  await until("the marker is folded", () => partition().aborted[0]?.isFolded === true);
+  await wait(5000);
+  for (const name of named("/manifests/")) bucket.objects.delete(name);
+  await wait(60_000);
+  assert.deepEqual(await keys(), ["UnavailableError"]);
+  const found = await damage();
+  assert.deepEqual(
+    found.map(({ manifest }) => manifest?.firstOffset).sort(),
+    partition().segments.filter(isFolded).map(({ baseOffset }) => baseOffset).sort(),
+  );
+  for (const each of found) await call((broker) => broker.acceptLoss(each));
+  await wait(10_000);
+  assert.deepEqual([await damage(), machine.node!.inspect().backup!.missing], [[], []]);
+  assert.deepEqual(await keys(), upTo(40));
+  assert.equal((await call((broker) => broker.offsetForTime("t", 1009)))?.offset, 10);
+  assert.deepEqual(await cluster.restoreCluster("all"), []);
+  assert.deepEqual(await keys(), upTo(40));
   finish();
 });
 

@@ -1,0 +1,108 @@
+/**
+ * Recovers the segments of a folded range whose manifest is lost (docs/internals/salvage.md). The names and indexes of
+ * their objects give everything except the seal times and the exact sizes, which only retention uses.
+ *
+ * @module
+ */
+
+import { RecordReader } from "../../../storage/mod.ts";
+import { isObjectStoreError, listObjects, MalformedError } from "../../../world/mod.ts";
+import type { FoldedRange, PartitionInfo, UnfoldedSegment } from "../../metadata/mod.ts";
+import { decodeControl } from "../../replication/mod.ts";
+import type { BackupSource } from "./backup_records.ts";
+import { type Block, readBlocks, readSegmentIndex } from "./data_object.ts";
+import { type Folded, readRange } from "./manifest.ts";
+import {
+  parseSegmentObjectName,
+  type SegmentId,
+  segmentIdOf,
+  segmentNamesFrom,
+  segmentObjectName,
+} from "./names.ts";
+import { isUnusable } from "./object_check.ts";
+
+type Source = Omit<BackupSource, "clusterId">;
+
+/** Whether the manifest is missing or corrupt. @throws {ObjectStoreError} if the bucket fails, or it is archived. */
+export function isManifestLost(source: Source, folded: Folded): Promise<boolean> {
+  return readRange(source, folded).then(() => false, (error) => {
+    if (isUnusable(error) && !isObjectStoreError(error, "archived")) return true;
+    throw error;
+  });
+}
+
+/**
+ * Derives the segments from their objects. ⛔ The manifest had their digests, so only an operator may decide to trust them.
+ *
+ * @throws {ObjectStoreError | MalformedError} also if the objects don't add up to the range.
+ */
+export async function segmentsFromObjects(
+  source: Source,
+  folded: { partition: PartitionInfo; range: FoldedRange },
+): Promise<UnfoldedSegment[]> {
+  const { partition, range } = folded, segments: UnfoldedSegment[] = [];
+  const { abortedFrom = Infinity } =
+    partition.aborted.find(({ segment }) => segment === range.number) ?? {};
+  let baseOffset = range.baseOffset;
+  for (const id of await listNewest(source, folded)) {
+    if (id.baseOffset !== baseOffset) break;
+    const name = segmentObjectName(range.stored!, id);
+    const { blocks, digest: { entries: count, length }, sha256 } = await readSegmentIndex(source, {
+      name,
+      sha256: null,
+    });
+    segments.push({
+      number: id.segment,
+      generation: id.generation,
+      leader: range.leader,
+      baseOffset,
+      count,
+      length,
+      sha256,
+      bytes: Math.floor(range.bytes! * length / Math.max(1, range.length!)),
+      sealedMs: range.sealedMs,
+      timestampMsMax: blocks.at(-1)?.timestampMsMax ?? -1,
+      abortedFrom: abortedFrom === Infinity ? null : await abortedFromOf(source, name, blocks),
+    });
+    baseOffset += count;
+  }
+  const endOffset = range.baseOffset + range.count!;
+  const isComplete = baseOffset === endOffset && segments.length === range.manifest.segmentCount &&
+    segments.reduce((sum, { length }) => sum + length, 0) === range.length &&
+    // ⛔ Aborted messages must stay hidden.
+    segments.some((segment) => (segment.abortedFrom ?? Infinity) <= abortedFrom);
+  if (isComplete) return segments;
+  throw new MalformedError(
+    "the manifest can't be rebuilt, because segment objects are missing too. Restore them, or delete these and all " +
+      `older messages: walrus cli topics trim ${partition.name} ${endOffset}`,
+  );
+}
+
+/** Lists the newest generation of each segment, in order. */
+async function listNewest({ store }: Source, { partition, range }: Folded): Promise<SegmentId[]> {
+  const { after, partitionPrefix } = segmentNamesFrom(range.stored!, segmentIdOf(partition, range));
+  const newest = new Map<number, SegmentId>();
+  for await (const { name } of listObjects(store, partitionPrefix, after)) {
+    const id = parseSegmentObjectName(name);
+    if (id === null) continue;
+    if (id.segment > range.manifest.lastNumber) break;
+    if (id.generation >= (newest.get(id.segment)?.generation ?? 0)) newest.set(id.segment, id);
+  }
+  return [...newest.values()];
+}
+
+/** Reads the first offset of the oldest aborted transaction from the segment's last control record. */
+async function abortedFromOf(
+  source: Source,
+  name: string,
+  blocks: readonly Block[],
+): Promise<number | null> {
+  // A control record has a position but no offset.
+  const block = blocks.findLast(({ count, messageCount }) => count > messageCount);
+  if (block === undefined) return null;
+  const [records] = await readBlocks(source, name, [block]),
+    reader = new RecordReader(records!.bytes);
+  let last: Uint8Array | null = null;
+  while (reader.next()) if (reader.isControl) last = reader.payload();
+  return last && decodeControl(last).transactions.abortedFrom;
+}
