@@ -59,7 +59,7 @@ export async function segmentsFromObjects(
       count,
       length,
       sha256,
-      bytes: Math.floor(range.bytes! * length / Math.max(1, range.length!)),
+      bytes: blocks.reduce((sum, { lengthBytes }) => sum + lengthBytes, 0),
       sealedMs: range.sealedMs,
       timestampMsMax: blocks.at(-1)?.timestampMsMax ?? -1,
       abortedFrom: abortedFrom === Infinity ? null : await abortedFromOf(source, name, blocks),
@@ -71,7 +71,11 @@ export async function segmentsFromObjects(
     segments.reduce((sum, { length }) => sum + length, 0) === range.length &&
     // ⛔ Aborted messages must stay hidden.
     segments.some((segment) => (segment.abortedFrom ?? Infinity) <= abortedFrom);
-  if (isComplete) return segments;
+  // Blocks include record headers, which a segment's size doesn't count.
+  const ratio = Math.min(1, range.bytes! / segments.reduce((sum, { bytes }) => sum + bytes, 1));
+  if (isComplete) {
+    return segments.map((each) => ({ ...each, bytes: Math.floor(each.bytes * ratio) }));
+  }
   throw new MalformedError(
     "the manifest can't be rebuilt, because segment objects are missing too. Restore them, or delete these and all " +
       `older messages: walrus cli topics trim ${partition.name} ${endOffset}`,
