@@ -69,7 +69,7 @@ Deno.test("An acceptance doesn't cover damage that is found later", async () => 
 });
 
 Deno.test("No loss is offered while a replica is down, and copies of one corrupt frame are merged", async () => {
-  const cluster = await damagedCluster("down", "", { nodes: 3, repairAfterMs: 1e9 });
+  const cluster = await damagedCluster("down", "", { nodes: 3 });
   await cluster.write(6);
   await cluster.restart();
   const away = cluster.machines[cluster.partition().segments[0]!.replicas[2]! - 1]!;
