@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { Broker } from "../../server/broker/mod.ts";
 import { IDENTITY_FILES } from "../../server/mod.ts";
-import { DiskError, NetworkError } from "../../world/mod.ts";
+import { DiskError, NetworkError, sleep } from "../../world/mod.ts";
 import { NEXT_FORMAT, NEXT_SETTING, type NextBroker } from "../compatibility/next_build.ts";
 import { testSeeds } from "../helpers/world/mod.ts";
 import { type Build, type BuildPair, buildsOf } from "./build.ts";
@@ -134,5 +134,21 @@ Deno.test("A new cluster has the newest metadata version, and an older node can'
   assert.match(second.refusal, TOO_OLD);
   const { format, nodes } = first.node!.inspect().metadata;
   assert.deepEqual([format, [...nodes.keys()]], [NEXT_FORMAT, [1]]);
+  finish();
+});
+
+// Its removal may wait for a salvage, which needs the new version.
+Deno.test("A node that is declared lost doesn't block the finalization", async () => {
+  const { administer, ask, clock, finish, machines } = await upgradedCluster(3);
+  assert.equal(await ask("n1", "REGISTER sole replication.factor=1"), "OK");
+  for (let i = 0; i < 24; i++) assert.equal(await ask("n1", "PUT sole lost"), "OK");
+  machines[2]!.kill();
+  await clock.settle(sleep(clock, 15_000));
+  await assert.rejects(administer((broker) => broker.finalizeUpgrade()), /node 3 is down/);
+  await administer((broker) => broker.removeNode(3, { acceptLoss: true }));
+  await clock.settle(sleep(clock, 15_000));
+  assert.equal((await administer((broker) => broker.nodes())).length, 3);
+  const { metadataVersion } = await administer((broker) => broker.finalizeUpgrade());
+  assert.equal(metadataVersion, NEXT_FORMAT);
   finish();
 });

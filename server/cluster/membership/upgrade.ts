@@ -24,17 +24,18 @@ export interface UpgradeDeps {
 /**
  * Raises the metadata version to the newest one that any node supports. Idempotent.
  *
- * @throws {RejectedError} if a node doesn't support that version, or is down.
+ * @throws {RejectedError} if a node doesn't support that version, or is down and not declared lost.
  */
 export async function finalizeUpgrade(
   { isLive, logger, metadata }: UpgradeDeps,
 ): Promise<FinalizedUpgrade> {
   await metadata.refresh();
-  const { format: previous, nodes } = metadata.state;
+  const { declaredLost, format: previous, nodes } = metadata.state;
   const format = Math.max(previous, ...nodes.values().map(formatMaxOf));
   if (format > previous) {
     // The node may be down because of the new release, or because it is being rolled back.
-    const down = nodes.keys().find((id) => !isLive(id));
+    // The removal of a lost node may wait for a salvage, which needs the new version.
+    const down = nodes.keys().find((id) => !isLive(id) && !declaredLost.has(id));
     if (down !== undefined) {
       throw new RejectedError(`node ${down} is down: start or remove it before you finalize`);
     }
