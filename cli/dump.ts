@@ -68,19 +68,20 @@ export async function runDump(topic: string, flags: DumpFlags, output: Output): 
   };
   const choose = (names: readonly string[]) => logsOf(topic, names, flags.segments);
   const report = await scanDataDirectory(flags.dataDir, async (scan) => {
-    const read = (take: EntryVisitor["take"]) => scan({ choose, take });
     // The first pass prints records until it finds a transactional batch. From there on it only collects transaction
     // markers, and a second pass prints the remaining records.
     let printed = 0;
-    const report = await read((log, offset, entry) => {
+    const take: EntryVisitor["take"] = (log, offset, entry) => {
       hasTransactions ||= producerOf(log, entry) !== null;
       if (hasTransactions) return outcomes.visit(log, offset, entry);
       printed++;
       printAll(log, offset, entry);
-    });
+    };
+    const takeControl = (payload: Uint8Array) => hasTransactions && outcomes.visitControl(payload);
+    const report = await scan({ choose, take, takeControl });
     if (!hasTransactions || report === null) return report;
     outcomes.finishFirstPass(report);
-    await read((...args) => --printed < 0 && printAll(...args));
+    await scan({ choose, take: (...args) => --printed < 0 && printAll(...args) });
     return report;
   });
   buffered.flush();

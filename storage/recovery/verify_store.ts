@@ -86,6 +86,8 @@ export interface EntryVisitor {
    * only during the call.
    */
   take(log: string, offset: number, entry: VisitedEntry): void;
+  /** Receives the payload of a control record, in order with the entries. ⚠ It is valid only during the call. */
+  takeControl?(payload: Uint8Array): void;
 }
 
 /** Read size, in bytes. */
@@ -244,7 +246,7 @@ class Verifier {
     return frames;
   }
 
-  /** Passes records to the visitor, except control records and those that were trimmed or truncated. */
+  /** Passes records to the visitor, except those that were trimmed or truncated. */
   #visitRecords(
     log: LogState,
     { at, bytes, endPosition }: { at: Readonly<LogPoint>; bytes: Uint8Array; endPosition: number },
@@ -253,8 +255,9 @@ class Verifier {
     const reader = new RecordReader(bytes);
     let { position, offset } = at;
     while (position < endPosition && reader.next()) {
-      const isWanted = !reader.isControl && position >= log.start.position;
-      if (isWanted) this.#visitor.take(log.name, offset, reader);
+      const isWanted = position >= log.start.position;
+      if (isWanted && reader.isControl) this.#visitor.takeControl?.(reader.payload());
+      else if (isWanted) this.#visitor.take(log.name, offset, reader);
       position += reader.positions;
       offset += reader.offsets;
     }

@@ -13,7 +13,7 @@ import {
   RecordReader,
 } from "../../../storage/mod.ts";
 import { assertLocal } from "../../../world/mod.ts";
-import { UNKNOWN_TRANSACTION } from "../../common/mod.ts";
+import { GAP_PRODUCER_ID, UNKNOWN_TRANSACTION } from "../../common/mod.ts";
 import type { SegmentInfo } from "../../metadata/mod.ts";
 import { encodeMarker, firstTimestampOf } from "../../records/mod.ts";
 import {
@@ -26,9 +26,6 @@ import { addGap } from "../compaction/cleaner.ts";
 
 /** Size at which a chunk of the merged log ends, in bytes. Processing it blocks the main thread. */
 const CHUNK_BYTES = 256 * 1024;
-
-/** The producer of the marker that ends a final gap. No client has this id. */
-export const GAP_PRODUCER_ID = 0n;
 
 /** Reads one copy of a segment. ⛔ It must throw if it can't tell whether it has a record. */
 export type SegmentCopy = (position: number) => Promise<IntactRecords>;

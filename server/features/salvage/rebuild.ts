@@ -13,7 +13,7 @@
 
 import { batchOf, type Crc32c, type RecordBatch, RecordReader } from "../../../storage/mod.ts";
 import { joinBytes } from "../../../world/mod.ts";
-import { UNKNOWN_TRANSACTION } from "../../common/mod.ts";
+import { GAP_PRODUCER_ID, UNKNOWN_TRANSACTION } from "../../common/mod.ts";
 import { hasControlRecords, isHole } from "../../metadata/mod.ts";
 import { type Routes, segmentsIn } from "../../partitions/mod.ts";
 import {
@@ -31,7 +31,7 @@ import {
   type ProducerTable,
 } from "../../replication/mod.ts";
 import type { Copies, Sealed, StateKind } from "./copies.ts";
-import { GAP_PRODUCER_ID, PatchedLog } from "./patched_log.ts";
+import { PatchedLog } from "./patched_log.ts";
 import { type SealedTransactions, TransactionReplay } from "./transaction_replay.ts";
 
 /** Maximum number of aborted ranges in one control record. */

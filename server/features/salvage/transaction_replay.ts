@@ -9,7 +9,7 @@
  */
 
 import type { RecordReader } from "../../../storage/mod.ts";
-import { UNKNOWN_TRANSACTION } from "../../common/mod.ts";
+import { GAP_PRODUCER_ID, UNKNOWN_TRANSACTION } from "../../common/mod.ts";
 import { decodeBatchHeader, isAbortMarker } from "../../records/mod.ts";
 import {
   type AbortedRange,
@@ -21,7 +21,6 @@ import {
   type ProducerTransaction,
   type TransactionStep,
 } from "../../replication/mod.ts";
-import { GAP_PRODUCER_ID } from "./patched_log.ts";
 
 /** The part of a transaction that precedes a hole. */
 interface Doubt extends AbortedRange, ProducerTransaction {

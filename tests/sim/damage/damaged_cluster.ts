@@ -5,6 +5,8 @@
  */
 
 import assert from "node:assert/strict";
+import { painterFor } from "../../../cli/common/mod.ts";
+import { runDump } from "../../../cli/dump.ts";
 import { damageOf, problemLine, problemsOf } from "../../../server/reports/mod.ts";
 import { keyedBatch } from "../../helpers/records/mod.ts";
 import { STEP_MS_MAX } from "../directed_cluster.ts";
@@ -90,6 +92,23 @@ export async function damagedCluster(seed: string, settings = "", shape: Partial
         })
           .filter(({ severity }) => severity !== "note").map(problemLine).join("\n");
       }),
+    /** Returns the lines that `walrus dump` prints for a copy of the first node's disk. */
+    async dump() {
+      const dataDir = await Deno.makeTempDir(), { drive } = machines[0]!, paint = painterFor(false);
+      for (const name of drive.names()) {
+        await Deno.writeFile(`${dataDir}/${name}`, drive.copyFile(name));
+      }
+      let out = "";
+      await runDump("t", { dataDir }, {
+        isTerminal: false,
+        paint,
+        paintError: paint,
+        out: (text) => void (out += text),
+        outBytes: (bytes) => void (out += new TextDecoder().decode(bytes)),
+        error: () => {},
+      }).finally(() => Deno.remove(dataDir, { recursive: true }));
+      return out.split("\n").slice(0, -1);
+    },
     /** Consumes with `read_committed`. Returns the messages, and whether the consumer has reached the end. */
     async consume(host = running()[0]!.host) {
       const kafka = await cluster.connectKafka(host), messages = new Map<number, string>();
