@@ -203,13 +203,11 @@ export class Salvager {
       const isOnlyInBucket = holders.length === 0 && sealed.segment.stored !== null;
       if (!isOnlyInBucket) suspect.state ??= "examining";
       const rebuilt = await this.#rebuild(sealed);
+      const isPermitted = rebuilt.log.isPrefix && await this.#lacksOnlyUnsynced(sealed);
       suspect.examinedMs = clock.nowMs();
       if (isOnlyInBucket && rebuilt.log.isComplete && !rebuilt.isObjectDamaged) {
         return void (suspect.state = null);
       }
-      const isShort = conditions.includes("short") && !conditions.includes("corrupt") &&
-        holders.length === sealed.segment.replicas.length;
-      const isPermitted = isShort && rebuilt.log.isPrefix && this.#mayLoseUnsynced(sealed);
       this.#recordLoss(suspect, { sealed, rebuilt, isPermitted });
     }
     if (suspect.state !== "salvaging") return;
@@ -238,9 +236,19 @@ export class Salvager {
     return isLost;
   }
 
-  /** Whether the topic acknowledges records before they are synced. */
-  #mayLoseUnsynced({ partition }: Sealed): boolean {
-    return (partition.topic.durability ?? this.#deps.config.durability) !== "each";
+  /**
+   * D3. Whether the replicas are merely short, and the topic acknowledges records before they are synced. ⛔ Call it after
+   * the replicas were read, because only a read finds corruption.
+   */
+  async #lacksOnlyUnsynced(sealed: Sealed): Promise<boolean> {
+    const { partition: { topic }, segment: { generation, replicas } } = sealed;
+    // A rewritten log is synced before metadata refers to it.
+    if (generation > 0 || (topic.durability ?? this.#deps.config.durability) === "each") {
+      return false;
+    }
+    const conditions = await this.#copies.conditionsOf(sealed);
+    return conditions.includes("short") && !conditions.includes("corrupt") &&
+      conditions.length === replicas.length;
   }
 
   /** Returns a copy of the segment's metadata, also from a manifest, or `null` if this generation doesn't exist. */

@@ -188,6 +188,8 @@ Deno.test("A commit doesn't reveal an earlier transaction of its epoch whose abo
   await cluster.wait(5000);
   await run("committed", 1);
   assert.deepEqual([...(await cluster.consume()).messages.values()], ["committed"]);
+  await cluster.restart();
+  assert.deepEqual(await cluster.dump(), ["committed"]);
   cluster.finish();
 });
 
@@ -232,5 +234,50 @@ Deno.test("A read error that persists fails check, and costs nothing if the disk
   drive.clearFaults();
   await cluster.accept();
   await expectHealthy(cluster, { count: 4 });
+  cluster.finish();
+});
+
+/** Shortens a log of the first node. A negative `end` counts from the log's end. */
+function shorten(
+  { clock, machines }: DamagedCluster,
+  { end, name }: { name: string; end: number },
+) {
+  const log = machines[0]!.node!.inspect().store.get(name)!;
+  return clock.settle(log.truncateTail(end < 0 ? log.endPosition + end : end));
+}
+
+Deno.test("A dump omits a transaction whose abort marker was the last offset of a salvaged segment", async () => {
+  const cluster = await damagedCluster("dump");
+  await cluster.write(2);
+  for (const value of ["aborted", "committed"]) {
+    const end = await openTransaction(cluster, "id", { t: [{ key: "k", value }] });
+    await end({ isCommit: value === "committed" });
+  }
+  await shorten(cluster, { name: "segment/t/1", end: -2 });
+  await cluster.restart();
+  await cluster.accept();
+  await cluster.restart();
+  assert.deepEqual(await cluster.dump(), [valueOf(0), valueOf(1), "committed"]);
+  cluster.finish();
+});
+
+Deno.test("With fsync=none, corrupt messages before the end of a short segment need an operator", async () => {
+  const cluster = await damagedCluster("short and corrupt", "fsync=none");
+  await cluster.write(6);
+  await cluster.restart();
+  await shorten(cluster, { name: "segment/t/1", end: 3 });
+  await cluster.restart(() => cluster.flip(valueOf(2)));
+  assert.match(await cluster.check(), /no intact copy is left of offsets 2 to 3/);
+  cluster.finish();
+});
+
+Deno.test("With fsync=none, a short rewritten segment needs an operator, because it was synced", async () => {
+  const cluster = await damagedCluster("short twice", "fsync=none");
+  await cluster.write(6);
+  await shorten(cluster, { name: "segment/t/1", end: 3 });
+  await cluster.restart();
+  await shorten(cluster, { name: "segment/t/1~1", end: 1 });
+  await cluster.restart();
+  assert.match(await cluster.check(), /no intact copy is left of offsets 1 to 3/);
   cluster.finish();
 });
