@@ -82,8 +82,9 @@ export async function readVisibleBatches<Found extends FetchedMessages>(
     const nextOffset = Math.max(offset, (found.firstOffset ?? offset) + found.count);
     const isEmpty = batches.records.length === 0;
     // Skip a gap, or the client would fetch the same offset forever. Skip aborted batches even if they end at the
-    // local LSO, because the leader's LSO may already be past the abort marker.
-    const isGap = isEmpty && offset < nextOffset && nextOffset < visibleEnd;
+    // local LSO, because the leader's LSO may already be past the abort marker. After a salvage, the local LSO may
+    // also be inside a gap.
+    const isGap = isEmpty && offset < nextOffset && nextOffset < offsets.highWatermark;
     if (batches.isHidden ? skippedReads < ABORTED_READS_MAX : isGap) {
       found.release?.();
       offset = nextOffset;

@@ -281,3 +281,24 @@ Deno.test("With fsync=none, a short rewritten segment needs an operator, because
   assert.match(await cluster.check(), /no intact copy is left of offsets 1 to 3/);
   cluster.finish();
 });
+
+Deno.test("A consumer on any node passes a gap in which a transaction began that was open at the seal", async () => {
+  const cluster = await damagedCluster("unstable gap", "replication.factor=1", { nodes: 3 });
+  const holder = cluster.leader();
+  await cluster.write(2);
+  const end = await openTransaction(cluster, "id", {
+    t: [{ key: "k", value: "<in transaction>" }],
+  });
+  await cluster.write(2);
+  await end({ isCommit: true });
+  await cluster.clock.settle(holder.node!.inspect().store.get("segment/t/1")!.syncToExtents());
+  for (const text of [valueOf(1), "<in transaction>"]) cluster.flip(text, [holder]);
+  await cluster.scrub();
+  await cluster.accept();
+  for (const { host } of cluster.machines) {
+    const kafka = await cluster.connectKafka(host);
+    const { values } = await kafka.fetch("t", 1, { isReadCommitted: true, waitMs: 500 });
+    assert.equal(values[0], valueOf(2), host);
+  }
+  cluster.finish();
+});
