@@ -251,6 +251,7 @@ export class Services {
     const placeMany = new OncePerTurn(clock, () => placer.placeMany());
     const failover = this.#failover = new Failover({
       ...base,
+      backedUpEnd: (open) => backup.forSalvage?.open(open).end(),
       link,
       placeNext: (partition) => placeMany.value(partition),
       failoverMsLeft: (node) => Math.min(detector.msUntilDown(node), liveness.usableMsLeft(node)),

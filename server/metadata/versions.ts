@@ -13,6 +13,7 @@ import type { Change } from "./outcome.ts";
 /** The part of the metadata state that versions depend on. */
 export interface VersionedState {
   readonly nodes: ReadonlyMap<number, NodeInfo>;
+  readonly declaredLost: ReadonlySet<number>;
   format: number;
 }
 
@@ -64,7 +65,10 @@ export function raiseFormat(
   changes: Change[],
 ): string | null {
   if (format <= state.format) return null;
-  const older = [...state.nodes.values()].filter((node) => formatMaxOf(node) < format);
+  // A lost node can't be upgraded, and its removal may need the new version. If it returns, UP3 keeps it out.
+  const older = [...state.nodes.values()].filter((node) =>
+    formatMaxOf(node) < format && !state.declaredLost.has(node.id)
+  );
   if (older.length > 0) {
     const names = older.map(({ id }) => `node ${id}`).join(", ");
     return `metadata version ${format} is not supported by ${names}: upgrade or remove each of them first`;

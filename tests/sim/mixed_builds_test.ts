@@ -152,3 +152,25 @@ Deno.test("A node that is declared lost doesn't block the finalization", async (
   assert.equal(metadataVersion, NEXT_FORMAT);
   finish();
 });
+
+Deno.test("A lost node doesn't block the finalization even if it was never upgraded", async () => {
+  const { newer, older } = await buildsOf("lastRelease");
+  const { administer, clock, connect, finish, machines, start } = directedCluster("lost and old");
+  const wait = (ms: number) => clock.settle(sleep(clock, ms));
+  for (const machine of machines) machine.build = older;
+  await start();
+  const ask = await connect("n1");
+  assert.equal(await ask("REGISTER sole replication.factor=1"), "OK");
+  for (let i = 0; i < 24; i++) assert.equal(await ask("PUT sole lost"), "OK");
+  for (const machine of machines) machine.kill();
+  for (const machine of machines.slice(0, 2)) {
+    machine.build = newer;
+    machine.start();
+  }
+  await wait(10_000);
+  await administer((broker) => broker.removeNode(3, { acceptLoss: true }));
+  await wait(5000);
+  assert.equal((await administer((broker) => broker.nodes())).length, 3);
+  await administer((broker) => broker.finalizeUpgrade());
+  finish();
+});

@@ -28,11 +28,21 @@ export class BackupCopy {
   ) {
     const id = segmentIdOf(partition, segment), { length, sha256, stored } = segment;
     this.#source = source;
-    this.#wanted = { id, stored, sha256, position: 0, end: length! };
+    this.#wanted = { id, stored, sha256, position: 0, end: length ?? Number.MAX_SAFE_INTEGER };
     this.#records = new BackupRecords(source, {
       tails: [],
       isNeeded: (chunk) => chunk.partition === id.partition && chunk.segment === id.segment,
     });
+  }
+
+  /** Returns how far the tail objects cover an open segment, in positions and in offsets. @throws {ObjectStoreError} */
+  async end(): Promise<{ length: number; entries: number }> {
+    const end = { length: 0, entries: 0 };
+    for (const { block } of await this.#records.tailParts(this.#wanted)) {
+      end.length = Math.max(end.length, block.position + block.count);
+      end.entries = Math.max(end.entries, block.offset + block.messageCount);
+    }
+    return end;
   }
 
   /** Returns the first intact block that ends after `position`. @throws {ObjectStoreError} if the bucket fails. */

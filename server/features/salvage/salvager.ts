@@ -47,8 +47,8 @@ import { rebuildSegment, type Rebuilt } from "./rebuild.ts";
 const PASS_MS = 1000;
 /** Backoff after a failure. An attempt may read a whole segment. */
 const BACKOFF = { stepMs: PASS_MS, doublingsMax: 6 };
-/** Time after which a segment is examined again, in milliseconds. A disk or an object may have come back. */
-const EXAMINE_EVERY_MS = 3_600_000;
+/** Time after which a segment is examined again, in milliseconds. It doubles. A disk or an object may have come back. */
+const EXAMINE_EVERY_MS = { min: 30_000, max: 3_600_000 };
 /** Maximum number of segments in a node's status. */
 const REPORTED_MAX = 100;
 const SALVAGE = { name: "salvaging a damaged segment", format: 2 };
@@ -63,6 +63,7 @@ interface Suspect {
   state: DamagedSegment["state"] | null;
   loss: Loss;
   examinedMs: number;
+  examinations: number;
   /** See {@link Salvager.producersOf}. */
   producers: Uint8Array | null;
 }
@@ -160,6 +161,7 @@ export class Salvager {
       const suspect = suspects.getOrInsert(name, {
         target,
         state: null,
+        examinations: 0,
         loss: UNKNOWN_LOSS,
         examinedMs: -Infinity,
         producers: null,
@@ -199,12 +201,17 @@ export class Salvager {
     if ((holders[0] ?? nodeId) !== nodeId || !holders.every(isLive)) return dismiss(suspect);
     const conditions = await this.#copies.conditionsOf(sealed);
     if (conditions.includes("complete")) return dismiss(suspect);
-    if (suspect.state !== "salvaging" && clock.nowMs() - suspect.examinedMs >= EXAMINE_EVERY_MS) {
+    const everyMs = Math.min(
+      EXAMINE_EVERY_MS.min * 2 ** (suspect.examinations - 1),
+      EXAMINE_EVERY_MS.max,
+    );
+    if (suspect.state !== "salvaging" && clock.nowMs() - suspect.examinedMs >= everyMs) {
       const isOnlyInBucket = holders.length === 0 && sealed.segment.stored !== null;
       if (!isOnlyInBucket) suspect.state ??= "examining";
       const rebuilt = await this.#rebuild(sealed);
       const isPermitted = rebuilt.log.isPrefix && await this.#lacksOnlyUnsynced(sealed);
       suspect.examinedMs = clock.nowMs();
+      suspect.examinations++;
       if (isOnlyInBucket && rebuilt.log.isComplete && !rebuilt.isObjectDamaged) {
         return void (suspect.state = null);
       }

@@ -47,6 +47,10 @@ export interface RecoveryDeps {
   metadata: Metadata;
   link: RecoveryLink;
   placeNext: (partition: PartitionInfo) => Placement;
+  /** Returns how much of an open segment the backup has, or `undefined` without a backup. */
+  backedUpEnd?: (
+    open: { partition: PartitionInfo; segment: SegmentInfo },
+  ) => Promise<Pick<FenceResponse, "entries" | "length">> | undefined;
   /** Returns the timestamp for a seal. See `wallTimestampMs`. */
   stampMs: () => number;
   /** Timers for timeouts. */
@@ -92,7 +96,12 @@ export async function recoverSegment(deps: RecoveryDeps, target: SegmentTarget):
   const replicaSet = replicaSetOf(info, metadata);
   // ⛔ Only an operator's declaration gives up the records of replicas that don't respond.
   if (responses.length === 0 && haveAllResponded(responses, replicaSet)) {
-    return await seal(deps, target, { ...EMPTY_SEAL, mayHaveLost: true });
+    // A salvage then fetches the records from the backup, and determines their size and state.
+    const end = await deps.backedUpEnd?.({ partition: partition!, segment: info }) ??
+      EMPTY_SEAL.longest;
+    const hasState = end.length > end.entries;
+    const longest = { ...EMPTY_SEAL.longest, ...end, hasProducers: hasState, hasQueues: hasState };
+    return await seal(deps, target, { longest, responses: [longest], mayHaveLost: true });
   }
   await sealLongest(deps, target, { responses, ...replicaSet });
 }

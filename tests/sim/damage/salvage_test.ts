@@ -302,3 +302,44 @@ Deno.test("A consumer on any node passes a gap in which a transaction began that
   }
   cluster.finish();
 });
+
+Deno.test("The open segment of a lost node is salvaged from the backup", async () => {
+  const bucket = { everyMs: 1000, keepMs: 60_000 };
+  const cluster = await damagedCluster("open", "replication.factor=1", {
+    nodes: 3,
+    maxSegmentEntries: 1000,
+    bucket,
+  });
+  await cluster.write(3);
+  for (const isCommit of [false, true]) {
+    await (await openTransaction(cluster, "id", { t: [{ key: "k", value: `${isCommit}` }] }))({
+      isCommit,
+    });
+  }
+  await cluster.wait(5000);
+  const leader = cluster.leader();
+  leader.kill();
+  await cluster.wait(5000);
+  await cluster.call((broker) => broker.removeNode(leader.nodeId, { acceptLoss: true }));
+  await cluster.wait(20_000);
+  await cluster.write(1);
+  const { isAtEnd, messages } = await cluster.consume();
+  assert.deepEqual([...messages.values()], [...[0, 1, 2].map(valueOf), "true", valueOf(3)]);
+  assert.deepEqual([isAtEnd, await cluster.damage()], [true, []]);
+  assert.equal((await cluster.call((broker) => broker.nodes())).length, 2);
+  cluster.finish();
+});
+
+Deno.test("A reported loss ends within a minute if the read error was temporary", async () => {
+  const cluster = await damagedCluster("temporary"), { drive } = cluster.machines[0]!;
+  await cluster.write(4);
+  await cluster.restart();
+  drive.fail({ op: "read", code: "Io", times: Infinity });
+  await cluster.consume();
+  await cluster.wait(3000);
+  assert.notDeepEqual(await cluster.damage(), []);
+  drive.clearFaults();
+  await cluster.wait(50_000);
+  await expectHealthy(cluster, { count: 4, lost: [] });
+  cluster.finish();
+});
