@@ -540,7 +540,9 @@ Decide(n) ==
   /\ HasQuorum(n) \/ IsLastResort(n)
   /\ \E target \in SealCandidates(n, s) :
        recovery' = [recovery EXCEPT ![n] =
-         [seg |-> s, phase |-> "copying", responses |-> NoResponses, target |-> target,
+         [seg |-> s, phase |-> "copying", target |-> target,
+          \* Only Reconsider reads the responses again. Otherwise they would multiply the states.
+          responses |-> IF aborts < MaxAborts THEN @.responses ELSE NoResponses,
           responders |-> Responders(n),
           holders |-> {r \in Responders(n) : Len(recovery[n].responses[r].records) >= Len(target)},
           mayHaveLost |-> Rule("LossIsReported") /\ ~HasQuorum(n)]]
@@ -581,6 +583,20 @@ ProposeSeal(n) ==
                          [allowsSameLeader |-> n = Leader(s), mayHaveLost |-> recovery[n].mayHaveLost]))
   /\ recovery' = [recovery EXCEPT ![n].phase = "proposed"]
   /\ UNCHANGED <<meta, applied, diskVars, up, barrier, lease, writer, networkVars, historyVars>>
+
+\* The tail can't be copied. The node forgets the longest response, and decides again from the others, which must still
+\* be a quorum. Their replicas may have received parts of the old tail since they responded.
+Reconsider(n) ==
+  /\ recovery[n].phase = "copying" /\ up[n] /\ aborts < MaxAborts
+  /\ aborts' = aborts + 1
+  /\ \E r \in Responders(n) :
+       /\ recovery[n].responses[r].records = recovery[n].target
+       /\ Cardinality(CertainResponders(n) \ {r}) >= ResponsesNeeded
+       /\ recovery' = [recovery EXCEPT ![n] = [NotRecovering EXCEPT
+            !.seg = recovery[n].seg, !.phase = "fencing",
+            !.responses = [recovery[n].responses EXCEPT ![r] = NoResponses[r]]]]
+  /\ UNCHANGED <<metadataVars, diskVars, up, barrier, lease, writer, networkVars,
+                 committed, acked, delivered, pendingGet, getTimeouts, appended, opened, crashes, wipes>>
 
 \* A copy has failed, or the fence requests have timed out. The node aborts its recovery, and any node may retry.
 AbortRecovery(n) ==
@@ -670,7 +686,7 @@ Steps(n) ==
   \/ Learn(n) \/ RefreshLease(n)
   \/ OpenWriter(n) \/ AppendMessage(n) \/ Consume(n) \/ TimeOutGet(n) \/ Commit(n) \/ ProposeRollover(n)
   \/ \E s \in Segments : Sync(n, s) \/ ReplicaAppend(n, s) \/ CatchUp(n, s)
-  \/ StartRecovery(n) \/ Decide(n) \/ ProposeSeal(n) \/ AbortRecovery(n)
+  \/ StartRecovery(n) \/ Decide(n) \/ ProposeSeal(n) \/ Reconsider(n) \/ AbortRecovery(n)
   \/ \E r \in Nodes : HandleFence(n, r) \/ CopyTail(n, r)
 
 Next ==
@@ -748,7 +764,7 @@ DelayableStep(n) ==
   \/ OpenWriter(n) \/ AppendMessage(n) \/ Consume(n) \/ TimeOutGet(n) \/ ProposeRollover(n)
   \/ \E s \in Segments : ReplicaAppend(n, s) \/ (NeedsSync /\ Sync(n, s))
   \/ OpenAt(applied[n]) = OpenAt(LastIndex) /\ StartRecovery(n)
-  \/ Decide(n) \/ AbortRecovery(n)
+  \/ Decide(n) \/ Reconsider(n) \/ AbortRecovery(n)
   \/ \E r \in Nodes : HandleFence(n, r) \/ CopyTail(n, r)
   \/ LoseDisk(n) \/ Restart(n)
 
