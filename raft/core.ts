@@ -135,6 +135,14 @@ export class RaftCore {
     }
   }
 
+  /** Steps down if this node is the leader, and gives the other voters a head start in the election. */
+  resign(): void {
+    const state = this.#state;
+    if (state.role !== "leader") return;
+    state.becomeFollower(state.term, NO_NODE);
+    state.electionElapsed = -4 * state.leaderTimeoutTicks;
+  }
+
   /** Starts an election now, without waiting for the timeout. */
   campaign(): void {
     if (this.#state.role !== "leader" && this.#state.electable) campaign(this.#state, "preVote");

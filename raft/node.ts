@@ -271,6 +271,14 @@ export class RaftNode {
     });
   }
 
+  /** Steps down without a successor. Unlike a transfer, this needs no follower that has the whole log. */
+  resign(): void {
+    this.#guard(() => {
+      this.#core.resign();
+      this.#schedule();
+    });
+  }
+
   /** Handles a message from node `from`. An invalid message is logged and dropped. */
   step(from: number, bytes: Uint8Array): void {
     if (this.#stopped) return;

@@ -33,8 +33,10 @@ import {
   LeaderBalancer,
   Liveness,
   Membership,
+  NodeHealth,
   type NodeSecret,
   Placer,
+  preferHealthy,
   RaftLeadership,
   Repair,
   type RollbackDetector,
@@ -117,6 +119,7 @@ export class Services {
   readonly #fences: Fences;
   readonly #leases: Leases;
   readonly #failover: Failover;
+  readonly #health: NodeHealth;
   readonly #repair: Repair;
   readonly #housekeeping: Housekeeping;
   // Each component runs at its first position in these lists. `...all` covers the features that aren't named.
@@ -162,6 +165,7 @@ export class Services {
       cache,
       isLive: (node: number): boolean => liveness.isLive(node),
       isLost: (node: number): boolean => liveness.isLost(node),
+      isImpaired: (node: number): boolean => health.impaired.has(node),
       isRaftLeader: () => raft.isLeader,
       isDiskFull: (): boolean => availability.isDiskFull,
       measure: async () => {
@@ -188,11 +192,22 @@ export class Services {
         this.#failover.checkNow();
       },
     });
+    const health = this.#health = new NodeHealth({
+      ...readOnly,
+      onImpaired: () => {
+        const { leads } = metadata.state;
+        if (liveness.mustYield(nodeId)) this.raftLeadership.yield();
+        else if (health.impaired.keys().some((id) => leads.of(id) > 0)) this.#failover.changed();
+      },
+    });
     const volumes = new Volumes(base);
     const placer = new Placer({ ...readOnly, liveness, volumes });
     const topology = () => placer.topology();
     const availableNodes = () => liveness.availableNodes();
-    this.raftLeadership = new RaftLeadership({ ...base, availableNodes });
+    this.raftLeadership = new RaftLeadership({
+      ...base,
+      availableNodes: () => preferHealthy(availableNodes(), base),
+    });
 
     // Replication.
     const quorumContactMs = () => raft.quorumContactMs();
@@ -254,7 +269,10 @@ export class Services {
       backedUpEnd: (open) => backup.forSalvage?.open(open).end(),
       link,
       placeNext: (partition) => placeMany.value(partition),
-      failoverMsLeft: (node) => Math.min(detector.msUntilDown(node), liveness.usableMsLeft(node)),
+      failoverMsLeft: (node) =>
+        node !== nodeId && liveness.mustYield(node)
+          ? 0
+          : Math.min(detector.msUntilDown(node), liveness.usableMsLeft(node)),
     });
 
     // Request routing.
@@ -293,6 +311,7 @@ export class Services {
         : config.scrubBytesPerSecond,
       isSoleReplica: (target) => segmentWith(machine.state, target)?.replicas.length === 1,
       onCorruption: (target) => segments.damaged(target),
+      onReadError: () => health.disk.readFailed(),
     });
     const membership = this.membership = new Membership({
       ...base,
@@ -375,6 +394,7 @@ export class Services {
         bucket: backup.report,
         compaction: compaction.report,
         damage: salvage.report,
+        impaired: () => health.impaired,
         queues: queues.report,
       },
     });
@@ -387,6 +407,7 @@ export class Services {
       serveAvailability({ metadata, unavailableNodes, answered }),
       secretRotation.endpoints,
       detector.endpoints,
+      health.endpoints,
       volumes.endpoints,
       serveReplicas(segments, clock),
       ...servePartitions(routes, watermarkWatcher),
@@ -401,6 +422,7 @@ export class Services {
       leases,
       segments,
       failover,
+      health,
       repair,
       backup,
       scrub,
@@ -439,6 +461,7 @@ export class Services {
       compaction,
       failover,
       detector,
+      health,
       ...all,
       { stop: () => watermarkWatcher.close() },
       cache,
@@ -482,7 +505,9 @@ export class Services {
     this.#repair.changed(change);
     const isNodeChange = change === null || change.kind === "node";
     if (isNodeChange || change.kind === "secret") this.#secretRotation.changed();
-    if (isNodeChange) this.membership.nodesChanged();
+    if (!isNodeChange) return;
+    this.membership.nodesChanged();
+    this.#health.nodesChanged();
   }
 
   /** Handles a change of the Raft status. */

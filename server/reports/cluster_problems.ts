@@ -53,6 +53,7 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
   const sources: [runbook: string, problems: ClusterProblem[]][] = [
     ["runbooks/disk-full.md", diskProblems([queriedNode])],
     ["runbooks/node-down.md", nodeProblems(nodes, queriedNode.id)],
+    ["runbooks/node-down.md", impairmentProblems(view)],
     ["runbooks/disk-full.md", diskProblems(others)],
     ["runbooks/lost-messages.md", damageProblems(all)],
     ["runbooks/under-replicated-segments.md", replicaProblems(view)],
@@ -84,6 +85,20 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
     ["upgrade.md", upgradeProblems(view)],
   ];
   return sources.flatMap((source) => withRunbook(...source));
+}
+
+/** Reports the impaired nodes, except those that are reported as down. */
+function impairmentProblems(
+  { nodes, queriedNode: { impaired = [] } }: ClusterView,
+): ClusterProblem[] {
+  return impaired.filter(({ node }) => nodes.some(({ id, isLive }) => id === node && isLive)).map((
+    { node, reason },
+  ) => ({
+    severity: "error",
+    text: `node ${node} is impaired: ${reason}`,
+    advice:
+      `Healthy nodes lead its partitions meanwhile. Repair it, or stop it and run: walrus cli nodes remove ${node}`,
+  }));
 }
 
 /** Reports full disks. Metadata counts their replicas as present, so they don't show as under-replicated. */

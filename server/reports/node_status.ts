@@ -74,6 +74,8 @@ export interface NodeStatus {
   readonly damage?: readonly DamagedSegment[];
   /** Number of further such segments, in topics that the caller can't describe. */
   readonly hiddenDamageCount?: number;
+  /** The nodes that this node considers impaired. Absent from a node that runs 0.1.0. */
+  readonly impaired?: readonly { readonly node: number; readonly reason: string }[];
   readonly openTransactions: readonly WaitingPartition[];
   readonly queues: readonly QueueRow[];
   readonly limits: readonly LimitReport[];
@@ -101,6 +103,7 @@ export interface StatusDeps extends Pick<PlacementView, "topology"> {
   rebalance: () => RebalanceReport;
   compaction: () => CompactionReport;
   damage: () => DamagedSegment[];
+  impaired: () => ReadonlyMap<number, string>;
   bucket: () => BucketReport | null;
   queues: () => Promise<readonly QueueRow[]>;
 }
@@ -133,6 +136,7 @@ export async function nodeStatus(
     rebalance: deps.rebalance(),
     compaction: deps.compaction(),
     damage: deps.damage(),
+    impaired: [...deps.impaired()].map(([node, reason]) => ({ node, reason })),
     openTransactions,
     certificateLeftMs: expiryMs === null ? null : expiryMs - deps.clock.wallMs(),
     access: accessReport(state.users),

@@ -506,6 +506,21 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     }],
     scenario: "repetitions",
   },
+  tailChosenAgain: {
+    rule: "a recovery doesn't insist on a tail that it can't copy",
+    edits: [{
+      file: "server/replication/recovery/recovery.ts",
+      from: "if (isQuorum(others, segment)) {",
+      to: "if (isCorrupt && isQuorum(others, segment)) {",
+    }, {
+      file: "server/replication/recovery/recovery.ts",
+      from: "? healthy : responses",
+      to: "? responses : responses",
+    }],
+    scenario: "repetitions",
+    test: { file: "tests/sim/lasting/lasting_faults_test.ts", filter: "mtuOut" },
+    seedsMax: 1,
+  },
   producersForgotten: {
     rule: "the next leader has each producer's last batches",
     edits: [{

@@ -10,7 +10,7 @@
 import type { Clock } from "../../../world/mod.ts";
 import type { MetadataState } from "../../metadata/mod.ts";
 import { isOverloadedLeader, LeaderMoves } from "./leader_moves.ts";
-import type { Liveness } from "./liveness.ts";
+import { type Liveness, type LivenessDeps, preferHealthy } from "./liveness.ts";
 import { FREE_RATIO_MIN, type Topology } from "./topology.ts";
 
 /**
@@ -24,7 +24,7 @@ const DOUBLINGS_MAX = 6;
 const TARGET_FREE_RATIO_MIN = 1.5 * FREE_RATIO_MIN;
 
 /** Dependencies of {@link LeaderBalancer}. */
-export interface LeaderBalancerDeps {
+export interface LeaderBalancerDeps extends Pick<LivenessDeps, "isImpaired"> {
   nodeId: number;
   metadata: () => Pick<MetadataState, "nodes" | "draining" | "leads">;
   liveness: Pick<Liveness, "availableNodes" | "isLost" | "isLongUnavailable">;
@@ -62,7 +62,7 @@ export class LeaderBalancer {
   plan(): LeaderMoves | null {
     const { afterMs, clock, liveness, metadata, nodeId: node, topology } = this.#deps;
     const { draining, leads, nodes } = metadata();
-    const available = liveness.availableNodes();
+    const available = preferHealthy(liveness.availableNodes(), this.#deps);
     const nowMs = clock.nowMs();
     const isGone = (id: number) => liveness.isLost(id) || liveness.isLongUnavailable(id);
     const fingerprint = [...nodes.values()]

@@ -30,6 +30,8 @@ export interface LivenessDeps {
     has(node: NodeInfo): boolean;
     failoverAtMs(node: NodeInfo | undefined): number;
   };
+  /** See `NodeHealth.impaired`. Default: no node. */
+  isImpaired?: (node: number) => boolean;
   /** This node's own availability. */
   own: { readonly isLeaving: boolean; readonly isDiskFull: boolean };
   clock: Pick<Clock, "nowMs">;
@@ -60,6 +62,7 @@ export class Liveness {
    *   and only a recovery could release it.
    * - A node that would be failed over immediately. Each recovery would trigger the next.
    * - A paused process. It keeps its existing segments for a while.
+   * - An impaired node, if the others are a majority.
    */
   availableNodes(): number[] {
     const { unavailableNodes, metadata, nodeId, own, peers, timeouts } = this.#deps;
@@ -72,9 +75,17 @@ export class Liveness {
     ).map(({ id }) => id);
     const staying = inContact.filter((id) => !draining.has(id));
     const available = staying.length > 0 ? staying : inContact;
-    return own.isLeaving && available.length > 1
+    const willing = own.isLeaving && available.length > 1
       ? available.filter((id) => id !== nodeId)
       : available;
+    const healthy = preferHealthy(willing, this.#deps);
+    return healthy.length >= majorityOf(nodes.size) ? healthy : willing;
+  }
+
+  /** Whether the node is impaired, and a healthy node can lead instead. */
+  mustYield(node: number): boolean {
+    const { isImpaired } = this.#deps;
+    return isImpaired?.(node) === true && !this.availableNodes().every(isImpaired);
   }
 
   /** Whether the node is connected and has had recent contact. It may be draining or stopping. */
@@ -148,4 +159,13 @@ export class Liveness {
     const { unavailableNodes, metadata } = this.#deps;
     return unavailableNodes.failoverAtMs(metadata().nodes.get(node));
   }
+}
+
+/** Returns the nodes that are not impaired, or all of them if there is none. */
+export function preferHealthy(
+  nodes: readonly number[],
+  { isImpaired }: Pick<LivenessDeps, "isImpaired">,
+): number[] {
+  const healthy = nodes.filter((id) => !isImpaired?.(id));
+  return healthy.length > 0 ? healthy : [...nodes];
 }

@@ -3,6 +3,7 @@
  *
  * - `topology.ts` ranks nodes by zone, host and free space. `volumes.ts` collects the free space.
  * - `liveness.ts` determines which nodes are available. `failure_detector.ts` decides when a node is failed over.
+ * - `node_health.ts` and `disk_health.ts` observe links and disks. `impairment.ts` decides which nodes are at fault.
  * - `leader_balance.ts` chooses the leader of a new segment, and `placement.ts` its replica set.
  * - `leader_balancer.ts` decides when to rebalance leadership, and `leader_moves.ts` which partitions move.
  * - `voters.ts` chooses the Raft voters. `raft_leadership.ts` transfers Raft leadership.
@@ -13,6 +14,7 @@
 export * from "./failure_detector.ts";
 export * from "./leader_balancer.ts";
 export * from "./liveness.ts";
+export * from "./node_health.ts";
 export * from "./placement.ts";
 export * from "./raft_leadership.ts";
 export * from "./topology.ts";

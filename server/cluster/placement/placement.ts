@@ -15,7 +15,7 @@ import type {
 import { isInternal, openSegmentOf } from "../../metadata/mod.ts";
 import type { Placement } from "../../replication/mod.ts";
 import { firstLeaders, rotatingLeader, stickyLeader } from "./leader_balance.ts";
-import type { Liveness } from "./liveness.ts";
+import { type Liveness, type LivenessDeps, preferHealthy } from "./liveness.ts";
 import { type SegmentKey, Topology } from "./topology.ts";
 import type { Volumes } from "./volumes.ts";
 
@@ -75,7 +75,7 @@ export function placeReplicas(
 type Nodes = Required<Pick<Candidates, "all" | "available" | "leaving" | "topology">>;
 
 /** Dependencies of {@link Placer}. */
-export interface PlacerDeps {
+export interface PlacerDeps extends Pick<LivenessDeps, "isImpaired"> {
   metadata: () => MetadataState;
   liveness: Pick<Liveness, "isLive" | "availableNodes">;
   volumes: Pick<Volumes, "of">;
@@ -110,11 +110,12 @@ export class Placer {
   ): FirstNodes[] {
     const { partitions: { size: turn } } = this.#deps.metadata();
     const nodes = this.#nodes();
-    const available = nodes.topology.leadersAmong(nodes.available);
+    const healthy = preferHealthy(nodes.available, this.#deps);
+    const available = nodes.topology.leadersAmong(healthy);
     const firstIndex = topic?.partitions.length ?? 0;
     return firstLeaders(partitions, { available, leads: topic?.leads, turn }).map((fallback, i) => {
       const assigned = all?.[i];
-      const leader = assigned?.find((id) => nodes.available.includes(id)) ?? fallback;
+      const leader = assigned?.find((id) => healthy.includes(id)) ?? fallback;
       const key = { partition: `${name}/${firstIndex + i}`, segment: 0 };
       const replicas = placeReplicas(leader, { ...nodes, assigned, replicationFactor }, key);
       return assigned === undefined ? { leader, replicas } : { leader, replicas, assigned };
@@ -149,8 +150,9 @@ export class Placer {
   /** Chooses the partition's next leader from `available`. */
   #nextLeader(
     partition: PartitionInfo,
-    { available, topology }: Pick<Nodes, "available" | "topology">,
+    { available: all, topology }: Pick<Nodes, "available" | "topology">,
   ): number {
+    const available = preferHealthy(all, this.#deps);
     const { leads, queues } = this.#deps.metadata();
     const { assigned, topic: { partitions } } = partition;
     const { leader: current } = openSegmentOf(partition);

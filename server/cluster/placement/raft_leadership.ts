@@ -15,7 +15,7 @@ const STEP_DOWN_EVERY_MS = 30_000;
 /** Dependencies of {@link RaftLeadership}. */
 export interface RaftLeadershipDeps {
   nodeId: number;
-  raft: Pick<RaftNode, "status" | "transferLeadership">;
+  raft: Pick<RaftNode, "resign" | "status" | "transferLeadership">;
   availableNodes: () => number[];
   clock: Pick<Clock, "nowMs">;
 }
@@ -37,6 +37,11 @@ export class RaftLeadership {
     const next = nextLeader(nodeId, availableNodes().filter((id) => config.voters.includes(id)));
     if (next === nodeId) return;
     await raft.transferLeadership(next, { timeoutMs: TRANSFER_TIMEOUT_MS });
+  }
+
+  /** Gives up leadership because this node is impaired. A transfer fails if the log can't reach the other node. */
+  async yield(): Promise<void> {
+    await this.transfer().catch(() => this.#deps.raft.resign());
   }
 
   /**

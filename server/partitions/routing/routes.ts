@@ -67,6 +67,8 @@ export interface RoutesDeps {
   metadata: Metadata;
   segments: Segments;
   peers: Peers;
+  /** See `NodeHealth.impaired`. Default: no node. */
+  isImpaired?: (node: number) => boolean;
   clock: Clock;
   random: Random;
   crc32c: Crc32c;
@@ -120,6 +122,8 @@ export class Routes {
   readonly crc32c: Crc32c;
   readonly segments: Segments;
   readonly peers: Peers;
+  /** Whether a peer is connected and not impaired. A read from any other one may cost a full timeout. */
+  readonly isResponsive: (node: number) => boolean;
   readonly topicIds: TopicIds;
   readonly decompression: DecompressionBudget;
   readonly memory: MemoryBudget;
@@ -148,6 +152,7 @@ export class Routes {
     this.nodeId = deps.nodeId;
     this.segments = deps.segments;
     this.peers = deps.peers;
+    this.isResponsive = (node) => deps.peers.isConnected(node) && !deps.isImpaired?.(node);
     this.topicIds = new TopicIds(deps.clusterId);
     this.decompression = deps.decompression;
     this.memory = deps.memory;

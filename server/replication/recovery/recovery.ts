@@ -46,6 +46,8 @@ export interface RecoveryLink {
 export interface RecoveryDeps {
   metadata: Metadata;
   link: RecoveryLink;
+  /** Whether a copy from or to the node would probably fail, or be slow. */
+  isImpaired?: (node: number) => boolean;
   placeNext: (partition: PartitionInfo) => Placement;
   /** Returns how much of an open segment the backup has, or `undefined` without a backup. */
   backedUpEnd?: (
@@ -103,7 +105,11 @@ export async function recoverSegment(deps: RecoveryDeps, target: SegmentTarget):
     const longest = { ...EMPTY_SEAL.longest, ...end, hasProducers: hasState, hasQueues: hasState };
     return await seal(deps, target, { longest, responses: [longest], mayHaveLost: true });
   }
-  await sealLongest(deps, target, { responses, ...replicaSet });
+  const healthy = responses.filter(({ node }) => !deps.isImpaired?.(node));
+  await sealLongest(deps, target, {
+    ...replicaSet,
+    responses: isQuorum(healthy, replicaSet) ? healthy : responses,
+  });
 }
 
 /** A segment's replica set, and those of its replicas that will never respond. */
@@ -152,15 +158,20 @@ async function sealLongest(
   } catch (error) {
     const others = responses.filter((response) => response !== decision.longest);
     const isCorrupt = errorCodeOf((error as Error).cause) === "corrupt";
-    // ⛔ Drop a corrupt tail only if the other responses include a quorum of certain replicas. That quorum proves that
-    // the tail was never acknowledged.
-    if (isCorrupt && decideSeal(others, segment)?.mayHaveLost === false) {
+    // ⛔ Drop a tail that can't be copied only if the other responses are a quorum, which proves that the tail was never
+    // acknowledged (`Reconsider` in spec/Walrus.tla). A plain retry would choose the same tail again.
+    if (isQuorum(others, segment)) {
       return await sealLongest(deps, target, { ...segment, responses: others });
     }
     // No further response can help. Seal the tail with its damage, which only an operator can give up.
     if (!isCorrupt || !decision.mayHaveLost) throw error;
   }
   await seal(deps, target, decision);
+}
+
+/** Whether enough of the responses are certain, so that the longest one has all acknowledged records. */
+function isQuorum(responses: readonly NodeFenceResponse[], segment: ReplicaSet): boolean {
+  return decideSeal(responses, segment)?.mayHaveLost === false;
 }
 
 /** Whether every replica has responded or is permanently lost. */
@@ -293,8 +304,8 @@ function fenceReplicas(
       deps.link.fence(node, target).then((response) => {
         responses.push({ node, ...response });
         if (--pending === 0) return finish();
-        const decision = decideSeal(responses, { replicas, permanentlyLost });
-        if (decision && !decision.mayHaveLost) {
+        const healthy = responses.filter(({ node }) => !deps.isImpaired?.(node));
+        if (isQuorum(healthy, { replicas, permanentlyLost })) {
           straggler ??= deps.timers.after(STRAGGLER_MS, () => finish());
         }
       }, (error) => {

@@ -197,6 +197,24 @@ Deno.test("recoverSegment() discards a corrupt tail only if the other replicas a
   }
 });
 
+Deno.test("recoverSegment() drops an unreachable tail only if the other replicas are certain", async () => {
+  const { metadata, state } = metadataWith([1, 2, 3]);
+  let isCertain = false;
+  const link: RecoveryLink = {
+    fence: (node) =>
+      Promise.resolve(
+        response(node, node === 1 ? 10 : 6 + node, node !== 2 || isCertain) as FenceResponse,
+      ),
+    complete: (_node, _target, { from }) =>
+      from === 1 ? Promise.reject(new Error("timeout")) : Promise.resolve(),
+  };
+  await assert.rejects(recoveryOf(metadata, link, new SimClock()), /failed to copy the tail/);
+  isCertain = true;
+  await recoveryOf(metadata, link, new SimClock());
+  const [sealed] = state.partitions.get("t")!.segments;
+  assert.deepEqual([sealed!.count, sealed!.mayHaveLost], [9, false]);
+});
+
 Deno.test("recoverSegment() waits only for the required copies", async () => {
   const { metadata, state } = metadataWith([1, 2, 3]);
   const clock = new SimClock();

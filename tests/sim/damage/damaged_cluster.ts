@@ -16,6 +16,7 @@ import type { Shape } from "../shape.ts";
 import { SeededRandom } from "../world/mod.ts";
 import { digestOf } from "../../../server/replication/mod.ts";
 import { crc32cByTables } from "../../../storage/mod.ts";
+import type { Broker } from "../../../server/broker/mod.ts";
 
 /** Time in which a small segment is sealed and examined, or rewritten, in milliseconds. */
 const SETTLE_MS = 10_000;
@@ -80,18 +81,6 @@ export async function damagedCluster(seed: string, settings = "", shape: Partial
       await wait(SETTLE_MS);
       return all;
     },
-    /** Returns the lines that make `check` fail. */
-    check: () =>
-      call(async (broker) => {
-        const [statuses, overview] = [await broker.allStatuses(), await broker.overview()];
-        return problemsOf({
-          ...overview,
-          queriedNode: statuses[0]!,
-          statuses,
-          nodes: await broker.nodes(),
-        })
-          .filter(({ severity }) => severity !== "note").map(problemLine).join("\n");
-      }),
     /** Returns the lines that `walrus dump` prints for a copy of the first node's disk. */
     async dump() {
       const dataDir = await Deno.makeTempDir(), { drive } = machines[0]!, paint = painterFor(false);
@@ -109,6 +98,7 @@ export async function damagedCluster(seed: string, settings = "", shape: Partial
       }).finally(() => Deno.remove(dataDir, { recursive: true }));
       return out.split("\n").slice(0, -1);
     },
+    check: () => call(checkOf),
     /** Consumes with `read_committed`. Returns the messages, and whether the consumer has reached the end. */
     async consume(host = running()[0]!.host) {
       const kafka = await cluster.connectKafka(host), messages = new Map<number, string>();
@@ -124,3 +114,15 @@ export async function damagedCluster(seed: string, settings = "", shape: Partial
 
 /** See {@link damagedCluster}. */
 export type DamagedCluster = Awaited<ReturnType<typeof damagedCluster>>;
+
+/** Returns the lines that make `check` fail. */
+export async function checkOf(broker: Broker): Promise<string> {
+  const [statuses, overview] = [await broker.allStatuses(), await broker.overview()];
+  return problemsOf({
+    ...overview,
+    queriedNode: statuses[0]!,
+    statuses,
+    nodes: await broker.nodes(),
+  })
+    .filter(({ severity }) => severity !== "note").map(problemLine).join("\n");
+}

@@ -26,7 +26,7 @@ import {
   NetworkError,
 } from "../../../world/network.ts";
 import type { Random } from "../../../world/random.ts";
-import { Pipe } from "./pipe.ts";
+import { type LinkLimits, Pipe } from "./pipe.ts";
 
 /** Options of the simulated links. */
 export interface SimNetworkOptions {
@@ -64,6 +64,8 @@ export class SimNetwork {
   readonly #cuts = new Set<string>();
   /** Directed links `from>to` that are stalled, with the end time of the stall. */
   readonly #stalledUntilMs = new Map<string, number>();
+  /** The limits of directed links `from>to`. */
+  readonly #limits = new Map<string, LinkLimits>();
   readonly #hosts = new Set<string>();
   /** Hosts without power. They don't respond. */
   readonly #dark = new Set<string>();
@@ -117,8 +119,14 @@ export class SimNetwork {
   healAll(): void {
     this.#refusals.clear();
     this.#cuts.clear();
+    this.#limits.clear();
     this.#stalledUntilMs.clear();
     this.#wake();
+  }
+
+  /** Limits the traffic from `from` to `to`, until {@link healAll}. */
+  limit(from: string, to: string, limits: LinkLimits): void {
+    this.#limits.set(linkName(from, to), limits);
   }
 
   /** Delays all traffic from `from` to `to` for `durationMs`. */
@@ -233,6 +241,7 @@ export class SimNetwork {
       latencyMs: () => this.#drawLatencyMs(),
       passes: () => this.passes(from, to),
       passesBack: () => this.passes(to, from),
+      limits: () => this.#limits.size === 0 ? undefined : this.#limits.get(linkName(from, to)),
     });
   }
 

@@ -22,6 +22,15 @@ export interface PipeOptions {
   passes: () => boolean;
   /** Whether the link back to the writer is open, for acknowledgements and resets. */
   passesBack: () => boolean;
+  limits: () => LinkLimits | undefined;
+}
+
+/** Limits of a directed link. */
+export interface LinkLimits {
+  /** A larger write never arrives, and blocks its connection: a path MTU black hole. */
+  readonly packetBytesMax?: number;
+  /** The rate of each connection. */
+  readonly bytesPerSecond?: number;
 }
 
 interface PendingWrite {
@@ -145,8 +154,11 @@ export class Pipe {
     }
     this.#giveUp?.cancel();
     this.#giveUp = null;
-    for (const chunk of this.#queued.splice(0)) {
-      this.#lastArrivalMs = Math.max(this.#lastArrivalMs, clock.nowMs() + latencyMs());
+    const { bytesPerSecond = Infinity, packetBytesMax = Infinity } = this.#options.limits() ?? {};
+    const dropped = this.#queued.findIndex((chunk) => (chunk?.length ?? 0) > packetBytesMax);
+    for (const chunk of this.#queued.splice(0, dropped < 0 ? Infinity : dropped)) {
+      this.#lastArrivalMs = Math.max(this.#lastArrivalMs, clock.nowMs() + latencyMs()) +
+        1000 * (chunk?.length ?? 0) / bytesPerSecond;
       clock.after(this.#lastArrivalMs - clock.nowMs(), () => this.#onArrival(chunk));
     }
   }

@@ -1,0 +1,222 @@
+/**
+ * Tests this node's links, and exchanges health reports with its peers (docs/internals/impaired-nodes.md). Nothing is
+ * stored in metadata, because the Raft leader may be the impaired node. A wrong verdict doesn't affect safety.
+ *
+ * Times are in *ticks* of one failure timeout. A paused process doesn't tick, so it doesn't blame its peers.
+ *
+ * @module
+ */
+
+import type { LogStore } from "../../../storage/mod.ts";
+import type { Clock, Logger, Timer } from "../../../world/mod.ts";
+import { type FailureTimeouts, RejectedError, RemoteError } from "../../common/mod.ts";
+import type { MetadataState } from "../../metadata/mod.ts";
+import {
+  defineService,
+  type Endpoints,
+  HandshakeRejectedError,
+  type Peers,
+  rpc,
+  serve,
+} from "../../rpc/mod.ts";
+import { DiskHealth } from "./disk_health.ts";
+import { findImpaired, type HealthReport } from "./impairment.ts";
+
+/** Larger than a jumbo frame. */
+const PADDING = "x".repeat(16 * 1024);
+/** Interval between large probes. They find a path MTU black hole in an idle cluster. */
+const LARGE_EVERY_TICKS = 30;
+/** Time for which a link must fail until it is faulty. It exceeds the process pause that failure detection tolerates. */
+const FAULTY_TICKS = 3;
+/** See `HealthReport.faulty`. */
+const SETTLED_TICKS = 10;
+/** Time for which a peer's report counts. */
+const REPORT_TICKS = 5;
+/** Flap damping: after this many outages, a link stays faulty until it has worked for this long. */
+const FLAPPING = { outages: 3, ticks: 30 };
+/** Delay of a tick at which the process counts as busy, in milliseconds. */
+const BUSY_MS = 25;
+
+const HEALTH_RPC = defineService("health", {
+  /** Returns the node's report. The request is only padding. */
+  probe: rpc<string, HealthReport>(),
+  /** A one-shot connection counts as a non-member. The response is the request, so it reveals nothing. */
+  echo: rpc<string, string>({ allowedNonMembers: "all" }),
+});
+
+/** Dependencies of {@link NodeHealth}. */
+export interface NodeHealthDeps {
+  nodeId: number;
+  metadata: () => Pick<MetadataState, "nodes">;
+  peers: Pick<Peers, "addressOf" | "call" | "callAddress" | "hadContact" | "helloOf">;
+  store: Pick<LogStore, "stats">;
+  clock: Clock;
+  timeouts: FailureTimeouts;
+  logger: Logger;
+  /** Called at each tick while a node is impaired. */
+  onImpaired: () => void;
+}
+
+/** The link to one process of a peer. */
+class Link {
+  isProbing = false;
+
+  /** The start of the current outage, or Infinity. */
+  failingSince = Infinity;
+  /** The start of the first of the recent outages, their number, and the last failure. */
+  unstableSince = Infinity;
+  outages = 0;
+  failedAt = -Infinity;
+  report: HealthReport | null = null;
+  reportedAt = -Infinity;
+
+  constructor(readonly nodeEpoch: string | undefined) {}
+
+  get isFaulty(): boolean {
+    return this.failedAt - this.failingSince >= FAULTY_TICKS || this.outages >= FLAPPING.outages;
+  }
+
+  failed({ now, since }: { since: number; now: number }): void {
+    if (this.failingSince === Infinity) this.outages++;
+    this.failingSince = Math.min(this.failingSince, since);
+    this.unstableSince = Math.min(this.unstableSince, since);
+    this.failedAt = now;
+  }
+
+  worked(now: number): void {
+    this.failingSince = Infinity;
+    if (now - this.failedAt < FLAPPING.ticks) return;
+    this.outages = 0;
+    this.unstableSince = Infinity;
+  }
+}
+
+/** This node's view of which nodes are impaired. */
+export class NodeHealth {
+  readonly endpoints: Endpoints = serve(HEALTH_RPC, {
+    probe: () => this.#report,
+    echo: (text) => text,
+  });
+  readonly disk: DiskHealth;
+  /** The reason for each impaired node. It may include this node, and nodes that are down. */
+  impaired: ReadonlyMap<number, string> = new Map();
+  readonly #deps: NodeHealthDeps;
+  readonly #links: Map<number, Link> = new Map();
+  #report: HealthReport = { reached: [], faulty: [], commitMs: null, hasReadErrors: false };
+  #ticks = 0;
+  #timer: Timer | null = null;
+  #isRunning = false;
+
+  constructor(deps: NodeHealthDeps) {
+    this.#deps = deps;
+    this.disk = new DiskHealth(deps.store);
+  }
+
+  start(): void {
+    this.#isRunning = true;
+    this.nodesChanged();
+  }
+
+  stop(): void {
+    this.#isRunning = false;
+    this.#timer?.cancel();
+  }
+
+  /** Clears the verdicts on restarted nodes. A single node runs no timer. */
+  nodesChanged(): void {
+    this.#judge();
+    this.#maybeSchedule();
+  }
+
+  #maybeSchedule(): void {
+    const { clock, onImpaired, timeouts: { failoverMs } } = this.#deps,
+      dueMs = clock.nowMs() + failoverMs;
+    if (!this.#isRunning || this.#links.size === 0) return;
+    this.#timer ??= clock.after(failoverMs, () => {
+      this.#timer = null;
+      this.#ticks++;
+      this.#report = { ...this.#report, ...this.disk.tick(clock.nowMs() - dueMs > BUSY_MS) };
+      this.#judge();
+      for (const [peer, link] of this.#links) if (!link.isProbing) this.#probe(peer, link);
+      if (this.impaired.size > 0) onImpaired();
+      this.#maybeSchedule();
+    });
+  }
+
+  /** Updates this node's report, and the verdicts. */
+  #judge(): void {
+    const { logger, metadata, nodeId, peers, timeouts } = this.#deps,
+      { nodes } = metadata(),
+      now = this.#ticks;
+    for (const id of this.#links.keys()) if (!nodes.has(id)) this.#links.delete(id);
+    for (const id of nodes.keys()) {
+      const nodeEpoch = peers.helloOf(id)?.nodeEpoch, link = this.#links.get(id);
+      if (id !== nodeId && (!link || link.nodeEpoch !== nodeEpoch)) {
+        this.#links.set(id, new Link(nodeEpoch));
+      }
+    }
+    const links = [...this.#links];
+    this.#report = {
+      ...this.#report,
+      reached: [...this.#links.keys()].filter((id) => peers.hadContact(id, timeouts.connectionMs)),
+      faulty: links.filter(([, { isFaulty }]) => isFaulty).map((
+        [peer, { nodeEpoch, unstableSince }],
+      ) => (
+        {
+          peer,
+          nodeEpoch: nodeEpoch ?? nodes.get(peer)!.nodeEpoch,
+          isSettled: now - unstableSince >= SETTLED_TICKS,
+        }
+      )),
+    };
+    const reports = new Map([[nodeId, this.#report]]);
+    for (const [peer, { report, reportedAt }] of links) {
+      if (report === null || now - reportedAt > REPORT_TICKS) continue;
+      const faulty = report.faulty.filter((each) =>
+        each.nodeEpoch === nodes.get(each.peer)?.nodeEpoch
+      );
+      reports.set(peer, { ...report, faulty });
+    }
+    const before = this.impaired;
+    this.impaired = links.length > 0 ? findImpaired(reports) : new Map();
+    for (const [peer, reason] of this.impaired) {
+      if (!before.has(peer) && reports.has(peer)) {
+        logger.log("warn", "a node is impaired", { peer, reason });
+      }
+    }
+  }
+
+  async #probe(peer: number, link: Link): Promise<void> {
+    const { peers, timeouts } = this.#deps, since = this.#ticks;
+    const padding = since % LARGE_EVERY_TICKS === 0 ? PADDING : "";
+    link.isProbing = true;
+    const isReached = await HEALTH_RPC.probe.call(peers, peer, padding, {
+      timeoutMs: timeouts.failoverMs,
+    }).then((report) => {
+      link.report = report;
+      link.reportedAt = this.#ticks;
+      return true;
+    }, isResponse);
+    const isSuspect = !isReached || link.failingSince < Infinity;
+    if (!isSuspect || await this.#echo(peer)) link.worked(this.#ticks);
+    else link.failed({ since, now: this.#ticks });
+    link.isProbing = false;
+  }
+
+  /** ⛔ Tests the link on a new connection. A probe may only have waited behind replication, and overload is no fault. */
+  async #echo(peer: number): Promise<boolean> {
+    const { peers, timeouts: { connectionMs: timeoutMs } } = this.#deps,
+      address = peers.addressOf(peer);
+    if (address === undefined || !this.#isRunning) return true;
+    return await HEALTH_RPC.echo.callAddress(peers, address, PADDING, { timeoutMs }).then(
+      () => true,
+      isResponse,
+    );
+  }
+}
+
+/** Whether the error came over a working link. A node that runs 0.1.0 rejects both methods. */
+function isResponse(error: unknown): boolean {
+  return error instanceof RejectedError || error instanceof RemoteError ||
+    error instanceof HandshakeRejectedError;
+}

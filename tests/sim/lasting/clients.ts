@@ -1,0 +1,82 @@
+/**
+ * One client of each kind, for `lasting_faults.ts`.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import type { ClusterBroker } from "../../../server/broker/mod.ts";
+import { keyedBatch } from "../../helpers/records/mod.ts";
+import type { DirectedCluster } from "../directed_cluster.ts";
+import { SimKafkaClient } from "../kafka_client.ts";
+import type { Machine } from "../machine.ts";
+import { QUEUE } from "../queues/directed.ts";
+
+/** Larger than a packet. */
+const VALUE_BYTES = 2000;
+
+/** Returns one step of each client of `machine`, which rejects unless it has made progress. Adds to `acknowledged`. */
+export function clientsOf(
+  cluster: DirectedCluster,
+  { acknowledged, machine: { host, node } }: { machine: Machine; acknowledged: string[] },
+): Record<string, () => Promise<void>> {
+  const broker = node!.broker as ClusterBroker, { queues, transactionAdmin } = broker;
+  let count = 0, offset = 0;
+  const nextValue = () => `${host} ${count++}`.padEnd(VALUE_BYTES);
+  const connect = (to = host) => SimKafkaClient.connect(cluster, "client", to);
+  return {
+    async produce() {
+      const value = nextValue();
+      await broker.openAppends().append("t", keyedBatch([{ key: "k", value }]));
+      acknowledged.push(value);
+    },
+    async fetch() {
+      using kafka = await connect();
+      const fetched = await kafka.fetch("t", offset, { isReadCommitted: true, waitMs: 500 });
+      assert.equal(fetched.status, "records");
+      offset = fetched.nextOffset;
+    },
+    async commit() {
+      using bootstrap = await connect();
+      const { errorCode, host: coordinator } = await bootstrap.ask("FindCoordinator", 2, {
+        key: host,
+      });
+      assert.equal(errorCode, 0);
+      using kafka = await connect(coordinator);
+      assert.equal(
+        await kafka.commit(host, { partition: "t", offset, metadata: nextValue() }),
+        "NONE",
+      );
+    },
+    async transaction() {
+      const producer = await transactionAdmin.init(host, { timeoutMs: 60_000, owner: "" }),
+        value = nextValue();
+      const batch = keyedBatch([{ key: "k", value }], { ...producer, isTransactional: true });
+      await broker.openAppends().append("t", batch, { transactionalId: host, mayAdd: true });
+      await transactionAdmin.end(producer, { isCommit: true, isAwaited: true });
+      acknowledged.push(value);
+    },
+    async queue() {
+      const [taken] = await queues.take({
+        queue: QUEUE.queue,
+        topics: [{ topic: "t", partitions: null }],
+        holder: host,
+        worker: host,
+        count: 1,
+        isPortable: true,
+        bytesMax: () => 100_000,
+        leaseMs: 30_000,
+        waitMs: 500,
+        signals: [],
+      });
+      assert.ok(taken, "no message");
+      const { end, first } = taken.spans[0]!;
+      await queues.acknowledge({ ...QUEUE, partition: 0 }, [{
+        holder: host,
+        action: "accept",
+        first,
+        end,
+      }], { isAllOrNothing: true });
+    },
+  };
+}

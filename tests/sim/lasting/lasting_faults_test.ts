@@ -1,0 +1,50 @@
+import assert from "node:assert/strict";
+import { openSegmentOf } from "../../../server/metadata/mod.ts";
+import { keyedBatch } from "../../helpers/records/mod.ts";
+import { testSeeds } from "../../helpers/world/test_effort.ts";
+import { damagedCluster } from "../damage/damaged_cluster.ts";
+import { FAULTS, ROLES, runLastingFault } from "./lasting_faults.ts";
+
+const SHAPE = { nodes: 3, replicationFactor: 3, maxSegmentEntries: 1000 };
+
+for (const [index, fault] of (Object.keys(FAULTS) as (keyof typeof FAULTS)[]).entries()) {
+  for (const seed of testSeeds(1)) {
+    const role = ROLES[(seed + index + 2) % ROLES.length]!;
+    Deno.test(`A healthy majority keeps serving: ${fault}, sick ${role} node, seed ${seed}`, () =>
+      runLastingFault(100 * seed + index, { fault, role }));
+  }
+}
+
+Deno.test("An idle cluster finds an MTU black hole, and check passes after its repair", async () => {
+  const cluster = await damagedCluster("idle", "", SHAPE),
+    { check, finish, machines, network, wait } = cluster;
+  await wait(3000);
+  FAULTS.mtuOut(cluster, { sick: machines[2]!, others: ["n1", "n2"] });
+  await wait(40_000);
+  assert.match(await check(), /node 3 is impaired: its network to nodes 1, 2 /);
+  network.healAll();
+  await wait(5000);
+  assert.equal(await check(), "");
+  finish();
+});
+
+Deno.test("Saturated connections and equally slow disks remove no leader", async () => {
+  const { call, check, finish, leader, machines, network, partition } = await damagedCluster(
+    "overload",
+    "",
+    SHAPE,
+  );
+  const { number } = openSegmentOf(partition()), { broker } = leader().node!;
+  for (const { drive, host } of machines) {
+    drive.latencyMs = { min: 30, max: 60 };
+    for (const other of machines) network.limit(host, other.host, { bytesPerSecond: 100_000 });
+  }
+  // Each batch occupies a connection for longer than a probe waits.
+  for (let left = 10; left > 0; left--) {
+    await call(() =>
+      broker.openAppends().append("t", keyedBatch([{ key: "k", value: "v".repeat(150_000) }]))
+    );
+  }
+  assert.deepEqual([openSegmentOf(partition()).number, await check()], [number, ""]);
+  finish();
+});
