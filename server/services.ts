@@ -30,8 +30,10 @@ import {
   findPeers,
   Housekeeping,
   type Identity,
+  LaggingNodes,
   LeaderBalancer,
   Liveness,
+  LocalCatchUp,
   Membership,
   type NodeSecret,
   Placer,
@@ -59,6 +61,7 @@ import { type Change, Metadata, serveMetadata } from "./metadata/mod.ts";
 import { type Endpoints, type RpcServer, serve } from "./rpc/mod.ts";
 import {
   CursorSource,
+  findEndOffsets,
   RangeCache,
   Routes,
   servePartitions,
@@ -298,6 +301,16 @@ export class Services {
       silentMs: (node) => liveness.silentMs(node),
       findPeers: () => findPeers(peers, membersOf(config)),
     });
+    const catchUp = new LocalCatchUp({
+      ...base,
+      registered: () => membership.registered(),
+      findEndOffsets: (partitions) => findEndOffsets(routes, partitions),
+    });
+    const laggingNodes = new LaggingNodes({
+      ...base,
+      local: catchUp,
+      onLagging: (node, partition) => segments.leaderSegment(partition)?.probeIfIdle(node),
+    });
     const secretRotation = this.#secretRotation = new SecretRotation(base);
     const housekeeping = this.#housekeeping = new Housekeeping({
       ...base,
@@ -359,6 +372,8 @@ export class Services {
     });
     this.broker = new ClusterBroker({
       ...context,
+      catchUp,
+      laggingNodes,
       history,
       diagnostics,
       features,
@@ -371,6 +386,7 @@ export class Services {
         backend: world.disk.backend,
         startedMs: clock.nowMs(),
         rebalance: () => repair.rebalance,
+        laggingNodes: () => laggingNodes.report,
         bucket: backup.report,
         compaction: compaction.report,
         damage: salvage.report,
@@ -387,6 +403,7 @@ export class Services {
       secretRotation.endpoints,
       detector.endpoints,
       volumes.endpoints,
+      laggingNodes.endpoints,
       serveReplicas(segments, clock),
       ...servePartitions(routes, watermarkWatcher),
       deps.storageQuotas.endpoints,
@@ -408,6 +425,8 @@ export class Services {
       secretRotation,
       housekeeping,
       history,
+      catchUp,
+      laggingNodes,
     ];
     this.#notifyOrder = [
       leases,
@@ -417,10 +436,13 @@ export class Services {
       { metadataChanged: () => takeovers.changed() },
       queues,
       { metadataChanged: (change) => this.#notifyCluster(change) },
+      laggingNodes,
       { metadataChanged: settingConflictLogger(base) },
       ...all,
     ];
     this.#stopOrder = [
+      catchUp,
+      laggingNodes,
       history,
       jobs,
       deps.storageQuotas,

@@ -162,12 +162,13 @@ function describeCommand(deps: ShellDeps): Command {
 
 function detailsTables(details: TopicDetails, columns?: number): string[] {
   const right = ["log start offset", "end offset"];
-  const head = ["partition", "leader", "replicas", "live replicas", ...right];
+  const head = ["partition", "leader", "replicas", "live replicas", "in sync", ...right];
   const partitions = details.partitions.map((each) => [
     String(each.partition),
     String(each.leader ?? NONE),
     each.replicas.join() || NONE,
     each.liveReplicas.join() || NONE,
+    each.inSyncReplicas?.join() || NONE, // absent from a node that runs 0.1.0
     countText(each.logStartOffset),
     countText(each.endOffset),
   ]);

@@ -137,4 +137,5 @@ const COLUMNS: readonly Column<Partition>[] = [
         <span key={node} class={liveReplicas.includes(node) ? "node" : "node down"}>{node}</span>
       )),
   ],
+  ["In sync", ({ inSyncReplicas }) => inSyncReplicas?.join(", ") || "none"],
 ];

@@ -22,6 +22,8 @@ export interface TopicView {
   readonly state: ClusterNodes;
   readonly topicId: string;
   readonly isUsable: (node: number) => boolean;
+  /** See `LaggingNodes`. */
+  readonly isLagging: (node: number, partition: string) => boolean;
   /** See `IsolationDetector`. */
   readonly fallbackLeader: number | null;
 }
@@ -29,7 +31,7 @@ export interface TopicView {
 /** Returns the client-facing description of a topic. */
 export function topicDescriptionOf(
   topic: TopicInfo,
-  { fallbackLeader, isUsable, state, topicId }: TopicView,
+  { fallbackLeader, isLagging, isUsable, state, topicId }: TopicView,
 ): TopicDescription {
   return {
     name: topic.name,
@@ -39,12 +41,16 @@ export function topicDescriptionOf(
     ownSettings: settingsOf(topic, topic.ownSettings),
     partitions: topic.partitions.map((partition) => {
       const { leader, replicas } = openSegmentOf(partition);
+      const liveReplicas = replicas.filter(isUsable);
       return {
         index: partition.index,
         leader: fallbackLeader ?? (isUsable(leader) ? leader : null),
         leaderEpoch: leaderEpochOf(partition),
         replicas,
-        liveReplicas: replicas.filter(isUsable),
+        liveReplicas,
+        inSyncReplicas: liveReplicas.filter((id) =>
+          id === leader || !isLagging(id, partition.name)
+        ),
         listedReplicas: listedReplicasOf(partition, state),
       };
     }),

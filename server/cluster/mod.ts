@@ -1,6 +1,7 @@
 /**
  * Cluster management:
  *
+ * - `catch_up/`: whether restarted nodes have the messages that they missed.
  * - `membership/`: node identity, bootstrap, joining, Raft voters and the cluster secret.
  * - `placement/`: liveness, failure detection, replica placement and leader balancing.
  * - `repair/`: re-replication, replica moves, scrubbing, erasure and periodic housekeeping.
@@ -11,6 +12,7 @@
  * @module
  */
 
+export * from "./catch_up/mod.ts";
 export * from "./membership/availability_announcer.ts";
 export * from "./membership/cluster_clock.ts";
 export type { Identity } from "./membership/identity.ts";

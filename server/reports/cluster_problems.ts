@@ -5,6 +5,7 @@
  * @module
  */
 
+import { counted } from "../../world/units.ts";
 import type { NodeReport } from "../common/mod.ts";
 import { chooseVoters, Topology } from "../cluster/placement/mod.ts";
 import { backupProblems } from "./backup_problems.ts";
@@ -56,6 +57,7 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
     ["runbooks/disk-full.md", diskProblems(others)],
     ["runbooks/lost-messages.md", damageProblems(all)],
     ["runbooks/under-replicated-segments.md", replicaProblems(view)],
+    ["upgrade.md#catching-up", catchUpProblems(queriedNode)],
     [
       "runbooks/misplaced-replicas.md",
       misplacementProblems(view.misplaced.zone, "spread over too few zones"),
@@ -188,6 +190,20 @@ export function replicaProblems(view: ReplicaView): ClusterProblem[] {
     text: `${segments(count)} ${count === 1 ? "is" : "are"} under-replicated: ${names}`,
     advice: replicaAdvice(view),
   }];
+}
+
+/** Reports restarted nodes that lack messages. Metadata counts their replicas as present. */
+function catchUpProblems({ laggingNodes = [], raftLeader }: NodeStatus): ClusterProblem[] {
+  if (raftLeader === null) return []; // no node can catch up, and the cause is reported
+  return laggingNodes.map(({ id, partitionCount }) => ({
+    severity: "warning",
+    text: partitionCount === null
+      ? `node ${id} has not confirmed that it has caught up since it started`
+      : `node ${id} is still catching up on ${counted(partitionCount, "partition")}`,
+    advice:
+      "Wait before you stop another node. If this persists, check that node's network, disk and log",
+    isPending: true,
+  }));
 }
 
 type ReplicaView = Pick<ClusterView, "expectedNodes" | "nodes" | "unhealthy">;

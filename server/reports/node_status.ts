@@ -18,6 +18,7 @@ import {
   type NodeConfig,
 } from "../common/mod.ts";
 import type { CompactionReport } from "../features/compaction/mod.ts";
+import type { LaggingNode } from "../cluster/catch_up/mod.ts";
 import type { Identity } from "../cluster/membership/identity.ts";
 import type { MetadataState } from "../metadata/mod.ts";
 import {
@@ -62,6 +63,8 @@ export interface NodeStatus {
   readonly appends: AppendReport;
   /** The largest follower lag, in records, among the segments that this node leads. */
   readonly replicationLag: number;
+  /** The nodes that are catching up, in this node's view. Absent from a node that runs 0.1.0. */
+  readonly laggingNodes?: readonly LaggingNode[];
   /** Whether the data directory was restored, and the node has had no bucket since. */
   readonly awaitsBucket: boolean;
   /** `null` if the node has no bucket. */
@@ -98,6 +101,7 @@ export interface StatusDeps extends Pick<PlacementView, "topology"> {
   startedMs: number;
   isDiskFull: () => boolean;
   jobs: Pick<BackgroundJobs, "report">;
+  laggingNodes: () => LaggingNode[];
   rebalance: () => RebalanceReport;
   compaction: () => CompactionReport;
   damage: () => DamagedSegment[];
@@ -126,6 +130,7 @@ export async function nodeStatus(
     memory: residentBytes && budgetBytes ? { residentBytes, budgetBytes } : undefined,
     appends: deps.meter.report(nowMs),
     replicationLag: Math.max(0, ...Object.values(deps.segments.replicationLag)),
+    laggingNodes: deps.laggingNodes(),
     awaitsBucket: identity.awaitsBucket === true,
     bucket,
     tieredStorage: tieredStorageReport(state, { backup: bucket, clusterId: identity.clusterId }),

@@ -15,7 +15,7 @@ spec:
   # No node is ready until a majority is running.
   podManagementPolicy: Parallel
   {{- if $isCluster }}
-  # Time for a node to catch up before a rolling update stops the next one.
+  # A ready node has caught up. This margin lets clients reconnect before the next node stops.
   minReadySeconds: 30
   {{- end }}
   selector:

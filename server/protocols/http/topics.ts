@@ -82,6 +82,9 @@ export const Partition = z.object({
   leader: count.nullable(),
   replicas: z.array(count),
   liveReplicas: z.array(count),
+  inSyncReplicas: z.array(count).describe(
+    "The live replicas, without followers that are catching up after a restart.",
+  ),
   logStartOffset: count,
   endOffset: count.nullable().describe(
     "The next offset to be assigned; null if the leader is unavailable",
@@ -322,13 +325,14 @@ function topicOf(selected: SelectedTopic): Topic {
 
 function partitionsOf({ description, rows }: SelectedTopic): Partition[] {
   return rows.map((row) => {
-    const { leader = null, liveReplicas = [], replicas = [] } =
+    const { inSyncReplicas = [], leader = null, liveReplicas = [], replicas = [] } =
       description.partitions[row.partition] ?? {};
     return {
       partition: row.partition,
       leader,
       replicas: [...replicas],
       liveReplicas: [...liveReplicas],
+      inSyncReplicas: [...inSyncReplicas],
       logStartOffset: row.first_offset,
       endOffset: row.next_offset,
       sharedCursor: row.cursor_offset,

@@ -235,6 +235,11 @@ export class OpenSegment {
     return this.#sealing !== null;
   }
 
+  /** Probes a restarted follower that reports missing records, unless its stream is active. */
+  probeIfIdle(node: number): void {
+    this.#streams.probeIfIdle(node);
+  }
+
   /** Starts a recovery or a seal if one is due, and expires idle producers. Called periodically. */
   check(): void {
     this.#batches?.check();

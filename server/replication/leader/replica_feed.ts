@@ -88,6 +88,11 @@ export class ReplicaStreams {
     for (const feed of this.#feeds) feed.wake();
   }
 
+  /** See {@link ReplicaFeed.probeIfIdle}. */
+  probeIfIdle(node: number): void {
+    this.#feeds.find((feed) => feed.node === node)?.probeIfIdle();
+  }
+
   /** Frees buffered records. Returns the first position that a reachable follower still needs. */
   trim(endPosition: number): number {
     let needed = endPosition;
@@ -181,6 +186,20 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
   start(): void {
     if (this.#log.endPosition === 0) this.#isStreaming = this.#isNew = true;
     else this.#connect();
+  }
+
+  /** The follower's node id. */
+  get node(): number {
+    return this.#deps.node;
+  }
+
+  /**
+   * Restarts an idle stream. A follower may lose acknowledged records in a power loss, and the stream wouldn't detect
+   * that before the next append.
+   */
+  probeIfIdle(): void {
+    const isIdle = this.#requestCount === 0 && this.#next === this.#log.endPosition;
+    if (isIdle && this.#next > 0) this.#restartStream();
   }
 
   /** Whether the follower's last response rejected this segment. */

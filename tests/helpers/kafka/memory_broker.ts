@@ -267,6 +267,7 @@ export class MemoryBroker implements Partial<Broker> {
         leaderEpoch: EPOCH,
         replicas: [1],
         liveReplicas: [1],
+        inSyncReplicas: [1],
         listedReplicas: [1],
       })),
     };

@@ -211,13 +211,15 @@ function topicResult({ name, partitions, topicId }: TopicDescription): TopicResu
     name,
     topicId,
     isInternal: isInternalTopic(name),
-    partitions: partitions.map(({ index, leader, leaderEpoch, listedReplicas, liveReplicas }) => ({
+    partitions: partitions.map((
+      { index, inSyncReplicas, leader, leaderEpoch, listedReplicas, liveReplicas },
+    ) => ({
       errorCode: leader === null ? ERROR_CODES.LEADER_NOT_AVAILABLE : ERROR_CODES.NONE,
       partitionIndex: index,
       leaderId: leader ?? -1,
       leaderEpoch,
       replicaNodes: listedReplicas,
-      isrNodes: liveReplicas,
+      isrNodes: inSyncReplicas,
       offlineReplicas: listedReplicas.filter((node) => !liveReplicas.includes(node)),
     })),
   };
