@@ -485,7 +485,10 @@ testCli("walrus cli creates, alters and describes a topic, and looks up its keys
   }
   strictEqual((await run("lookup t missing")).code, 3);
   await run("topics alter t --partitions 3 --config retention.ms=1d");
-  match((await run("topics describe t")).out, /^1 +1 +1 +1 +0 +4\n2 .*^retention.ms +86400000 /ms);
+  match(
+    (await run("topics describe t")).out,
+    /^1 +1 +1 +1 +1 +0 +4\n2 .*^retention.ms +86400000 /ms,
+  );
   await run("topics alter t --delete-config retention.ms");
   const topic = JSON.parse((await run("topics describe t --json")).out);
   deepStrictEqual([topic.retention.ms, topic.isCompacted, topic.replicationFactor], [

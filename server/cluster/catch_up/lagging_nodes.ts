@@ -129,7 +129,7 @@ export class LaggingNodes {
   async #fetchLag(node: number): Promise<Lag | null> {
     try {
       const response = await CATCH_UP_RPC.laggingPartitions.call(this.#deps.peers, node, undefined);
-      return response && { count: response.count, names: new Set(response.names) };
+      return response ? { count: response.count, names: new Set(response.names) } : null;
     } catch (error) {
       // A node that runs 0.1.0 rejects the method.
       return error instanceof RejectedError ? NO_LAG : null;
