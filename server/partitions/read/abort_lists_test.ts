@@ -13,12 +13,13 @@ Deno.test("findAborts() evicts the oldest lists above half of the cache", async 
     calls++;
     return Promise.resolve(encodeField(abortList, { beforeAt: null, ranges }));
   };
-  const peers = { call, isConnected: () => true };
+  const peers = { call };
   const bytesMax = 300_000;
   const routes = fake<Routes>({
     ...newReadMemory(undefined, 2 * bytesMax),
     nodeId: 1,
     peers,
+    isResponsive: () => true,
     segments: {},
     partitionNow: () => undefined,
   });

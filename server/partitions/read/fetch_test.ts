@@ -89,7 +89,8 @@ Deno.test("readAsLeader() reads committed messages from a follower if they aren'
   Object.assign(routes, {
     nodeId: 1,
     zones: NO_ZONES,
-    peers: { isConnected: () => true, call: () => Promise.resolve(reply) },
+    isResponsive: () => true,
+    peers: { call: () => Promise.resolve(reply) },
     segments: { ...routes.segments, requireReplica },
   });
   assert.equal((await readAsLeader(routes, { ...first, count: 0 }))?.highWatermark, 2);

@@ -144,7 +144,6 @@ Deno.test("awaitLocalReplica() ends in time while other readers restart the lag,
 Deno.test("readSegment() tries connected nodes first", async () => {
   const asked: number[] = [];
   const peers = {
-    isConnected: (node: number) => node === 4,
     call: (node: number) => {
       asked.push(node);
       if (node === 4 && asked.length === 1) return Promise.reject(new Error("it has none of it"));
@@ -153,7 +152,12 @@ Deno.test("readSegment() tries connected nodes first", async () => {
       );
     },
   };
-  const routes = fake<Routes>({ nodeId: 1, peers, zones: NO_ZONES });
+  const routes = fake<Routes>({
+    nodeId: 1,
+    peers,
+    zones: NO_ZONES,
+    isResponsive: (node: number) => node === 4,
+  });
   const segment = fake<SegmentInfo>({ number: 7, replicas: [2, 3, 4] });
   const request = { partition: "t", segment: 7, offset: 0, count: 1, maxBytes: 100 };
   assert.equal((await readSegment(routes, segment, request)).count, 1);
@@ -175,8 +179,8 @@ Deno.test("readSegment() finds a segment that has moved while local metadata is 
     },
     partitionNow: () => ({ segments }),
     zones: NO_ZONES,
+    isResponsive: () => true,
     peers: {
-      isConnected: () => true,
       call: (node: number) =>
         node === 3
           ? Promise.resolve(reply)
@@ -199,8 +203,8 @@ Deno.test("CursorSource retains prefetched messages until it has returned all of
     decompression: new DecompressionBudget(new SimClock()),
     ...withSealed({ baseOffset: 0, count: 2 }),
     zones: NO_ZONES,
+    isResponsive: () => true,
     peers: {
-      isConnected: () => true,
       call: () => Promise.resolve(encodeResponse({ ...packed.copy(), firstOffset: 0 })),
     },
   });
@@ -284,7 +288,8 @@ Deno.test("CursorSource returns individual messages of a batch, and decompresses
     decompression: new DecompressionBudget(new SimClock()),
     ...withSealed({ baseOffset: 10, count: 3 }),
     zones: NO_ZONES,
-    peers: { isConnected: () => true, call: reply },
+    isResponsive: () => true,
+    peers: { call: reply },
   });
   const reader = new CursorSource(routes, "t");
   for (const offset of [11, 12]) {
