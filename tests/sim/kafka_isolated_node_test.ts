@@ -105,7 +105,7 @@ Deno.test("Kafka clients can read the data on the last surviving node", async ()
   cluster.finish();
 });
 
-Deno.test("A node advertises a leader that it cannot reach if other nodes can", async () => {
+Deno.test("If two nodes cannot reach each other, they advertise the third one as the leader", async () => {
   const cluster = directedCluster("Kafka clients between two nodes without a connection");
   const { clock, machines, network } = cluster;
   await cluster.start();
@@ -119,13 +119,14 @@ Deno.test("A node advertises a leader that it cannot reach if other nodes can", 
   }
   network.cut("n2", "n3"); // node 1, the Raft leader, has contact with both
   await clock.runFor(LOST_AFTER_MS);
-  assert.equal(leader(), 3);
+  assert.equal(leader(), 1);
   const connecting = SimKafkaClient.connect({ clock, network }, "client", "n2");
   await clock.runFor(100);
   const response = (await connecting).ask("Metadata", 12, { topics: null });
   await clock.runFor(100);
-  const { brokers, topics } = await response;
-  assert.deepEqual(brokers.map(({ nodeId }) => nodeId).sort(), [1, 2, 3]);
-  assert.equal(topics[0]!.partitions[0]!.leaderId, 3);
+  assert.equal((await response).topics[0]!.partitions[0]!.leaderId, 1);
+  for (const host of ["n2", "n3"]) {
+    assert.equal(await (await cluster.connect(host))("PUT t after"), "OK");
+  }
   cluster.finish();
 });

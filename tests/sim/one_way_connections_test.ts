@@ -36,11 +36,11 @@ Deno.test("A partition stays available if connections work only from the Raft le
     assert.ok(clock.nowMs() < deadlineMs, "the next segment takes messages");
     await clock.runFor(100);
   }
-  // These topics get no writes. They change their leader once, and don't change back.
+  // These topics get no writes. They leave both ends of the faulty link, and don't change back.
   await clock.runFor(STEP_MS_MAX / 4);
   const { partitions } = JSON.parse(await ask("STATE idle"));
   for (const { current_segment, leader_node } of partitions) {
-    assert.ok(current_segment <= 2, `segment ${current_segment}`);
-    assert.notEqual(leader_node, leader);
+    assert.ok(current_segment <= 3, `segment ${current_segment}`);
+    assert.equal(leader_node, other.nodeId);
   }
 });

@@ -12,6 +12,7 @@ import { SimKafkaClient } from "./kafka_client.ts";
 import { QUEUE, setUp } from "./queues/directed.ts";
 import { simulate } from "./simulation.ts";
 import { SeededRandom } from "./world/mod.ts";
+import { damagedCluster } from "./damage/damaged_cluster.ts";
 
 const MIB = 1024 * 1024;
 const DECODER = new TextDecoder();
@@ -101,7 +102,11 @@ Deno.test("A queue that starts at the end keeps its start offset if its leader d
 });
 
 Deno.test("A queue whose last state record is lost on all replicas skips no message", async () => {
-  const { configure, leader, machines, put, say, take, wait } = await setUp("lost record");
+  const { accept, configure, leader, machines, put, say, take, wait } = await damagedCluster(
+    "lost record",
+    "",
+    { nodes: 3 },
+  );
   const holder = "a holder that only the record names";
   await configure("share.auto.offset.reset", "latest");
   await take(holder);
@@ -119,6 +124,8 @@ Deno.test("A queue whose last state record is lost on all replicas skips no mess
   leader().kill();
   for (const machine of machines) machine.start();
   await wait(5000);
+  await assert.rejects(take("b", 1), /queue state/);
+  assert.equal((await accept()).length, 1);
   assert.deepEqual(await take("b", 1), [0]);
   for (const machine of machines) machine.kill();
 });
