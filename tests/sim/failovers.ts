@@ -233,6 +233,8 @@ export const SITUATIONS = {
       await scene.takeOver();
       const late = await scene.fetch();
       await scene.wait(5);
+      // On a slow link, the response arrives before the larger fence request on the other connection.
+      network.limit(scene.raftLeader!.host, host, { bytesPerSecond: 50_000 });
       network.heal(scene.raftLeader!.host, host);
       await scene.wait(5);
       assert.equal(early.response?.errorCode, ERROR_CODES.NONE);
