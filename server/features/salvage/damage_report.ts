@@ -16,6 +16,9 @@ const RANGES_MAX = 50;
 /** The latest time that a date with a four-digit year can express. Producers choose their timestamps. */
 const TIME_MS_MAX = Date.UTC(9999, 0);
 
+const UNVERIFIED =
+  "Records may come from the backup's tail objects, in which tampering can't be detected.";
+
 /** What a salvage gives up. */
 export interface Loss {
   /** ⛔ Identifies exactly this loss. An acceptance names it, so it never covers damage that is found later. */
@@ -23,6 +26,8 @@ export interface Loss {
   readonly lostOffsetCount: number;
   readonly lostControlCount: number;
   readonly lost: LostRange[];
+  /** ⛔ U3. Whether tail objects may replace the segment's object. Metadata has no digest of them, so they could be forged. */
+  readonly isUnverified: boolean;
   /** The offsets that a lost segment manifest has listed. Their messages are not lost. */
   readonly manifest: { firstOffset: number; endOffset: number } | null;
   /** The offsets in which a producer's transactional messages are hidden, because their outcome is lost. */
@@ -48,6 +53,7 @@ export const UNKNOWN_LOSS: Loss = {
   lostOffsetCount: 0,
   lostControlCount: 0,
   lost: [],
+  isUnverified: false,
   manifest: null,
   hidden: [],
   effects: [],
@@ -65,7 +71,9 @@ export function lossOf(sealed: Sealed, rebuilt: Rebuilt, context: LossContext): 
   const hidden = rebuilt.hidden.map(({ first, last, producerId }) => (
     { producerId: `${producerId}`, firstOffset: first, endOffset: last + 1 }
   ));
+  const isUnverified = rebuilt.isObjectDamaged && segment.sha256 !== null;
   const identity = JSON.stringify([
+    isUnverified,
     logNameOf(targetOf(partition.name, segment)),
     all,
     lostControlCount,
@@ -92,9 +100,10 @@ export function lossOf(sealed: Sealed, rebuilt: Rebuilt, context: LossContext): 
     ),
     lostControlCount,
     lost,
+    isUnverified,
     manifest: null,
     hidden: hidden.slice(0, RANGES_MAX),
-    effects: effectsOf(sealed, rebuilt, context),
+    effects: [...effectsOf(sealed, rebuilt, context), ...isUnverified ? [UNVERIFIED] : []],
   };
 }
 

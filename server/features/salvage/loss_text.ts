@@ -28,7 +28,7 @@ export function rangeText(range: Loss["lost"][number]): string {
 
 /** Summarizes a loss in one phrase. */
 export function lossText(
-  { hidden, lost, lostControlCount: controls, lostOffsetCount, manifest }: Loss,
+  { hidden, isUnverified, lost, lostControlCount: controls, lostOffsetCount, manifest }: Loss,
 ): string {
   if (manifest) return `the segment manifest for ${offsetsText(manifest)}`;
   const [first] = lost, parts: string[] = [];
@@ -43,7 +43,7 @@ export function lossText(
   if (hidden.length > 0) {
     parts.push(`the outcome of ${hidden.length === 1 ? "a transaction" : "transactions"}`);
   }
-  return parts.join(" and ") || "nothing";
+  return parts.join(" and ") || (isUnverified ? "its object in the bucket" : "nothing");
 }
 
 /** Names a damaged segment: `orders, partition 0, segment 3`. */

@@ -299,11 +299,15 @@ export class Salvager {
     const loss = lossOf(sealed, rebuilt, { hasQueues, hasBucket: backup !== null });
     if (suspect.state !== null && loss.id === suspect.loss.id) return;
     suspect.loss = loss;
-    suspect.state = isPermitted || (rebuilt.log.isComplete && rebuilt.hidden.length === 0)
-      ? "salvaging"
-      : "lost";
+    suspect.state =
+      isPermitted || (rebuilt.log.isComplete && rebuilt.hidden.length === 0 && !loss.isUnverified)
+        ? "salvaging"
+        : "lost";
     suspect.producers = null;
-    if (partition.producersSegment === segment.number && rebuilt.hidden.length === 0) {
+    if (
+      partition.producersSegment === segment.number && rebuilt.hidden.length === 0 &&
+      !loss.isUnverified
+    ) {
       const writer = new ByteWriter();
       rebuilt.table.write(writer, 0);
       suspect.producers = writer.view;

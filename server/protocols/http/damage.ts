@@ -32,6 +32,9 @@ export const Damage = z.object({
     manifest: z.object(offsets).nullable().describe(
       "The offsets of a lost segment manifest. Their messages are not lost",
     ),
+    isUnverified: z.boolean().describe(
+      "Whether tail objects, which have no digest, may replace the segment's object",
+    ),
     hidden: z.array(z.object({ producerId: z.string(), ...offsets }))
       .describe("The first 50 transactions whose outcome is lost. They will count as aborted"),
     effects: z.array(z.string()).describe("What can follow from the acceptance"),
