@@ -272,10 +272,8 @@ export class Services {
       backedUpEnd: (open) => backup.forSalvage?.open(open).end(),
       link,
       placeNext: (partition) => placeMany.value(partition),
-      failoverMsLeft: (node) =>
-        node !== nodeId && liveness.mustYield(node)
-          ? 0
-          : Math.min(detector.msUntilDown(node), liveness.usableMsLeft(node)),
+      mustYield: (node) => node !== nodeId && liveness.mustYield(node),
+      failoverMsLeft: (node) => Math.min(detector.msUntilDown(node), liveness.usableMsLeft(node)),
     });
 
     // Request routing.
@@ -314,7 +312,7 @@ export class Services {
         : config.scrubBytesPerSecond,
       isSoleReplica: (target) => segmentWith(machine.state, target)?.replicas.length === 1,
       onCorruption: (target) => segments.damaged(target),
-      onReadError: () => health.disk.readFailed(),
+      onReadError: (log) => health.disk.readFailed(log),
     });
     const membership = this.membership = new Membership({
       ...base,

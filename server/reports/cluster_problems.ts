@@ -99,7 +99,7 @@ function impairmentProblems(
     severity: "error",
     text: `node ${node} is impaired: ${reason}`,
     advice:
-      `Healthy nodes lead its partitions meanwhile. Repair it, or stop it and run: walrus cli nodes remove ${node}`,
+      `Repair its network or disk. If that is impossible, stop it and run: walrus cli nodes remove ${node}`,
   }));
 }
 

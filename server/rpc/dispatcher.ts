@@ -44,7 +44,9 @@ export class RpcDispatcher {
     const endpoint = this.#endpoints.get(id);
     if (endpoint === undefined) throw this.#unknownMethodError(id);
     const { method } = endpoint;
-    if (!caller.isAuthenticated || caller.purpose === "visit") authorizeNonMember(caller, method);
+    const isVisitor = caller.purpose === "visit" &&
+      !(method.allowsOneShot && caller.clusterId !== NO_CLUSTER);
+    if (!caller.isAuthenticated || isVisitor) authorizeNonMember(caller, method);
     try {
       const result = endpoint.dispatch(body, caller);
       return result instanceof Promise

@@ -45,6 +45,8 @@ export interface MethodOptions<Request, Response> {
   readonly isIdempotent?: boolean;
   /** ⛔ The non-members that may call the method, even unauthenticated. Default: none. See `dispatcher.ts`. */
   readonly allowedNonMembers?: "all" | "withoutCluster";
+  /** Whether an authenticated node of this cluster may call it over a one-shot connection. Default: false. */
+  readonly allowsOneShot?: boolean;
 }
 
 /** A method of a service, with or without a response. */
@@ -54,6 +56,7 @@ export class Method<Request, Response> {
   readonly request: Codec<Request>;
   readonly response: Codec<Response, Reply>;
   readonly isIdempotent: boolean;
+  readonly allowsOneShot: boolean;
   readonly allowedNonMembers: MethodOptions<Request, Response>["allowedNonMembers"];
 
   /** @param name `service.method` */
@@ -64,6 +67,7 @@ export class Method<Request, Response> {
     this.request = options.request ?? json();
     this.response = options.response ?? json();
     this.isIdempotent = options.isIdempotent ?? false;
+    this.allowsOneShot = options.allowsOneShot ?? false;
     this.allowedNonMembers = options.allowedNonMembers;
   }
 }

@@ -11,8 +11,8 @@ import type { HealthReport } from "./impairment.ts";
 const WINDOW_TICKS = 60;
 /** Number of latency samples that a report needs. It gives their minimum, so one slow fsync has no effect. */
 const SAMPLES = 5;
-/** Number of ticks with read errors at which the disk is failing. A bad sector is repaired sooner. */
-const ERROR_TICKS = 3;
+/** Number of logs with read errors at which the disk is failing. A bad sector affects only one. */
+const ERROR_LOGS = 3;
 /** Mean commit size above which the latency reflects the load and not the disk, in bytes. */
 const COMMIT_BYTES_MAX = 256 * 1024;
 
@@ -22,14 +22,15 @@ export class DiskHealth {
   #before = { count: 0, sumMs: 0, bytes: 0 };
   #ticks = 0;
   #samples: { tick: number; latencyMs: number }[] = [];
-  #errorTicks: number[] = [];
+  #errors: { tick: number; log: string }[] = [];
 
   constructor(store: Pick<LogStore, "stats">) {
     this.#store = store;
   }
 
-  readFailed(): void {
-    if (this.#errorTicks.at(-1) !== this.#ticks) this.#errorTicks.push(this.#ticks);
+  readFailed(log: string): void {
+    const others = this.#errors.filter((each) => each.log !== log);
+    this.#errors = [...others, { tick: this.#ticks, log }].slice(-ERROR_LOGS);
   }
 
   /** Takes a sample. @param isBusy Whether the event loop is delayed, which would add to the measured latency. */
@@ -38,16 +39,16 @@ export class DiskHealth {
     const tick = this.#ticks++, before = this.#before, commits = count - before.count;
     this.#before = { count, sumMs, bytes };
     if (commits > 0 && !isBusy && bytes - before.bytes <= commits * COMMIT_BYTES_MAX) {
-      this.#samples.push({ tick, latencyMs: (sumMs - before.sumMs) / commits });
+      this.#samples.push({ tick, latencyMs: Math.ceil((sumMs - before.sumMs) / commits) });
     }
     const samples = this.#samples = this.#samples.filter((each) => tick - each.tick < WINDOW_TICKS)
       .slice(-SAMPLES);
-    this.#errorTicks = this.#errorTicks.filter((each) => tick - each < WINDOW_TICKS);
+    this.#errors = this.#errors.filter((each) => tick - each.tick < WINDOW_TICKS);
     return {
       commitMs: samples.length < SAMPLES
         ? null
         : Math.min(...samples.map(({ latencyMs }) => latencyMs)),
-      hasReadErrors: this.#errorTicks.length >= ERROR_TICKS,
+      hasReadErrors: this.#errors.length === ERROR_LOGS,
     };
   }
 }

@@ -11,21 +11,25 @@ const SLOW_DISK = { latencyMs: 100, factor: 10 };
 /** What a node has observed. */
 export interface HealthReport {
   /** The peers from which any data has arrived recently. */
-  readonly reached: readonly number[];
-  /** The peers to which the link is faulty. It is `isSettled` once all nodes have had time to test their links. */
-  readonly faulty: readonly {
-    readonly peer: number;
-    readonly nodeEpoch: string;
-    readonly isSettled: boolean;
-  }[];
+  readonly reached: number[];
+  /** The peers to which the link is faulty. */
+  readonly faulty: { peer: number; nodeEpoch: string }[];
   /** The recent latency of small commits, in milliseconds. `null` if there were too few. */
   readonly commitMs: number | null;
   readonly hasReadErrors: boolean;
 }
 
-/** Returns the reason for each impaired node. `reports` has the current report of each node, as far as it is known. */
-export function findImpaired(reports: ReadonlyMap<number, HealthReport>): Map<number, string> {
-  const impaired = blameLinks(reports);
+/**
+ * Returns the reason for each impaired node.
+ *
+ * @param reports The current report of each node, as far as it is known.
+ * @param blamesTies Whether to blame all nodes that are equally suspect, such as both ends of the only faulty link.
+ */
+export function findImpaired(
+  reports: ReadonlyMap<number, HealthReport>,
+  blamesTies: boolean,
+): Map<number, string> {
+  const impaired = blameLinks(reports, blamesTies);
   for (const [node, { commitMs, hasReadErrors }] of reports) {
     const othersMs = [...reports].flatMap(([id, other]) => id === node ? [] : other.commitMs ?? [])
       .sort((a, b) => a - b);
@@ -43,16 +47,17 @@ export function findImpaired(reports: ReadonlyMap<number, HealthReport>): Map<nu
   return impaired;
 }
 
-/** Explains the faulty links with few nodes: a greedy vertex cover. If one link fails, both of its ends are blamed. */
-function blameLinks(reports: ReadonlyMap<number, HealthReport>): Map<number, string> {
+/** Explains the faulty links with few nodes: a greedy vertex cover.  */
+function blameLinks(
+  reports: ReadonlyMap<number, HealthReport>,
+  blamesTies: boolean,
+): Map<number, string> {
   const blamed = new Map<number, string>();
-  let links = [...reports].flatMap(([node, { faulty }]) =>
-    faulty.map(({ isSettled, peer }) => ({ ends: [node, peer], isSettled }))
-  );
+  let links = [...reports].flatMap(([node, { faulty }]) => faulty.map(({ peer }) => [node, peer]));
   const reached = new Set([...reports].flatMap(([node, { reached }]) => [node, ...reached]));
   while (links.length > 0) {
     const peersOf = new Map<number, Set<number>>();
-    for (const { ends: [a, b] } of links) {
+    for (const [a, b] of links) {
       peersOf.getOrInsert(a!, new Set()).add(b!);
       peersOf.getOrInsert(b!, new Set()).add(a!);
     }
@@ -60,7 +65,11 @@ function blameLinks(reports: ReadonlyMap<number, HealthReport>): Map<number, str
     const down = [...peersOf].filter(([node]) => !reached.has(node));
     const most = Math.max(...peersOf.values().map(({ size }) => size));
     const worst = down.length > 0 ? down : [...peersOf].filter(([, { size }]) => size === most);
-    if (down.length === 0 && worst.length > 1 && !links.some(({ isSettled }) => isSettled)) break;
+    // Without the report of another node, a tie may only show that evidence is missing.
+    const hasWitness = reports.keys().some((id) =>
+      !blamed.has(id) && !worst.some(([node]) => node === id)
+    );
+    if (down.length === 0 && worst.length > 1 && !(blamesTies && hasWitness)) break;
     for (const [node, peers] of worst) {
       const ids = [...peers].sort((a, b) => a - b).join(", ");
       blamed.set(
@@ -70,7 +79,7 @@ function blameLinks(reports: ReadonlyMap<number, HealthReport>): Map<number, str
         } ${ids} is cut, unstable or slow, or drops large packets`,
       );
     }
-    links = links.filter(({ ends }) => !ends.some((node) => blamed.has(node)));
+    links = links.filter((ends) => !ends.some((node) => blamed.has(node)));
   }
   return blamed;
 }

@@ -5,12 +5,13 @@ import { findImpaired, type HealthReport } from "./impairment.ts";
 function impaired(...reports: Partial<HealthReport>[]): number[] {
   const healthy = { reached: [], faulty: [], commitMs: 2, hasReadErrors: false };
   return [
-    ...findImpaired(new Map(reports.map((each, at) => [at + 1, { ...healthy, ...each }]))).keys(),
+    ...findImpaired(new Map(reports.map((each, at) => [at + 1, { ...healthy, ...each }])), true)
+      .keys(),
   ].sort();
 }
 
-function faultyTo(peers: number[], isSettled = false): Partial<HealthReport> {
-  return { faulty: peers.map((peer) => ({ peer, nodeEpoch: "", isSettled })) };
+function faultyTo(peers: number[]): Partial<HealthReport> {
+  return { faulty: peers.map((peer) => ({ peer, nodeEpoch: "" })) };
 }
 
 Deno.test("findImpaired() blames the node that the faulty links have in common", () => {
@@ -22,9 +23,9 @@ Deno.test("findImpaired() doesn't blame the first node that notices two failures
   assert.deepEqual(impaired(faultyTo([4, 5]), {}, {}), [4, 5]);
 });
 
-Deno.test("findImpaired() blames both ends of a single link, once no other report is due", () => {
-  assert.deepEqual(impaired({}, faultyTo([3]), faultyTo([2])), []);
-  assert.deepEqual(impaired({}, faultyTo([3], true), faultyTo([2])), [2, 3]);
+Deno.test("findImpaired() blames both ends of a single link, if a third node reports", () => {
+  assert.deepEqual(impaired({ ...faultyTo([3]), reached: [2, 3] }), []);
+  assert.deepEqual(impaired({}, faultyTo([3]), faultyTo([2])), [2, 3]);
 });
 
 Deno.test("findImpaired() blames a disk only if it is slow, and much slower than the others", () => {

@@ -8,14 +8,26 @@
  */
 
 import type { LogStore } from "../../../storage/mod.ts";
-import type { Clock, Logger, Timer } from "../../../world/mod.ts";
+import {
+  bool,
+  type Clock,
+  list,
+  type Logger,
+  orNull,
+  string,
+  struct,
+  type Timer,
+  u32,
+} from "../../../world/mod.ts";
 import { type FailureTimeouts, RejectedError, RemoteError } from "../../common/mod.ts";
 import type { MetadataState } from "../../metadata/mod.ts";
 import {
+  binary,
   defineService,
   type Endpoints,
   HandshakeRejectedError,
   type Peers,
+  RAW,
   rpc,
   serve,
 } from "../../rpc/mod.ts";
@@ -23,13 +35,13 @@ import { DiskHealth } from "./disk_health.ts";
 import { findImpaired, type HealthReport } from "./impairment.ts";
 
 /** Larger than a jumbo frame. */
-const PADDING = "x".repeat(16 * 1024);
+const PADDING = new Uint8Array(16 * 1024);
 /** Interval between large probes. They find a path MTU black hole in an idle cluster. */
 const LARGE_EVERY_TICKS = 30;
 /** Time for which a link must fail until it is faulty. It exceeds the process pause that failure detection tolerates. */
 const FAULTY_TICKS = 3;
-/** See `HealthReport.faulty`. */
-const SETTLED_TICKS = 10;
+/** Time for which a tie must last. At the start and the end of every fault, old reports cause a brief one. */
+const TIE_TICKS = 8;
 /** Time for which a peer's report counts. */
 const REPORT_TICKS = 5;
 /** Flap damping: after this many outages, a link stays faulty until it has worked for this long. */
@@ -39,9 +51,19 @@ const BUSY_MS = 25;
 
 const HEALTH_RPC = defineService("health", {
   /** Returns the node's report. The request is only padding. */
-  probe: rpc<string, HealthReport>(),
-  /** A one-shot connection counts as a non-member. The response is the request, so it reveals nothing. */
-  echo: rpc<string, string>({ allowedNonMembers: "all" }),
+  probe: rpc<Uint8Array, HealthReport>({
+    request: RAW,
+    response: binary(
+      struct({
+        reached: list(u32),
+        faulty: list(struct({ peer: u32, nodeEpoch: string })),
+        commitMs: orNull(u32),
+        hasReadErrors: bool,
+      }),
+    ),
+  }),
+  /** The request and the response are padding. */
+  echo: rpc<Uint8Array, Uint8Array>({ request: RAW, response: RAW, allowsOneShot: true }),
 });
 
 /** Dependencies of {@link NodeHealth}. */
@@ -63,8 +85,7 @@ class Link {
 
   /** The start of the current outage, or Infinity. */
   failingSince = Infinity;
-  /** The start of the first of the recent outages, their number, and the last failure. */
-  unstableSince = Infinity;
+  /** The number of recent outages. */
   outages = 0;
   failedAt = -Infinity;
   report: HealthReport | null = null;
@@ -79,15 +100,12 @@ class Link {
   failed({ now, since }: { since: number; now: number }): void {
     if (this.failingSince === Infinity) this.outages++;
     this.failingSince = Math.min(this.failingSince, since);
-    this.unstableSince = Math.min(this.unstableSince, since);
     this.failedAt = now;
   }
 
   worked(now: number): void {
     this.failingSince = Infinity;
-    if (now - this.failedAt < FLAPPING.ticks) return;
-    this.outages = 0;
-    this.unstableSince = Infinity;
+    if (now - this.failedAt >= FLAPPING.ticks) this.outages = 0;
   }
 }
 
@@ -95,7 +113,7 @@ class Link {
 export class NodeHealth {
   readonly endpoints: Endpoints = serve(HEALTH_RPC, {
     probe: () => this.#report,
-    echo: (text) => text,
+    echo: () => PADDING,
   });
   readonly disk: DiskHealth;
   /** The reason for each impaired node. It may include this node, and nodes that are down. */
@@ -104,6 +122,8 @@ export class NodeHealth {
   readonly #links: Map<number, Link> = new Map();
   #report: HealthReport = { reached: [], faulty: [], commitMs: null, hasReadErrors: false };
   #ticks = 0;
+  /** The nodes that are blamed only because of a tie, and since when. */
+  #tie = { nodes: "", since: 0 };
   #timer: Timer | null = null;
   #isRunning = false;
 
@@ -160,12 +180,11 @@ export class NodeHealth {
       ...this.#report,
       reached: [...this.#links.keys()].filter((id) => peers.hadContact(id, timeouts.connectionMs)),
       faulty: links.filter(([, { isFaulty }]) => isFaulty).map((
-        [peer, { nodeEpoch, unstableSince }],
+        [peer, { nodeEpoch }],
       ) => (
         {
           peer,
           nodeEpoch: nodeEpoch ?? nodes.get(peer)!.nodeEpoch,
-          isSettled: now - unstableSince >= SETTLED_TICKS,
         }
       )),
     };
@@ -178,7 +197,7 @@ export class NodeHealth {
       reports.set(peer, { ...report, faulty });
     }
     const before = this.impaired;
-    this.impaired = links.length > 0 ? findImpaired(reports) : new Map();
+    this.impaired = links.length > 0 ? this.#verdictsOf(reports) : new Map();
     for (const [peer, reason] of this.impaired) {
       if (!before.has(peer) && reports.has(peer)) {
         logger.log("warn", "a node is impaired", { peer, reason });
@@ -186,9 +205,16 @@ export class NodeHealth {
     }
   }
 
+  #verdictsOf(reports: ReadonlyMap<number, HealthReport>): Map<number, string> {
+    const certain = findImpaired(reports, false), all = findImpaired(reports, true);
+    const nodes = [...all.keys()].filter((id) => !certain.has(id)).sort().join();
+    if (nodes !== this.#tie.nodes) this.#tie = { nodes, since: this.#ticks };
+    return this.#ticks - this.#tie.since >= TIE_TICKS ? all : certain;
+  }
+
   async #probe(peer: number, link: Link): Promise<void> {
     const { peers, timeouts } = this.#deps, since = this.#ticks;
-    const padding = since % LARGE_EVERY_TICKS === 0 ? PADDING : "";
+    const padding = since % LARGE_EVERY_TICKS === 0 ? PADDING : new Uint8Array(0);
     link.isProbing = true;
     const isReached = await HEALTH_RPC.probe.call(peers, peer, padding, {
       timeoutMs: timeouts.failoverMs,

@@ -16,7 +16,7 @@ import type { BackgroundJob, BackgroundJobs } from "../../common/mod.ts";
 import { type NodeInfo, openSegmentOf, type SegmentInfo } from "../../metadata/mod.ts";
 import { wallTimestampMs } from "../leader/mod.ts";
 import { AggregatedLog, type AggregatedText } from "../segment/mod.ts";
-import { recoverSegment, type RecoveryDeps } from "./recovery.ts";
+import { neededResponses, recoverSegment, type RecoveryDeps } from "./recovery.ts";
 
 /** Delay of the check after a change, and the check interval while recoveries are pending, in milliseconds. */
 const CHECK_MS = 100;
@@ -72,6 +72,8 @@ export interface FailoverDeps extends Omit<RecoveryDeps, "timers" | "stampMs" | 
   isRaftLeader: () => boolean;
   /** Time until the node is considered down, in milliseconds. 0 or less if it is down, and Infinity for this node. */
   failoverMsLeft: (node: number) => number;
+  /** See `Liveness.mustYield`. Default: no node. */
+  mustYield?: (node: number) => boolean;
 }
 
 /** The backoff state of a failed recovery. It may have to wait a long time for a node. */
@@ -116,6 +118,7 @@ export class Failover {
       ...deps,
       timers: new SharedTimers(clock),
       stampMs: () => stamp.value,
+      isDown: (node) => deps.failoverMsLeft(node) <= 0,
       onMayHaveLost: (target, sealed) => this.#log.add("mayHaveLost", target, sealed),
     };
     this.#log = new AggregatedLog(deps, LOG_MESSAGES);
@@ -209,6 +212,7 @@ export class Failover {
       if (!state.partitions.has(partition)) this.#failures.delete(partition);
     }
     const nowMs = clock.nowMs();
+    const yielding = new Set(state.nodes.keys().filter((id) => this.#deps.mustYield?.(id)));
     const due: DueRecovery[] = [];
     const retries: (DueRecovery & { failure: Failure })[] = [];
     for (const info of state.partitions.values()) {
@@ -216,7 +220,14 @@ export class Failover {
       if (this.#running.has(partition)) continue;
       const open = openSegmentOf(info);
       const isLost = state.declaredLost.has(open.leader) && !isAlive(open.leader);
-      if (!needsRecovery(open, isLost ? undefined : state.nodes.get(open.leader), isAlive)) {
+      // ⛔ An impaired leader may still work. Stop it only if the other replicas can recover without its help.
+      const mustMove = yielding.has(open.leader) &&
+        open.replicas.filter((id) => id !== open.leader && isAlive(id)).length >=
+          neededResponses(open.replicas.length);
+      if (
+        !mustMove &&
+        !needsRecovery(open, isLost ? undefined : state.nodes.get(open.leader), isAlive)
+      ) {
         this.#failures.delete(partition); // the segment was sealed; perhaps only the response was lost
         continue;
       }

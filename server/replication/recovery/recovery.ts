@@ -48,6 +48,8 @@ export interface RecoveryDeps {
   link: RecoveryLink;
   /** Whether a copy from or to the node would probably fail, or be slow. */
   isImpaired?: (node: number) => boolean;
+  /** Whether no response can be expected from the node. */
+  isDown?: (node: number) => boolean;
   placeNext: (partition: PartitionInfo) => Placement;
   /** Returns how much of an open segment the backup has, or `undefined` without a backup. */
   backedUpEnd?: (
@@ -265,7 +267,7 @@ function copiesFor(
 }
 
 /** Returns R − W + 1, the smallest number of replicas that intersects every write quorum. */
-function neededResponses(replicas: number): number {
+export function neededResponses(replicas: number): number {
   return replicas - majorityOf(replicas) + 1;
 }
 
@@ -305,7 +307,10 @@ function fenceReplicas(
         responses.push({ node, ...response });
         if (--pending === 0) return finish();
         const healthy = responses.filter(({ node }) => !deps.isImpaired?.(node));
-        if (isQuorum(healthy, { replicas, permanentlyLost })) {
+        const isLast = () =>
+          replicas.every((id) => responses.some(({ node }) => node === id) || deps.isDown?.(id));
+        const counted = healthy.length < responses.length && isLast() ? responses : healthy;
+        if (isQuorum(counted, { replicas, permanentlyLost })) {
           straggler ??= deps.timers.after(STRAGGLER_MS, () => finish());
         }
       }, (error) => {

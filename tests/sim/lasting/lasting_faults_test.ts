@@ -48,3 +48,32 @@ Deno.test("Saturated connections and equally slow disks remove no leader", async
   assert.deepEqual([openSegmentOf(partition()).number, await check()], [number, ""]);
   finish();
 });
+
+Deno.test("The end of a long network partition removes no healthy leader", async () => {
+  const { ask, finish, network, wait } = await damagedCluster("healed", "partitions=6", SHAPE);
+  const segments = async () =>
+    JSON.parse(await ask("STATE t")).partitions.map((each: { current_segment: number }) =>
+      each.current_segment
+    );
+  await wait(2000);
+  network.partition(["n2"], ["n1", "n3"]);
+  await wait(15_000);
+  const before = await segments();
+  network.healAll();
+  await wait(15_000);
+  assert.deepEqual(await segments(), before);
+  finish();
+});
+
+Deno.test("An impaired leader stays if the other replicas can't recover without it", async () => {
+  const cluster = await damagedCluster("needed", "", SHAPE),
+    { machines, partition, wait } = cluster;
+  const sick = cluster.leader(), { number } = openSegmentOf(partition());
+  for (const { drive } of machines) drive.latencyMs = { min: 1, max: 2 };
+  machines.findLast((each) => each !== sick)!.kill();
+  FAULTS.slowDisk(cluster, { sick, others: [] });
+  for (let left = 15; left > 0; left--, await wait(500)) await cluster.write(1);
+  assert.match(await cluster.check(), new RegExp(`node ${sick.nodeId} is impaired: its disk`));
+  assert.equal(openSegmentOf(partition()).number, number);
+  cluster.finish();
+});
