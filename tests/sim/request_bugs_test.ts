@@ -7,7 +7,7 @@ import { assert as assertInvariant, assertLocal } from "../../world/mod.ts";
 import { producedBatch } from "../helpers/records/mod.ts";
 import { metricValue } from "../helpers/metric_value.ts";
 import { startedCluster } from "./directed_cluster.ts";
-import { sendHttp } from "./http_client.ts";
+import { connectTo, encodeHttpRequest, sendHttp } from "./http_client.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
 
 function bug(): never {
@@ -61,8 +61,10 @@ Deno.test("A bug in a disconnect handler is logged, and affects nothing else", a
   globalThis.addEventListener("error", onError);
   using _listener = { [Symbol.dispose]: () => globalThis.removeEventListener("error", onError) };
   const request = { line: "GET /v1/topics/t/messages/live" };
-  const { status } = await cluster.clock.settle(sendHttp(cluster, request, cluster.leader.host));
-  assert.equal(status, 200);
+  const connection = await cluster.clock.settle(connectTo(cluster, cluster.leader.host));
+  await cluster.clock.settle(connection.write(encodeHttpRequest(request)));
+  await cluster.clock.runFor(100); // until the stream waits for data
+  connection.close();
   await cluster.finishWithBug();
 });
 
