@@ -231,14 +231,14 @@ export const SITUATIONS = {
       scene.isLost = ({ to }) => to === nodeId;
       network.partition([host], otherHosts);
       await scene.takeOver();
-      const late = await scene.fetch();
+      const late = await scene.listOffsets();
       await scene.wait(5);
       // On a slow link, the response arrives before the larger fence request on the other connection.
       network.limit(scene.raftLeader!.host, host, { bytesPerSecond: 50_000 });
       network.heal(scene.raftLeader!.host, host);
       await scene.wait(5);
       assert.equal(early.response?.errorCode, ERROR_CODES.NONE);
-      assert.notEqual(late.response?.status, "end");
+      assert.notEqual(late.response?.errorCode, ERROR_CODES.NONE);
       return scene;
     },
   ],
