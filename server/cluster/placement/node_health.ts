@@ -35,7 +35,7 @@ import { DiskHealth } from "./disk_health.ts";
 import { findImpaired, type HealthReport } from "./impairment.ts";
 
 /** Larger than a jumbo frame. */
-const PADDING = new Uint8Array(16 * 1024);
+const PADDING: Readonly<Uint8Array> = new Uint8Array(16 * 1024);
 /** Interval between large probes. They find a path MTU black hole in an idle cluster. */
 const LARGE_EVERY_TICKS = 30;
 /** Time for which a link must fail until it is faulty. It exceeds the process pause that failure detection tolerates. */
