@@ -22,6 +22,7 @@ import {
   RealClock,
   RealNetwork,
   RealRandom,
+  scratchIn,
   sha256InBackground,
   type TlsSettings,
   unblockedStderrSink,
@@ -168,6 +169,7 @@ async function serveFrom(
     logger,
     crc32c: disk.crc32c,
     bootId: bootId(),
+    scratch: scratchIn(dataDir),
     startCleaner: () => startCleanerThread(worker),
     ...(objectStore &&
       { objectStore, buildObject: objectStore.buildObject, sha256: sha256InBackground }),

@@ -7,7 +7,7 @@
 
 import type { RaftNode } from "../raft/mod.ts";
 import { crc32cByTables } from "../storage/mod.ts";
-import { OncePerTurn } from "../world/mod.ts";
+import { MEMORY_SCRATCH, OncePerTurn } from "../world/mod.ts";
 import { type BucketCode, loadBucketCode, openBucket } from "./features/backup/feature.ts";
 import {
   createFeatures,
@@ -162,6 +162,7 @@ export class Services {
       clock,
       random,
       crc32c,
+      scratch: world.scratch ?? MEMORY_SCRATCH,
       metadata,
       settings,
       meter,

@@ -7,7 +7,7 @@
 import type { ProcessReport } from "./reports/mod.ts";
 import type { RaftStatus } from "../raft/mod.ts";
 import type { LogStore } from "../storage/mod.ts";
-import type { Address, Listener, Logger, World } from "../world/mod.ts";
+import type { Address, Listener, Logger, Scratch, World } from "../world/mod.ts";
 import type { MemoryBudget } from "./common/mod.ts";
 import type { Broker } from "./broker/mod.ts";
 import type { BucketWorld } from "./features/backup/feature.ts";
@@ -60,6 +60,8 @@ export interface NodeWorld extends World, BucketWorld {
    * may restore a backup to the disk, or throw to prevent the start. `hasCluster` asks the nodes again.
    */
   beforeBootstrap?: (hasCluster: () => Promise<boolean>) => Promise<void>;
+  /** Temporary files for idle groups and transactional ids. By default they are in memory. */
+  scratch?: Scratch;
   /** Describes the process for a bug report. */
   describeProcess?: () => ProcessReport;
 }

@@ -29,6 +29,7 @@ export * from "./once_per_turn.ts";
 export * from "./printable.ts";
 export * from "./random.ts";
 export * from "./scheduler.ts";
+export * from "./scratch.ts";
 export * from "./semaphore.ts";
 export * from "./shared_timers.ts";
 export * from "./short_lived.ts";

@@ -23,6 +23,9 @@ import {
 } from "./parts.ts";
 import { counted, durationText, grouped } from "../../world/units.ts";
 import { changesTable, parseTarget, type ResetFlags, TARGET_NOTE } from "./offset_reset.ts";
+import { ServerError, type WalrusClient } from "../../client/mod.ts";
+import { mapConcurrently } from "../../server/common/mod.ts";
+import { durationOption } from "../common/mod.ts";
 
 function pathOf(group: string): `/v1/groups/${string}` {
   return `/v1/groups/${encodeURIComponent(group)}`;
@@ -145,15 +148,85 @@ function resetCommand(deps: ShellDeps): Command {
     );
 }
 
+type DeleteFlags = YesFlag & { pattern?: string; idleFor?: number; dryRun?: boolean };
+
+/** Concurrent deletions share their fsyncs. */
+const DELETE_LIMIT = { concurrency: 16 };
+
+async function deleteMatching(
+  deps: ShellDeps,
+  client: Pick<WalrusClient, "http">,
+  { dryRun, idleFor, pattern = "", yes }: DeleteFlags,
+): Promise<void> {
+  const regex = new RegExp(`^${pattern.split("*").map(RegExp.escape).join(".*")}$`, "s");
+  const nowMs = Date.now();
+  const isIdle = ({ committedTime, partitionCount }: Group) =>
+    idleFor === undefined || partitionCount === 0 ||
+    (committedTime && nowMs - Date.parse(committedTime) > idleFor);
+  const groups = (await listOf(client, "groups")).filter((group) =>
+    group.memberCount === 0 && regex.test(group.name) && isIdle(group)
+  );
+  if (dryRun) {
+    return printTable(deps, { groups }, {
+      json: false,
+      table: (_, columns) => groupsTable(groups, columns),
+    });
+  }
+  if (!yes && deps.confirm !== null && groups.length > 0) {
+    const question = `Delete ${counted(groups.length, "group")}, such as ${
+      printableText(groups[0]!.name)
+    }, with all committed offsets?`;
+    await requireConfirmation(deps, { question, cancelMessage: "Nothing was deleted." });
+  }
+  const deleted = await mapConcurrently(
+    groups,
+    ({ name }) =>
+      client.http(`DELETE ${pathOf(name)}`).then(() => true, (error) => {
+        // The group has expired, or has gained a member.
+        if (
+          error instanceof ServerError &&
+          ["unknownGroup", "groupNotEmpty"].includes(error.code ?? "")
+        ) return false;
+        throw error;
+      }),
+    DELETE_LIMIT,
+  );
+  deps.output.out(`Deleted ${counted(deleted.filter(Boolean).length, "group")}.\n`);
+}
+
 function deleteCommand(deps: ShellDeps): Command {
   return shellCommand(deps, {
     name: "delete",
-    summary: "Delete an inactive group and its offsets.",
-    note: "Prompts for confirmation if standard input is a terminal.",
-    examples: ["groups delete billing", "groups delete billing --yes"],
-  }).argument("<group>")
+    summary: "Delete inactive groups and their offsets.",
+    note:
+      "Prompts for confirmation if standard input is a terminal.\nGroups with members are never deleted.",
+    examples: [
+      "groups delete billing",
+      "groups delete --pattern 'console-consumer-*' --idle-for 24h --dry-run",
+    ],
+  }).argument("[group]")
+    .option("--pattern <pattern>", "all groups with such a name; * matches any text")
+    .addOption(
+      durationOption("--idle-for", {
+        description: "with --pattern: only groups whose last commit is this old",
+        min: "2h",
+        max: "87600h",
+      }),
+    )
+    .option("--dry-run", "with --pattern: list the groups without deleting them")
     .option("-y, --yes", "don't prompt for confirmation")
-    .clientAction(async (client, group: string, { yes }: YesFlag) => {
+    .hook("preAction", (command) => {
+      const { dryRun, idleFor, pattern } = command.opts<DeleteFlags>();
+      if (command.args.length + Number(pattern !== undefined) !== 1) {
+        command.error("error: specify either a group or --pattern <pattern>");
+      }
+      if (pattern === undefined && (dryRun || idleFor)) {
+        command.error("error: --dry-run and --idle-for require --pattern");
+      }
+    })
+    .clientAction(async (client, group: string | undefined, flags: DeleteFlags) => {
+      if (group === undefined) return await deleteMatching(deps, client, flags);
+      const { yes } = flags;
       if (!yes && deps.confirm !== null) {
         const { partitionCount } = await client.http<GroupDetails>(`GET ${pathOf(group)}`);
         const offsets = `committed offsets for ${counted(partitionCount, "partition")}`;

@@ -160,6 +160,13 @@ function withAcls(check: Authorizer): Broker {
       if (name !== undefined) group("describe", name);
       return visibleGroups(check, await loggedIn().groupReports(name));
     },
+    async groupPage(query) {
+      const isTopicVisible = query.topic === undefined || canDescribeTopic(query.topic);
+      const matches = (name: string) =>
+        isTopicVisible && (query.matches?.(name) ?? true) && check.canDescribeGroup(name);
+      const page = await loggedIn().groupPage({ ...query, matches });
+      return { ...page, reports: visibleGroups(check, page.reports) };
+    },
     async inspectGroup(name) {
       const report = await group("describe", name).inspectGroup(name);
       return report && visibleGroup(check, report);

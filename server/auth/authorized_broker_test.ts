@@ -16,6 +16,7 @@ import { authorizedBroker } from "./authorized_broker.ts";
 import { COMMAND } from "./call_costs.ts";
 import type { Caller } from "./authorizer.ts";
 import { UserAcls } from "./user_acls.ts";
+import { visited } from "../../tests/helpers/visited.ts";
 
 const TOPICS = [{ topic: "logs" }, { topic: "secret" }];
 const GROUP = { group: "billing", members: [], positions: TOPICS, topics: TOPICS };
@@ -28,6 +29,7 @@ const FOR_EVERYBODY: readonly string[] = [
   "confirmLeadership",
   "describeCluster",
   "describeTopics",
+  "groupPage",
   "groupReports",
   "groups.coordinator",
   "groups.list",
@@ -113,6 +115,7 @@ const RESULTS: Readonly<Record<string, unknown>> = {
   ]),
   "transactionAdmin.pendingOf": Promise.resolve(["logs", "secret"]),
   "transactions.addPartitions": Promise.resolve([null]),
+  groupPage: Promise.resolve({ reports: [{ group: "secret" }, GROUP] }),
   groupReports: Promise.resolve([{ group: "secret" }, GROUP]),
   inspectGroup: Promise.resolve(GROUP),
   lagHistory: Promise.resolve({
@@ -139,6 +142,8 @@ const ARGUMENTS: Readonly<Record<string, unknown[]>> = {
   "groups.fetchOffsets": ["billing", ["logs"]],
   deleteGroupOffsets: ["billing", ["logs"]],
   groupReports: [],
+  "groups.list": [() => {}],
+  "transactions.list": [() => {}],
   queueHistory: [QUEUE],
   reassignments: [["logs"]],
   "transactions.addOffsets": [PRODUCER, { groupId: "billing", offsets: [] }],
@@ -188,8 +193,13 @@ function recording(reached: string[], path = ""): Broker {
     get: (_, name: string) => {
       if (name === "isNotServing") return false;
       if (PARTS.some((part) => part === name)) return recording(reached, `${name}.`);
-      return () => {
+      return (visit: unknown) => {
         reached.push(path + name);
+        if (name === "list" && typeof visit === "function") {
+          return (RESULTS[path + name] as Promise<unknown[]>).then((all) =>
+            all.forEach(visit as Call)
+          );
+        }
         return RESULTS[path + name] ?? Promise.resolve(null);
       };
     },
@@ -271,15 +281,16 @@ Deno.test("authorizedBroker() filters lists to the resources that the caller may
     [...broker.storedBytes()],
     await broker.reassignments(null),
     await broker.openTransactions(),
-    await broker.groups.list(),
+    await visited(broker.groups),
     await broker.groupReports(),
+    await broker.groupPage({ limit: 10 }),
     await broker.inspectGroup("billing"),
     await broker.lagHistory(["billing", "secret"]),
     await broker.queues.list(),
     await broker.metrics(),
     await broker.status(),
     await broker.allStatuses(),
-    await broker.transactions.list(),
+    await visited(broker.transactions),
     await broker.transactionAdmin.list(),
     await broker.transactionAdmin.pendingOf("billing"),
   ];

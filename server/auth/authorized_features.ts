@@ -35,8 +35,8 @@ export function authorizedGroups(check: Authorizer): GroupApi {
     },
     shareHeartbeat: async (id, request) =>
       await member(id, request.topics).shareHeartbeat(id, request, caller.name),
-    list: async () =>
-      (await loggedIn().groups.list()).filter(({ groupId }) => canDescribeGroup(groupId)),
+    list: async (visit) =>
+      await loggedIn().groups.list((each) => canDescribeGroup(each.groupId) && visit(each)),
     async commit(id, who, offsets) {
       const groups = member(id);
       return await forAuthorized(
@@ -79,7 +79,10 @@ export function authorizedTransactions(check: Authorizer): TransactionApi {
       );
     },
     end: async (who, how) => await producer(who.transactionalId).transactions.end(who, how),
-    list: async () => visibleTransactions(check, await loggedIn().transactions.list()),
+    list: async (visit, options) =>
+      await loggedIn().transactions.list((id) => {
+        for (const each of visibleTransactions(check, [id])) visit(each);
+      }, options),
   };
 }
 

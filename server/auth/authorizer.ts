@@ -13,8 +13,7 @@ import {
   resourceWord,
   UnauthenticatedError,
 } from "../common/mod.ts";
-import { INTERNAL_OFFSETS_TOPIC } from "../features/groups/offsets/mod.ts";
-import { isReservedId } from "../features/transactions/mod.ts";
+import { INTERNAL_OFFSETS_TOPIC, isReservedId } from "../features/groups/offsets/mod.ts";
 import { topicOfPartition } from "../metadata/mod.ts";
 import type { StorageQuotas } from "../quotas/mod.ts";
 

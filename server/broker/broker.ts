@@ -22,6 +22,8 @@ import type {
 import type {
   ClusterOverview,
   Diagnostics,
+  GroupQuery,
+  GroupReportPage,
   InspectedGroup,
   LagHistory,
   NodeStatus,
@@ -205,8 +207,10 @@ export interface Broker {
 
   // Groups and transactions
 
-  /** Reports the members, committed offsets and lag of all groups, or only of `group`. */
+  /** Reports the members, committed offsets and lag of `group`. Default: the groups that are in use. */
   groupReports(group?: string): Promise<readonly GroupReport[]>;
+  /** Reports one page of all groups. */
+  groupPage(query: GroupQuery): Promise<GroupReportPage>;
   /** Reports a group with the reasons for its lag. Returns `null` if it doesn't exist. */
   inspectGroup(group: string): Promise<InspectedGroup | null>;
   /** Returns the sampled lag of groups in the last `spanMs`. Default: one hour. */

@@ -130,6 +130,8 @@ export interface NodeBounds {
   earlyGroupBytes?: number;
   /** Retention of tombstones in the offsets topic, in milliseconds. */
   offsetTombstoneMs?: number;
+  /** Memory for the resident groups of the offset table, in bytes. */
+  groupCacheBytes?: number;
   /** Memory for the keys of one compaction run, in bytes. */
   keyBytes?: number;
   /** Memory for all key indexes, in bytes. */

@@ -19,7 +19,7 @@ export const MEMORY_BYTES_DEFAULT: number = 4096 * MIB;
 /** Memory for the runtime, the code and the worker threads, in bytes. The pools divide the remainder. */
 export const RUNTIME_BYTES: number = 128 * MIB;
 /** Percentage that is not assigned to a pool. It covers metadata, partitions, replication, copies and garbage. */
-const UNASSIGNED_PERCENT = 12;
+const UNASSIGNED_PERCENT = 10;
 
 /** Each component's pool: a percentage of the budget above {@link RUNTIME_BYTES}, capped at `mibMax`. */
 export const MEMORY_POOLS = {
@@ -55,10 +55,10 @@ export const MEMORY_POOLS = {
   deadLetters: { percent: 4, mibMax: 128 },
   /** Producer tables of the partitions that the node leads. */
   producers: { percent: 3, mibMax: 512 },
-  /** Groups and their committed offsets. The cap bounds the time that a new coordinator needs to load them. */
+  /** Members, recently used offsets, and the index of idle groups. */
   groups: { percent: 6, mibMax: 512 },
-  /** Transactional ids, at the coordinator. */
-  transactionalIds: { percent: 3, mibMax: 256 },
+  /** Open transactions, and the index of idle transactional ids. */
+  transactionalIds: { percent: 5, mibMax: 256 },
 } as const;
 
 /** A row of {@link MEMORY_POOLS}. */

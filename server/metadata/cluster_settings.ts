@@ -13,6 +13,7 @@
 import {
   defaultTextOf,
   defineSettings,
+  integer,
   largerLimit,
   milliseconds,
   type Setting,
@@ -65,8 +66,19 @@ export const CLUSTER_SETTINGS = defineSettings("cluster", {
     safest: largerLimit,
     kafka: { default: "604800000" },
   },
+  offsetsRetentionMinutes: {
+    name: "offsets.retention.minutes",
+    type: integer(1, 2 ** 31 - 1),
+    default: 10_080,
+    description: "Time to retain the committed offsets of a group without members, in minutes.",
+    safest: largerLimit,
+    kafka: { default: "10080" },
+  },
   ...TOPIC_DEFAULTS,
 });
+
+/** The metadata version that introduced each cluster setting, if it isn't 1. */
+const FIRST_FORMATS: Readonly<Record<string, number>> = { "offsets.retention.minutes": 2 };
 
 /** The cluster's values that follow from the nodes' startup values. Copy on write. */
 export interface StartupSettings {
@@ -85,7 +97,10 @@ export interface SettingConflict {
   readonly nodes: readonly { readonly id: number; readonly value: string | undefined }[];
 }
 
-type State = Pick<MetadataState, "expectedNodes" | "nodes" | "nodeSettings" | "startupSettings">;
+type State = Pick<
+  MetadataState,
+  "expectedNodes" | "format" | "nodes" | "nodeSettings" | "startupSettings"
+>;
 
 /** Returns the cluster-wide values in effect. */
 export function clusterSettingsOf({ nodeSettings, startupSettings }: State): SettingValues {
@@ -97,6 +112,8 @@ export function resolveStartupSettings(state: State): StartupSettings {
   const resolved: Record<string, string> = {}, agreed: Record<string, string> = {};
   for (const setting of Object.values<Setting>(CLUSTER_SETTINGS)) {
     const { name, safest } = setting, byDefault = defaultTextOf(setting);
+    // ⛔ UP1: all builds must compute the same state.
+    if (state.format < (FIRST_FORMATS[name] ?? 1)) continue;
     const given = Array.from(state.nodes.values(), ({ settings }) => settings?.[name]);
     const values = given.map((value) => value ?? byDefault);
     const last = state.startupSettings.agreed[name];

@@ -76,6 +76,7 @@ const INTERNED_SETS_MAX = 65_536;
 const EARLIER_COUNTS_MAX = 8;
 /** The commands that can change the value of a cluster setting. */
 const SETTING_COMMANDS: readonly Command["kind"][] = [
+  "raiseFormat",
   "configureNodes",
   "expectNodes",
   "registerNode",

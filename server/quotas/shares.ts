@@ -27,6 +27,11 @@ export class Shares {
     return this.#total;
   }
 
+  /** The owners that have any usage. */
+  get owners(): string[] {
+    return [...this.#used.keys()];
+  }
+
   /** Returns one owner's usage. */
   usedBy(owner: string): number {
     return this.#used.get(owner) ?? 0;

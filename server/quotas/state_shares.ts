@@ -1,7 +1,7 @@
 /**
  * Fair shares of the memory for durable state, such as groups and transactional ids.
  *
- * ⛔ Y4 (docs/internals/memory.md): this state is never evicted. New state is rejected first, which leaves headroom for
+ * ⛔ Y4 (docs/internals/memory.md): this state is never deleted to make room. New state is rejected first, which leaves headroom for
  * the state that exists.
  *
  * @module
@@ -30,6 +30,18 @@ const ACTIVE_FRACTION_MIN = 1 / 8;
 /** Tracks each owner's memory, in bytes. Active memory is the part that is released when the clients stop. */
 export class StateShares extends Shares {
   readonly #active: Shares = new Shares(Infinity);
+  readonly #stored: Shares = new Shares(Infinity);
+
+  /** Like {@link add}, for committed records. */
+  addStored(owner: string, bytes: number): void {
+    this.add(owner, bytes);
+    this.#stored.add(owner, bytes);
+  }
+
+  /** Reverts all calls of {@link addStored}, before the records are loaded again. */
+  clearStored(): void {
+    for (const owner of this.#stored.owners) this.addStored(owner, -this.#stored.usedBy(owner));
+  }
 
   /** Like {@link add}, for active memory. */
   addActive(owner: string, bytes: number): void {

@@ -32,6 +32,8 @@ export interface GroupLagsDeps {
   readonly clock: Clock;
   readonly isCoordinator: () => boolean;
   readonly reports: () => Promise<readonly GroupReport[]>;
+  /** Returns the number of stored groups, including idle ones that `reports` omits. */
+  readonly storedCount: () => number;
   /** Returns the number of deleted records that the group's commits have skipped. */
   readonly skipped: (group: string, topic: string) => number;
 }
@@ -101,6 +103,7 @@ export class GroupLags {
     const { clock, reports, skipped } = this.#deps;
     try {
       const lags = lagsOf(await reports(), skipped);
+      lags.groups = Math.max(lags.groups, this.#deps.storedCount());
       this.#cached = { lags, atMs: clock.nowMs() };
     } catch {
       // No majority is reachable. Keep the stale values.
@@ -129,9 +132,22 @@ export function lagsOf(
   const withoutCommit = reports.flatMap(({ group, topics }) =>
     topics.flatMap(({ lagWithoutCommit: lag, topic }) => lag === null ? [] : { group, topic, lag })
   );
-  return { groups: reports.length, lags: largestOf(rows), withoutCommit: largestOf(withoutCommit) };
+  return {
+    groups: reports.length,
+    lags: largestOf(rows.filter(isReported(rows))),
+    withoutCommit: largestOf(withoutCommit),
+  };
 }
 
 function largestOf<Row extends { lag: number }>(rows: Row[]): Row[] {
   return rows.sort((a, b) => b.lag - a.lag).slice(0, LAGS_MAX);
+}
+
+/** Reserves half of the rows for groups with members. Abandoned groups have the largest lag, and would displace them. */
+function isReported(rows: GroupLagList["lags"]): (row: GroupLagList["lags"][number]) => boolean {
+  const empty = rows.filter(({ members }) => members === 0);
+  const kept = new Set(
+    largestOf(empty).slice(0, Math.max(LAGS_MAX / 2, LAGS_MAX - rows.length + empty.length)),
+  );
+  return (row) => row.members > 0 || kept.has(row);
 }

@@ -43,6 +43,7 @@ Deno.test("GroupLags caches its values, and bounds the wait for a refresh", asyn
   let respond = () => Promise.resolve([groupWith("g", [1])]);
   let refreshes = 0;
   const lags = new GroupLags({
+    storedCount: () => 0,
     clock,
     isCoordinator: () => isCoordinator,
     skipped: () => 0,

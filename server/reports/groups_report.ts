@@ -29,18 +29,6 @@ export interface GroupsView {
 /** Number of rows to process between calls of `maybeYield`. */
 const ROWS_PER_CHECK = 1000;
 
-/** Collects committed offsets, yielding periodically. 100 groups on 10,000 partitions have a million of them. */
-export async function collectGroupOffsets(
-  all: Iterable<StoredOffset>,
-  { maybeYield }: Pick<GroupsView, "maybeYield">,
-): Promise<StoredOffset[]> {
-  const positions: StoredOffset[] = [];
-  for (const position of all) {
-    if (positions.push(position) % ROWS_PER_CHECK === 0) await maybeYield();
-  }
-  return positions;
-}
-
 /** Returns the names of all partitions of the report's topics. */
 export function reportedPartitions(
   { members, partitionNow, positions }: Pick<GroupsView, "members" | "partitionNow" | "positions">,

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import type { StoredOffset } from "../features/groups/offsets/mod.ts";
 import type { MembersReport } from "../features/groups/mod.ts";
 import { creation, sealing, stateAfter } from "../../tests/helpers/metadata/mod.ts";
-import { collectGroupOffsets, groupsReport, reportedPartitions } from "./groups_report.ts";
+import { groupsReport, reportedPartitions } from "./groups_report.ts";
 
 /** Topic `t` with two partitions. The first 5 messages of the second one were trimmed. */
 function view({ ends = {} as Record<string, number> } = {}) {
@@ -88,9 +88,7 @@ Deno.test("groupsReport() counts partitions with neither a commit nor a member",
 Deno.test("groupsReport() yields periodically, for any number of committed offsets", async () => {
   let pauses = 0;
   const maybeYield = () => Promise.resolve(void pauses++);
-  const all = Array.from({ length: 2000 }, (_, i) => position(`g${i}`, "t", 1));
-  const positions = await collectGroupOffsets(all, { maybeYield });
-  assert.deepEqual([positions.length, pauses], [2000, 2]);
+  const positions = Array.from({ length: 2000 }, (_, i) => position(`g${i}`, "t", 1));
   const groups = await groupsReport({
     ...view({ ends: { t: 4 } }),
     positions,
@@ -98,5 +96,5 @@ Deno.test("groupsReport() yields periodically, for any number of committed offse
     maybeYield,
   });
   // It computes the lag of each offset, and then sorts the offsets of each group.
-  assert.deepEqual([groups.length, pauses], [2000, 6]);
+  assert.deepEqual([groups.length, pauses], [2000, 4]);
 });

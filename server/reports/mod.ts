@@ -31,3 +31,4 @@ export * from "./state_report.ts";
 export * from "./topics_report.ts";
 export * from "./transactions_report.ts";
 export { settingConflictLogger } from "./setting_problems.ts";
+export * from "./group_reports.ts";

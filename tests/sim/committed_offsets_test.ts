@@ -156,7 +156,11 @@ Deno.test("A node reloads the offsets topic if its last read is older than the t
   assert.ok(topic().compaction.tombstones.length > 0);
   await clock.runUntil(() => topic().compaction.tombstones.length === 0, { maxMs: STEP_MS_MAX });
   assert.deepEqual(await committed(asked, "billing", "busy"), [NONE, 1]);
-  assert.deepEqual([...(idle.node!.broker as ClusterBroker).committedOffsets.table.groups.keys()], [
+  assert.deepEqual([
+    ...(idle.node!.broker as ClusterBroker).committedOffsets.table.groups.values().map(({ id }) =>
+      id
+    ),
+  ], [
     "busy",
   ]);
   finish();

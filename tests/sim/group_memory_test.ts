@@ -46,7 +46,7 @@ async function rebalance(
 }
 
 Deno.test("An idle group keeps its offsets and continues after new groups have filled the share", async () => {
-  const small = await SmallNode.start(20), { clock, node: { broker } } = small;
+  const small = await SmallNode.start(40), { clock, node: { broker } } = small;
   using kafka = await connect(small);
   const commit = async (groupId: string, length: number) => {
     const offset = { committedOffset: 7, committedMetadata: "x".repeat(4000) };
@@ -60,21 +60,22 @@ Deno.test("An idle group keeps its offsets and continues after new groups have f
   };
   const metric = (name: string, labels = {}) => clock.settle(metricValue(broker, name, labels));
   assert.equal(await commit("job", 1), "NONE");
+  // Groups of this size are charged in full.
   let count = 0;
-  while (count < 200 && await commit(`notebook-${count}`, 10) === "NONE") count++;
-  assert.equal(await commit("new", 11), FULL);
+  while (count < 200 && await commit(`notebook-${count}`, 31) === "NONE") count++;
+  assert.equal(await commit("new", 32), FULL);
   assert.equal(await metric("walrus_group_limit_rejections_total"), 2);
   const limit = { limit: "group_bytes" };
   assert.ok(
-    await metric("walrus_limit_usage_ratio", limit) > 0.99,
+    await metric("walrus_limit_usage_ratio", limit) > 0.96,
   );
 
   assert.equal(await clock.settle(kafka.committed("job", "busy")), 7);
-  assert.equal(await commit("job", 20), "NONE", "it may add partitions");
+  assert.equal(await commit("job", 40), "NONE", "it may add partitions");
   assert.deepEqual(await rebalance(small, { members: 10, topics: 1000 }), Array(10).fill("NONE"));
   await clock.runFor(50_000);
   for (const group of ["job", "notebook-0"]) await clock.settle(broker.deleteGroup(group));
-  assert.equal(await commit("new", 10), "NONE");
+  assert.equal(await commit("new", 31), "NONE");
   await small.finish();
 });
 

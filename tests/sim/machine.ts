@@ -333,6 +333,7 @@ export class Machine {
         producersEveryBytes: shape.producersEveryBytes,
         ...(shape.producersEveryBytes === 300 ? {} : { earlyGroupBytes: 0 }),
         offsetTombstoneMs: 6000,
+        groupCacheBytes: 0,
         lists: { runsDelayed: 2, partBytes: 48, merged: 2 },
         ...(shape.bucketBounds && { bucket: shape.bucketBounds }),
         keyBytes: shape.keyBytes,

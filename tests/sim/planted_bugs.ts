@@ -600,9 +600,8 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "members get their assignments only when these are durable",
     edits: [{
       file: COORDINATOR,
-      from:
-        "const error = await this.#saveNow(groupId, state).then(() => null, (reason) => reason);",
-      to: `this.#saveNow(groupId, state).catch(() => {});
+      from: "const error = await this.#saveNow(entry, state).then(() => null, (reason) => reason);",
+      to: `this.#saveNow(entry, state).catch(() => {});
         const error = await Promise.resolve(null);`,
     }],
     scenario: "groups",

@@ -5,7 +5,7 @@
  */
 
 import assert from "node:assert/strict";
-import { MAX_FRAME_BYTES_MAX, MEMORY_BYTES_MIN } from "../../server/common/mod.ts";
+import { MAX_FRAME_BYTES_MAX, MEMORY_BYTES_MIN, type NodeConfig } from "../../server/common/mod.ts";
 import { type Node, startNode } from "../../server/mod.ts";
 import { silentLogger } from "../../world/mod.ts";
 import { metricValue } from "../helpers/metric_value.ts";
@@ -35,6 +35,7 @@ export class SmallNode {
   static async start(
     partitions: number,
     memoryBytes: number = MEMORY_BYTES_MIN,
+    config: Partial<NodeConfig> = {},
   ): Promise<SmallNode> {
     const small = new SmallNode(), { clock, network } = small;
     const random = new SeededRandom("node");
@@ -55,6 +56,7 @@ export class SmallNode {
       maxFrameBytes: MAX_FRAME_BYTES_MAX,
       memoryBytes,
       version: "simulated",
+      ...config,
     }, {
       clock,
       random,

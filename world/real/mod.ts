@@ -19,3 +19,4 @@ export * from "./server_clock.ts";
 export { KEEP_ALIVE_MS } from "./socket_connection.ts";
 export { readTextOrNull } from "./system_files.ts";
 export { TcpNetwork } from "./tcp_network.ts";
+export { scratchIn } from "./scratch.ts";

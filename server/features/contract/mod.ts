@@ -6,7 +6,7 @@
 
 import type { RaftNode } from "../../../raft/mod.ts";
 import type { Crc32c, LogStore } from "../../../storage/mod.ts";
-import type { Logger, Random } from "../../../world/mod.ts";
+import type { Logger, Random, Scratch } from "../../../world/mod.ts";
 import type { ClusterClock } from "../../cluster/membership/cluster_clock.ts";
 import type { Liveness, Placer } from "../../cluster/placement/mod.ts";
 import type {
@@ -79,6 +79,7 @@ export interface BaseContext extends NodeComponents {
   readonly clock: ClusterClock;
   readonly random: Random;
   readonly crc32c: Crc32c;
+  readonly scratch: Scratch;
   readonly cache: RangeCache;
   readonly meter: AppendMeter;
   readonly metadata: Metadata;

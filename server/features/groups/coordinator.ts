@@ -16,10 +16,9 @@ import {
   type OffsetCommit,
   OffsetWriter,
   PREPAID,
-  type StoredOffset,
+  type StoredGroups,
 } from "./offsets/mod.ts";
 import { type MetadataState, openSegmentOf, topicOfPartition } from "../../metadata/mod.ts";
-import { earliestWallMs } from "../../replication/mod.ts";
 import type { Metrics } from "../../metrics/mod.ts";
 import type { PartitionId } from "./assignor.ts";
 import {
@@ -68,10 +67,8 @@ import { SkippedRecords } from "./skipped_records.ts";
 import { TopicCatalog, type TopicSource } from "./topic_catalog.ts";
 import type { NodeContext } from "../contract/mod.ts";
 import type { GroupApi, ListedGroup } from "./group_api.ts";
+import { GroupExpiry } from "./group_expiry.ts";
 
-/** An empty group expires after seven days, as in Kafka. */
-const IDLE_EXPIRY_MS = 7 * 24 * 3600 * 1000;
-const EXPIRY_CHECK_MS = 3600 * 1000;
 /** Target size of a `reportMembers` response, in JSON characters. No more groups are added once it is reached. */
 const REPORTED_CHARS = 256 * 1024;
 /** Interval at which the coordinator checks its ownership while members have pending requests, in milliseconds. */
@@ -92,6 +89,8 @@ export interface GroupCoordinatorDeps
   readonly committedOffsets: CommittedOffsets;
   readonly clock: Clock;
   readonly initialDelayMs: () => number;
+  /** Returns `offsets.retention.minutes`, in milliseconds. */
+  readonly retentionMs: () => number;
   readonly takeovers: Pick<NodeContext["takeovers"], "awaitNewLeader">;
   /** Provides the topics for subscriptions, and the users for memory quotas. */
   readonly metadata: TopicSource & { readonly state: Pick<MetadataState, "queues" | "users"> };
@@ -110,6 +109,8 @@ interface LoadedGroup extends GroupCharge {
   quotaOwner: string;
   /** Wall-clock time at which the group was created or last persisted. */
   savedMs: number;
+  /** Number of state records in flight. */
+  saveCount: number;
   timer: Timer | null;
   timerMs: number;
 }
@@ -121,6 +122,7 @@ interface LoadedGroup extends GroupCharge {
  */
 export class GroupCoordinator implements GroupApi {
   readonly #deps: GroupCoordinatorDeps;
+  /** The groups with members. An empty group is only in the offset table, once its state is persisted. */
   readonly #groups: Map<string, LoadedGroup> = new Map();
   readonly #topics: TopicCatalog;
   readonly #quotas: GroupQuotas;
@@ -129,12 +131,11 @@ export class GroupCoordinator implements GroupApi {
   readonly writer: OffsetWriter;
   readonly skipped: SkippedRecords;
   readonly rebalances: RebalanceLog = new RebalanceLog(() => this.#wallMs);
-  /** Time of the last full scan by {@link expire}. */
-  #lastExpiryMs = -Infinity;
+  readonly #expiry: GroupExpiry;
 
   constructor(deps: GroupCoordinatorDeps) {
     this.#deps = deps;
-    const { clock, metadata: source, routes } = deps;
+    const { clock, committedOffsets: { table }, metadata: source, routes } = deps;
     this.#topics = new TopicCatalog({ source, clock, idOf: (topic) => routes.topicIds.of(topic) });
     this.skipped = new SkippedRecords(deps);
     this.log = new SegmentOwner({
@@ -142,9 +143,24 @@ export class GroupCoordinator implements GroupApi {
       clock,
       routes,
       isUsable: deps.isUsable,
+      contentVersion: () => table.version,
     });
     this.log.addState({ load: () => this.#load(), release: () => this.#release() });
-    this.writer = new OffsetWriter(this.log, { ...deps, table: deps.committedOffsets.table });
+    this.writer = new OffsetWriter(this.log, { ...deps, table });
+    this.#expiry = new GroupExpiry({
+      ...deps,
+      table,
+      writer: this.writer,
+      emptySinceMs: (name) => {
+        const loaded = this.#groups.get(name);
+        return loaded === undefined
+          ? 0
+          : loaded.group.isUnused && loaded.saveCount === 0
+          ? loaded.savedMs
+          : Infinity;
+      },
+      onExpired: (name) => this.#removeGroup(name),
+    });
     this.#quotas = new GroupQuotas({
       ...deps,
       liveOwnerOf: (name) => this.#groups.get(name)?.owner,
@@ -353,7 +369,7 @@ export class GroupCoordinator implements GroupApi {
     commits: readonly OffsetCommit[],
     nowMs: number,
   ): (unknown | null)[] {
-    const group = this.#groups.get(groupId)?.group;
+    const group = (isNonMember(member) ? this.#groups.get(groupId) : this.#find(groupId))?.group;
     if (group === undefined && member.generation >= 0) {
       throw new GroupError("illegalGeneration", `group ${groupId} has no members`);
     }
@@ -386,8 +402,8 @@ export class GroupCoordinator implements GroupApi {
   }
 
   /**
-   * Reports the members of one group or, if `groupId` is `null`, of one page of groups after the name `after`. Groups
-   * that never had members are omitted.
+   * Reports the members of one group or, if `groupId` is `null`, of one page of loaded groups after the name `after`.
+   * Groups that never had members are omitted.
    */
   reportMembers(
     segment: number | null,
@@ -400,7 +416,7 @@ export class GroupCoordinator implements GroupApi {
         : [groupId];
       const reports: MembersReport[] = [];
       for (let i = 0, length = 0; i < names.length && length < REPORTED_CHARS; i++) {
-        const loaded = this.#groups.get(names[i]!);
+        const loaded = this.#find(names[i]!);
         // Share groups appear in the queue reports instead.
         if (loaded === undefined || loaded.group.kind === "share") continue;
         const { chars, report } = truncateReport(this.#membersOf(loaded.group));
@@ -424,31 +440,45 @@ export class GroupCoordinator implements GroupApi {
     return this.#deps.committedOffsets.fetchOffsets(groupId, partitions);
   }
 
-  list(): Promise<ListedGroup[]> {
+  list(visit: (group: ListedGroup) => void): Promise<void> {
     return this.log.serveList(async () => {
-      const { committedOffsets, metadata, routes } = this.#deps;
+      const { clock, committedOffsets, metadata, routes } = this.#deps;
       await committedOffsets.refresh();
-      // Ignore leftover offsets of deleted topics: they can't be described or deleted.
-      const withOffsets = new Set(
-        committedOffsets.table.partitions.values().filter(({ topicEpoch, name }) =>
-          routes.partitionNow(name)?.topicEpoch === topicEpoch
-        ).flatMap((partition) => committedOffsets.table.committedOffsetsOf(partition).keys()),
-      );
+      const loaded = new Map(this.#groups);
       const queues = new Set(metadata.state.queues.byId.values().map(({ name }) => name));
-      for (const name of withOffsets) queues.delete(name);
-      return [...new Set([...this.#groups.keys(), ...withOffsets, ...queues])].map((groupId) => {
-        const { kind = "classic", protocolType = "", state = "empty" } =
-          this.#groups.get(groupId)?.group ??
-            (queues.has(groupId) ? UNUSED_QUEUE : {} as Partial<Group>);
-        return { groupId, kind, protocolType, state };
-      });
+      const add = (
+        groupId: string,
+        { kind = "classic", protocolType = "", state = "empty" }: Partial<ListedGroup>,
+      ) => {
+        queues.delete(groupId);
+        visit({ groupId, kind, protocolType, state });
+      };
+      for (const [groupId, { group }] of loaded) add(groupId, group);
+      await clock.scheduler.forEach(
+        committedOffsets.table.groups.values(),
+        ({ id, partitions, state }) => {
+          if (loaded.has(id)) return;
+          if (state !== null) {
+            return add(id, { protocolType: "consumer", ...JSON.parse(state.metadata) });
+          }
+          // Ignore leftover offsets of deleted topics: they can't be described or deleted.
+          if (
+            partitions.some(({ name, topicEpoch }) =>
+              routes.partitionNow(name)?.topicEpoch === topicEpoch
+            )
+          ) {
+            add(id, {});
+          }
+        },
+      );
+      for (const name of queues) add(name, UNUSED_QUEUE);
     });
   }
 
   /** Describes a group. Returns `null` if it doesn't exist. */
   describe(segment: number | null, groupId: string): Promise<DescribedGroup | null> {
     return this.log.serve(async () => {
-      const loaded = this.#groups.get(groupId)?.group;
+      const loaded = this.#find(groupId)?.group;
       if (loaded !== undefined) return loaded.describe(this.#nameOf);
       if ((await this.fetchOffsets(groupId, null)).size === 0) return null;
       const empty = { generation: 0, protocolType: "", protocol: "", leader: "", members: [] };
@@ -460,7 +490,7 @@ export class GroupCoordinator implements GroupApi {
   async delete(segment: number | null, groupId: string): Promise<void> {
     const committed = await this.fetchOffsets(groupId, null);
     await this.log.serve(async () => {
-      const loaded = this.#groups.get(groupId);
+      const loaded = this.#find(groupId);
       if (loaded === undefined && committed.size === 0) throw groupNotFound(groupId);
       if (loaded !== undefined && !loaded.group.isUnused) {
         throw new GroupError("groupNotEmpty", notEmptyMessage(this.#membersOf(loaded.group)));
@@ -486,7 +516,7 @@ export class GroupCoordinator implements GroupApi {
   ): Promise<readonly string[]> {
     const committed = await this.fetchOffsets(groupId, null);
     return await this.log.serve(async () => {
-      const group = this.#groups.get(groupId)?.group;
+      const group = this.#find(groupId)?.group;
       if (group === undefined && committed.size === 0) throw groupNotFound(groupId);
       const topics = group?.topics ?? new Set();
       const deletable = partitions.filter((name) =>
@@ -497,43 +527,10 @@ export class GroupCoordinator implements GroupApi {
     }, segment);
   }
 
-  /**
-   * Deletes the offsets of deleted topics. Expires groups that have been empty for {@link IDLE_EXPIRY_MS}, with the
-   * offsets that Kafka clients committed. Offsets committed over HTTP don't expire. Called periodically.
-   */
+  /** See {@link GroupExpiry}. Called periodically. */
   async expire(): Promise<void> {
-    const { clock, routes } = this.#deps;
-    if (routes.segments.leaderSegment(INTERNAL_OFFSETS_TOPIC) === undefined) return;
-    await this.log.serve(() => {}); // loads the table
-    await this.#deleteOrphanedOffsets();
-    if (clock.nowMs() - this.#lastExpiryMs < EXPIRY_CHECK_MS) return;
-    this.#lastExpiryMs = clock.nowMs();
-    const beforeMs = earliestWallMs(clock) - IDLE_EXPIRY_MS;
-    await this.#expireUnused(await this.#findUnused(beforeMs), beforeMs);
-  }
-
-  /** Finds expired offsets and states by group. ⛔ Later commits survive: see `OffsetAppend.delete()`. */
-  async #findUnused(beforeMs: number): Promise<Map<string, StoredOffset[]>> {
-    const { clock, committedOffsets: { table } } = this.#deps;
-    const found = new Map<string, StoredOffset[]>();
-    await clock.scheduler.forEach(table.entries(), (stored) => {
-      const { groupId, commitMetadata } = stored;
-      const savedMs = table.offsetOf(GROUP_STATE, groupId)?.commitMetadata?.committedMs ?? 0;
-      const usedMs = Math.max(commitMetadata?.committedMs ?? Infinity, savedMs);
-      if (usedMs < beforeMs) found.getOrInsert(groupId, []).push(stored);
-    });
-    return found;
-  }
-
-  /** Deletes the offsets of deleted topics. ⛔ A topic that is only missing from local metadata may be new. */
-  async #deleteOrphanedOffsets(): Promise<void> {
-    const { committedOffsets: { table }, routes } = this.#deps;
-    const orphaned = table.partitions.values()
-      .filter(({ topicEpoch, name }) => routes.isDeleted({ partition: name, topicEpoch }))
-      .flatMap((partition) =>
-        table.committedOffsetsOf(partition).keys().map((groupId) => ({ partition, groupId }))
-      );
-    await this.writer.appendEach(orphaned, (append, key) => append.commit({ ...key, ...DELETED }));
+    if (this.#deps.routes.segments.leaderSegment(INTERNAL_OFFSETS_TOPIC) === undefined) return;
+    await this.log.serve(() => this.#expiry.maybeRun());
   }
 
   #removeGroup(groupId: string): void {
@@ -542,25 +539,6 @@ export class GroupCoordinator implements GroupApi {
     loaded.timer?.cancel();
     this.#groups.delete(groupId);
     this.#quotas.release(loaded);
-  }
-
-  /**
-   * Deletes the groups that are still empty, in batches. Skips a group that was persisted since `beforeMs`, because
-   * its last member has just left and that record may still be in flight.
-   */
-  #expireUnused(groups: ReadonlyMap<string, StoredOffset[]>, beforeMs: number): Promise<void> {
-    const chunks = groups.entries().flatMap(function* ([name, all]) {
-      let start = 0;
-      do yield [name, all.slice(start, start += APPEND_BATCH_MESSAGES)] as const; while (
-        start < all.length
-      );
-    });
-    return this.writer.appendEach(chunks, (append, [name, committed]) => {
-      const loaded = this.#groups.get(name);
-      if (loaded !== undefined && !(loaded.group.isUnused && loaded.savedMs < beforeMs)) return;
-      this.#removeGroup(name);
-      for (const stored of committed) append.delete(stored);
-    });
   }
 
   /** Unloads all groups. Pending requests fail, so that their members rediscover the coordinator. */
@@ -619,15 +597,43 @@ export class GroupCoordinator implements GroupApi {
     );
   }
 
+  /** Returns a loaded group, or a copy of an empty one. The copy rejects all requests of members, so it never changes. */
+  #find(groupId: string): LoadedGroup | undefined {
+    // A stored group with members is loaded, unless its tombstone is in flight.
+    return this.#groups.get(groupId) ??
+      (this.#stored.withMembers.has(groupId) ? undefined : this.#restore(groupId));
+  }
+
+  get #stored(): StoredGroups {
+    return this.#deps.committedOffsets.table.groups;
+  }
+
+  #restore(groupId: string): LoadedGroup | undefined {
+    const { owner = "", state: record } = this.#stored.get(groupId) ?? {};
+    if (!record) return undefined;
+    const state: SavedClassic | SavedConsumers = JSON.parse(record.metadata);
+    const deps = this.#groupDepsOf(groupId), nowMs = this.#deps.clock.nowMs();
+    const group = state.kind === "consumer"
+      ? ConsumerGroup.restore(deps, state, nowMs)
+      : ClassicGroup.restore(deps, state, nowMs);
+    return entryOf(group, {
+      owner,
+      memberBytes: record.metadata.length,
+      savedMs: record.committedMs,
+      wasStored: true,
+    });
+  }
+
   #mustFind(groupId: string): LoadedGroup {
-    const loaded = this.#groups.get(groupId);
+    const loaded = this.#find(groupId);
     if (loaded !== undefined) return loaded;
     throw new GroupError("unknownMember", `group ${groupId} not found`);
   }
 
   /** Returns the group, creating it if necessary. An empty group is converted to the requested kind. */
   #findOrCreate(groupId: string, kind: GroupKind, owner: string): LoadedGroup {
-    const loaded = this.#groups.get(groupId);
+    const loaded = this.#find(groupId);
+    if (loaded !== undefined && !this.#groups.has(groupId)) this.#addGroup(loaded);
     if (loaded !== undefined) this.#quotas.transfer(loaded, owner);
     // A share group has no persisted state, so it can't replace a group that has persisted state.
     const keepsKind = loaded?.group.kind === kind || !loaded?.group.isUnused || kind === "share";
@@ -639,18 +645,16 @@ export class GroupCoordinator implements GroupApi {
       : kind === "consumer"
       ? new ConsumerGroup(deps, generation)
       : new ClassicGroup(deps, generation);
-    return this.#addGroup(group, { owner, memberBytes: 0, savedMs: this.#wallMs });
+    const wasStored = this.#stored.get(groupId) !== undefined;
+    return this.#addGroup(
+      entryOf(group, { owner, memberBytes: 0, savedMs: this.#wallMs, wasStored }),
+    );
   }
 
-  #addGroup(
-    group: AnyGroup,
-    options: Pick<LoadedGroup, "memberBytes" | "owner" | "savedMs">,
-  ): LoadedGroup {
-    this.#removeGroup(group.id);
-    this.#quotas.charge(options);
-    const quotaOwner = options.owner;
-    const entry = { group, ...options, quotaOwner, timer: null, timerMs: Infinity };
-    this.#groups.set(group.id, entry);
+  #addGroup(entry: LoadedGroup): LoadedGroup {
+    this.#removeGroup(entry.group.id);
+    this.#quotas.charge(entry);
+    this.#groups.set(entry.group.id, entry);
     return entry;
   }
 
@@ -681,16 +685,19 @@ export class GroupCoordinator implements GroupApi {
 
   /** Persists the state of a group, and calls `done` when the write is durable or has failed. */
   async #save(groupId: string, state: string, done: SaveCallback): Promise<void> {
-    const error = await this.#saveNow(groupId, state).then(() => null, (reason) => reason);
-    done(this.#deps.clock.nowMs(), error);
     const entry = this.#groups.get(groupId);
-    if (entry !== undefined) this.#scheduleTick(entry);
+    if (entry !== undefined) entry.saveCount++;
+    const error = await this.#saveNow(entry, state).then(() => null, (reason) => reason);
+    done(this.#deps.clock.nowMs(), error);
+    if (entry === undefined) return;
+    entry.saveCount--;
+    this.#scheduleTick(entry);
   }
 
   /** Writes only if the group is still the instance that this coordinator loaded or created. */
-  async #saveNow(groupId: string, state: string): Promise<void> {
-    const entry = this.#mustFind(groupId);
-    const { group, quotaOwner } = entry;
+  async #saveNow(entry: LoadedGroup | undefined, state: string): Promise<void> {
+    if (entry === undefined) throw this.log.notOwnerError();
+    const { group, group: { id: groupId }, quotaOwner } = entry;
     // Heartbeats are never throttled, so throttle the writes that they cause. A consumer protocol group has at most one
     // write in flight, so the delay can't reorder its writes.
     const wait = group.kind === "consumer" &&
@@ -714,7 +721,8 @@ export class GroupCoordinator implements GroupApi {
     const { clock } = this.#deps;
     const { group } = entry;
     if (this.#groups.get(group.id) !== entry) return;
-    if (group.isNew) return this.#removeGroup(group.id);
+    const isPersisted = entry.saveCount === 0 && !this.#stored.withMembers.has(group.id);
+    if (group.isNew || (group.isUnused && isPersisted)) return this.#removeGroup(group.id);
     if (group.isUnused) this.#resize(group.id, 0);
     const nowMs = clock.nowMs();
     const dueMs = Math.min(
@@ -734,21 +742,22 @@ export class GroupCoordinator implements GroupApi {
   }
 
   async #load(): Promise<void> {
-    const { clock, committedOffsets, committedOffsets: { table } } = this.#deps;
-    await committedOffsets.refresh();
-    for (const [groupId, { commitMetadata }] of table.committedOffsetsOf(GROUP_STATE)) {
-      if (commitMetadata === null) continue;
-      const state: SavedClassic | SavedConsumers = JSON.parse(commitMetadata.metadata);
-      const deps = this.#groupDepsOf(groupId);
-      const group = state.kind === "consumer"
-        ? ConsumerGroup.restore(deps, state, clock.nowMs())
-        : ClassicGroup.restore(deps, state, clock.nowMs());
-      const owner = table.groups.get(groupId)?.owner ?? "";
-      const memberBytes = commitMetadata.metadata.length;
-      const savedMs = commitMetadata.committedMs;
-      this.#scheduleTick(this.#addGroup(group, { owner, memberBytes, savedMs }));
+    await this.#deps.committedOffsets.refresh();
+    for (const groupId of this.#stored.withMembers) {
+      this.#scheduleTick(this.#addGroup(this.#restore(groupId)!));
     }
   }
+}
+
+function entryOf(group: AnyGroup, charge: GroupCharge & { savedMs: number }): LoadedGroup {
+  return {
+    group,
+    ...charge,
+    quotaOwner: charge.owner,
+    saveCount: 0,
+    timer: null,
+    timerMs: Infinity,
+  };
 }
 
 /** Whether the identity is {@link NON_MEMBER}. Any negative generation qualifies. */

@@ -33,6 +33,7 @@ import { NAME_CHARS_MAX } from "./group_names.ts";
 import { GroupCalls, serveGroups } from "./group_calls.ts";
 import type { GroupProblem } from "./group_error.ts";
 import { GROUP_BYTES } from "./group_quotas.ts";
+import { visited } from "../../../tests/helpers/visited.ts";
 
 const DAY_MS = 24 * 3600 * 1000;
 const JOIN: JoinRequest = {
@@ -96,7 +97,7 @@ class Pair {
   }
 
   #node(nodeId: number): Pair["nodes"][number] {
-    const table = new OffsetTable();
+    const table = new OffsetTable({ cacheBytes: 0 });
     const partitionNow = (name: string) => ({
       name,
       index: 0,
@@ -134,7 +135,7 @@ class Pair {
       },
       fetchOffsets: async (groupId: string) => {
         await committedOffsets.refresh();
-        const living = [...table.committedOffsets(groupId)]
+        const living = (table.groups.get(groupId)?.offsets ?? [])
           .filter(({ partition }) => partition.topicEpoch === this.topicEpoch);
         return new Map(living.map((place) => [place.partition.name, place]));
       },
@@ -147,6 +148,7 @@ class Pair {
       logger: silentLogger,
       storageQuotas: noStorageQuotas(this.clock),
       initialDelayMs: () => 0,
+      retentionMs: () => 7 * 24 * 3600 * 1000,
       isUsable: () => true,
       isolation: { fallbackCoordinator: null },
       takeovers: { awaitNewLeader: () => Promise.resolve() },
@@ -259,7 +261,7 @@ Deno.test("GroupCoordinator restores the members after a failover", async () => 
   await pair.clock.settle(second!.leave("g", [member]));
   await pair.clock.settle(second!.delete(null, "g"));
   assert.equal(await pair.clock.settle(pair.committed(1)), undefined);
-  assert.deepEqual(await pair.clock.settle(second!.list()), []);
+  assert.deepEqual(await pair.clock.settle(visited(second!)), []);
 });
 
 Deno.test("GroupCoordinator keeps requests pending across a rollover without a leader change", async () => {
@@ -301,7 +303,7 @@ Deno.test("GroupCoordinator deletes a large group in several appends", async () 
     await pair.clock.runFor(8 * DAY_MS);
     pair.appended.length = 0;
     await pair.clock.settle(deleteUnused());
-    assert.deepEqual([pair.appended, [...table.committedOffsets()]], [[1000, 1000, 500], []]);
+    assert.deepEqual([pair.appended, [...table.groups.values()]], [[1000, 1000, 500], []]);
   }
 });
 
@@ -325,16 +327,19 @@ Deno.test("GroupCoordinator deletes the offsets of a deleted topic, but not of i
   await pair.clock.settle(pair.commit(1, 6));
   await pair.clock.settle(coordinator.expire());
   assert.equal(await pair.clock.settle(pair.committed(1)), 6);
-  assert.deepEqual(table.partitions, [{ name: "t", topicEpoch: 2 }]);
+  const epochs = table.groups.values().flatMap(({ offsets }) => offsets).map(({ partition }) =>
+    partition.topicEpoch
+  );
+  assert.deepEqual(new Set(epochs), new Set([2]));
 });
 
 Deno.test("GroupCoordinator yields to the event loop during the expiry scan", async () => {
   const { clock, nodes } = new Pair();
   const { coordinator } = nodes[0]!;
-  const offsets = Array.from({ length: 10_000 }, (_, i) => (
-    { partition: `t/${i}`, offset: 5, leaderEpoch: -1, metadata: "" }
-  ));
-  await clock.settle(coordinator.commit("g", NON_MEMBER, offsets));
+  const offsets = [{ partition: "t", offset: 5, leaderEpoch: -1, metadata: "" }];
+  for (let i = 0; i < 3000; i++) {
+    await clock.settle(coordinator.commit(`g${i}`, NON_MEMBER, offsets));
+  }
   let turns = 0;
   const soon = clock.soon.bind(clock);
   clock.soon = (task) => {
@@ -342,14 +347,14 @@ Deno.test("GroupCoordinator yields to the event loop during the expiry scan", as
     return soon(task);
   };
   await clock.settle(coordinator.expire());
-  assert.equal(turns, 10);
+  assert.equal(turns, 3);
 });
 
 Deno.test("GroupCoordinator doesn't list groups that only have offsets of deleted topics", async () => {
   const pair = new Pair();
   const [{ coordinator }] = pair.nodes as [Pair["nodes"][number]];
   const names = async () =>
-    (await pair.clock.settle(coordinator.list())).map(({ groupId }) => groupId);
+    (await pair.clock.settle(visited(coordinator))).map(({ groupId }) => groupId);
   await pair.clock.settle(pair.commit(1, 5));
   assert.deepEqual(await names(), ["g"]);
   pair.topicEpoch++;
@@ -504,7 +509,7 @@ Deno.test("GroupCoordinator treats a negative offset as a deletion, for KafkaJS"
 const OFFSET = { partition: "t", offset: 1, leaderEpoch: -1, metadata: "" };
 
 Deno.test("GroupCoordinator rejects only the new groups of the user whose share is full", async () => {
-  const pair = new Pair({ groupBytes: { mallory: 50 * OFFSET_BYTES, alice: null } });
+  const pair = new Pair({ groupBytes: { mallory: 50 * 6, alice: null } });
   const [{ coordinator, table }] = pair.nodes as [Pair["nodes"][number]];
   const commit = (group: string, caller: string) =>
     pair.clock.settle(coordinator.commit(group, NON_MEMBER, [OFFSET], caller));
@@ -541,8 +546,7 @@ Deno.test("GroupCoordinator rejects new groups when the share is full of active 
   await pair.clock.settle(coordinator.heartbeat("m1", member));
   await pair.clock.settle(coordinator.leave("m1", [member]));
   await pair.clock.runFor(2000);
-  await assert.rejects(join("m3", "mallory"), refused("full"));
-  await pair.clock.settle(coordinator.delete(null, "m1"));
+
   await join("m3", "mallory");
 });
 
@@ -656,4 +660,24 @@ Deno.test("GroupCoordinator counts computed assignments toward the memory for me
   await assert.rejects(beat("idle", 0), /memory limit for group members/);
   await beat("large", -1);
   await beat("idle", 0);
+});
+
+Deno.test("GroupCoordinator unloads an empty group, and drops it after a minute unless it has offsets", async () => {
+  const pair = new Pair(), { clock } = pair, { coordinator, table } = pair.nodes[0]!;
+  for (const name of ["g", "probe"]) {
+    const { memberId } = await clock.settle(coordinator.join(name, JOIN));
+    await clock.settle(coordinator.leave(name, [{ memberId, instanceId: null }]));
+  }
+  await clock.settle(pair.commit(1, 5));
+  const namesAfter = async (ms: number) => {
+    await clock.runFor(ms);
+    await clock.settle(coordinator.expire());
+    return (await clock.settle(visited(coordinator))).map(({ groupId }) => groupId).sort();
+  };
+  assert.deepEqual(await namesAfter(50_000), ["g", "probe"]);
+  assert.ok(table.quotas.total < 100);
+  assert.deepEqual(await namesAfter(20_000), ["g"]);
+  assert.equal((await clock.settle(coordinator.join("g", JOIN))).generation, 3);
+  assert.deepEqual(await namesAfter(6 * DAY_MS), ["g"]);
+  assert.deepEqual(await namesAfter(2 * DAY_MS), []);
 });

@@ -23,6 +23,8 @@ type GroupsNeeds = Pick<
   | "bugs"
   | "clock"
   | "config"
+  | "crc32c"
+  | "scratch"
   | "isUsable"
   | "isolation"
   | "logger"
@@ -44,13 +46,20 @@ export interface GroupsFeature extends Feature<GroupFeatureCalls> {
 
 /** Creates the group coordinator, and the calls that reach it from any node. */
 export function groupsFeature(context: GroupsNeeds): GroupsFeature {
-  const { broker, bugs, clock, config, random, routes, settings } = context;
+  const { broker, bugs, clock, config, crc32c, logger, random, routes, scratch, settings } =
+    context;
   const ensureOffsetsTopic = async () => {
     if (routes.partitionNow(INTERNAL_OFFSETS_TOPIC) !== undefined) return;
     const spec = { partitions: 1, settings: offsetsTopicSettingsOf(config) };
     await broker().register(INTERNAL_OFFSETS_TOPIC, spec);
   };
-  const committedOffsets = new CommittedOffsets(routes);
+  const committedOffsets = new CommittedOffsets(routes, {
+    crc32c,
+    scratch,
+    cacheBytes: config.bounds?.groupCacheBytes,
+    onFailure: ({ message: reason }) =>
+      logger.log("warn", "reloading groups and transactional ids", { reason }),
+  });
   const deps = { ...context, committedOffsets, ensureOffsetsTopic };
   const calls: GroupCalls = new GroupCalls({ ...deps, coordinator: () => groups });
   const groups = new GroupCoordinator({
@@ -58,12 +67,13 @@ export function groupsFeature(context: GroupsNeeds): GroupsFeature {
     clock: new GuardedClock(clock, { bugs, name: "groups", random }),
     forwardCommits: (group, commits, owner) => calls.commitGroupOffsets(group, commits, owner),
     initialDelayMs: () => settings.get("groupInitialDelayMs"),
+    retentionMs: () => 60_000 * settings.ofCluster("offsetsRetentionMinutes"),
   });
   return {
     calls: { groups, committedOffsets, admin: calls },
     endpoints: [serveGroups(() => groups)],
     metrics: groups.metrics,
-    expire: () => groups.expire(),
+    expire: () => groups.log.isLocal ? groups.expire() : committedOffsets.maybeFollow(),
     stop: () => groups.stop(),
     ensureOffsetsTopic,
     members: (group) => calls.members(group),

@@ -59,6 +59,6 @@ export interface GroupApi {
   ): Promise<ReadonlyMap<string, CommittedGroupOffset | Error>>;
   /** Checks that an offset fetch comes from a member with a current epoch. */
   mustBeMember(groupId: string, member: MemberOfGeneration): Promise<void>;
-  /** Lists all groups. Returns an empty list if this node is not the coordinator. */
-  list(): Promise<ListedGroup[]>;
+  /** Calls `visit` for each group, or for none if this node is not the coordinator. */
+  list(visit: (group: ListedGroup) => void): Promise<void>;
 }

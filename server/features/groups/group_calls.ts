@@ -128,7 +128,7 @@ export class GroupCalls {
     });
   }
 
-  /** Reports the members of one group, or of all groups. Groups that have only committed offsets may be omitted. */
+  /** Reports the members of one group, or of all groups. Groups without members may be omitted. */
   async members(group: string | null): Promise<MembersReport[]> {
     const found: MembersReport[] = [];
     for (let after = "";;) {

@@ -13,7 +13,7 @@
 import { type Clock, type Logger, LogLimiter } from "../../../world/mod.ts";
 import { counter, defineMetrics, type Metrics } from "../../metrics/mod.ts";
 import type { MemoryPurpose, StateShares } from "../../quotas/mod.ts";
-import { bytesOf, type CommittedOffsets, type OffsetCommit } from "./offsets/mod.ts";
+import type { CommittedOffsets, OffsetCommit } from "./offsets/mod.ts";
 import { ANONYMOUS, type MetadataState } from "../../metadata/mod.ts";
 import type { HeldRequest } from "./classic_group.ts";
 import type { SavedConsumers } from "./consumer_group.ts";
@@ -32,7 +32,7 @@ const UNCHARGED_BYTES_MAX = 4096;
 const LOG_LIMIT = { intervalMs: 60_000, keysMax: 10 };
 
 const REMEDY =
-  "unused groups with walrus cli groups delete, raise the user's --group-bytes quota, or increase --memory";
+  "unused groups with walrus cli groups delete --pattern, lower offsets.retention.minutes, raise the user's --group-bytes quota, or increase --memory";
 /** The name of each limit in error messages. */
 const LIMIT_NAMES: Readonly<Record<MemoryPurpose, string>> = {
   create: "new groups",
@@ -47,6 +47,8 @@ export interface GroupCharge {
   memberBytes: number;
   /** Memory for the assignment of a consumer protocol group, which the coordinator computes itself. */
   assignmentBytes?: number;
+  /** Whether the group was stored when it was loaded. It then uses active memory, which is never all taken. */
+  readonly wasStored: boolean;
 }
 
 /** Dependencies of {@link GroupQuotas}. */
@@ -129,24 +131,35 @@ export class GroupQuotas {
 
   #purposeOf(groupId: string): MemoryPurpose {
     const { committedOffsets: { table }, liveOwnerOf } = this.#deps;
-    return table.groups.has(groupId) || liveOwnerOf(groupId) !== undefined ? "extend" : "create";
+    return table.groups.get(groupId) !== undefined || liveOwnerOf(groupId) !== undefined
+      ? "extend"
+      : "create";
   }
 
   /** Checks that a group may be loaded. A share group that has a queue isn't new. @throws {GroupError} */
   admit(groupId: string, { hasQueue, owner }: { hasQueue: boolean; owner: string }): void {
-    this.#requireCapacity(hasQueue ? "extend" : this.#purposeOf(groupId), owner, GROUP_BYTES);
+    const isStored = this.#purposeOf(groupId) === "extend";
+    this.#requireCapacity(
+      isStored ? "activate" : hasQueue ? "extend" : "create",
+      owner,
+      GROUP_BYTES,
+    );
   }
 
   /** Charges a loaded group to its owner, regardless of the limits. */
-  charge({ assignmentBytes = 0, memberBytes, owner }: GroupCharge): void {
-    this.#shares.add(owner, GROUP_BYTES);
-    this.#shares.addActive(owner, memberBytes + assignmentBytes);
+  charge(group: GroupCharge): void {
+    this.#add(group, 1);
   }
 
   /** Reverts {@link charge}. */
-  release({ assignmentBytes = 0, memberBytes, owner }: GroupCharge): void {
-    this.#shares.add(owner, -GROUP_BYTES);
-    this.#shares.addActive(owner, -memberBytes - assignmentBytes);
+  release(group: GroupCharge): void {
+    this.#add(group, -1);
+  }
+
+  #add({ assignmentBytes = 0, memberBytes, owner, wasStored }: GroupCharge, sign: 1 | -1): void {
+    if (wasStored) this.#shares.addActive(owner, sign * GROUP_BYTES);
+    else this.#shares.add(owner, sign * GROUP_BYTES);
+    this.#shares.addActive(owner, sign * (memberBytes + assignmentBytes));
   }
 
   /** Transfers a loaded group to another owner's share. */
@@ -201,12 +214,8 @@ export class GroupQuotas {
     commits: readonly OffsetCommit[],
     write: () => Promise<void>,
   ): Promise<void> {
-    let bytes = commits.reduce((sum, commit) => sum + bytesOf(commit.groupId, commit), 0);
-    // Most commits overwrite an existing offset. Compute the exact growth only if the upper bound doesn't fit.
-    if (bytes > 0 && this.#capacityTo("create", owner) < bytes) {
-      bytes = Math.max(0, this.#deps.committedOffsets.table.growthBy(commits));
-      this.#requireCapacity(this.#purposeOf(commits[0]!.groupId), owner, bytes);
-    }
+    const bytes = this.#deps.committedOffsets.table.groups.growthBy(commits);
+    if (bytes > 0) this.#requireCapacity(this.#purposeOf(commits[0]!.groupId), owner, bytes);
     this.#shares.add(owner, bytes);
     try {
       await write();

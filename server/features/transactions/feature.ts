@@ -21,7 +21,6 @@ type TransactionsNeeds = Pick<
   | "clusterId"
   | "jobs"
   | "logger"
-  | "memory"
   | "nodeId"
   | "random"
   | "routes"
@@ -41,7 +40,7 @@ export function transactionsFeature(
   context: TransactionsNeeds,
   { calls: { committedOffsets, groups }, ensureOffsetsTopic }: GroupsFeature,
 ): TransactionsFeature {
-  const { broker, bugs, clock, clusterId, memory, random, routes, settings } = context;
+  const { broker, bugs, clock, clusterId, random, routes, settings } = context;
   const partitions = new TransactionRouter(routes);
   const timeoutMsMax = () => settings.get("transactionTimeoutMsMax");
   const coordinator = new TransactionCoordinator({
@@ -50,12 +49,12 @@ export function transactionsFeature(
     committedOffsets,
     groups,
     partitions,
-    memoryBytesMax: memory.bytesOf("transactionalIds"),
+
     producerIds: new TransactionalProducerIds(clusterId, random),
     timeoutMsMax,
     idExpiryMs: () => settings.ofCluster("transactionalIdExpiryMs"),
   });
-  memory.observe("transactionalIds", () => coordinator.usedBytes);
+
   const calls = new TransactionCalls({ coordinator, partitions, ensureOffsetsTopic, routes });
   const oneShot = new OneShotTransactions({
     ...context,

@@ -1,47 +1,57 @@
 /**
- * The coordinator's in-memory table of transactional ids, which reflects committed records only. Each owner has a fair
- * share of the memory. An id is never evicted, because it fences earlier producers and has the outcome of its last
- * transaction. When an owner has used up its share, its new ids are rejected.
+ * The coordinator's view of the transactional ids, which reflects committed records only. An id is loaded while it has
+ * a transaction, and until the completion is persisted. Any other id is read from the offset table.
  *
  * @module
  */
 
-import { StateShares } from "../../quotas/mod.ts";
-import { poolBytes } from "../../common/mod.ts";
+import type { StateShares } from "../../quotas/mod.ts";
+import type { CommittedOffsets, StoredId } from "../groups/offsets/mod.ts";
 import { OpenTransactionShares } from "./open_transaction_shares.ts";
-import type { TransactionalId } from "./transactional_id.ts";
+import { TransactionalId } from "./transactional_id.ts";
 
-/** The limits of an {@link IdTable}. */
-export interface IdLimits {
-  /** Memory limit for all ids, in bytes. An id uses about 640 bytes. */
-  readonly memoryBytesMax?: number;
+/** Dependencies of an {@link IdTable}. */
+export interface IdTableDeps {
+  readonly committedOffsets: Pick<CommittedOffsets, "lostEnd" | "table">;
   /** Overrides the limit on open transactions per partition. */
   readonly openTransactionsMax?: number;
 }
 
-/** Holds the transactional ids and their memory accounting. The transaction coordinator owns and calls it. */
+/** Holds the loaded ids of one period as coordinator, and charges their memory. The transaction coordinator owns it. */
 export class IdTable {
   readonly shares: StateShares;
   readonly openShares: OpenTransactionShares;
-  /** All ids by name, each with the memory that is charged to its owner. */
-  readonly #ids: Map<string, { id: TransactionalId; bytes: number; activeBytes: number }> =
-    new Map();
-  /** The ids with an open or completing transaction. */
+  /** See `CommittedOffsets.lostEnd`. It is the value at the load, because a later loss doesn't affect the table. */
+  lostEnd = 0;
+  readonly #table: CommittedOffsets["table"];
+  /** Each with the memory that is charged to its owner. */
+  readonly #loaded: Map<string, { id: TransactionalId; bytes: number }> = new Map();
   readonly #unfinished: Set<TransactionalId> = new Set();
-  /** The idle ids by fair share, longest idle first. */
-  readonly #idle: Map<string, Set<TransactionalId>> = new Map();
+  #isClosed = false;
 
-  constructor({ memoryBytesMax = poolBytes("transactionalIds"), openTransactionsMax }: IdLimits) {
-    this.shares = new StateShares(memoryBytesMax);
+  constructor({ committedOffsets: { table }, openTransactionsMax }: IdTableDeps) {
+    this.#table = table;
+    this.shares = table.idQuotas;
     this.openShares = new OpenTransactionShares(openTransactionsMax);
   }
 
+  /** ⛔ Call it within `SegmentOwner.serve()`, which ensures that the offset table is complete. */
   get(name: string): TransactionalId | undefined {
-    return this.#ids.get(name)?.id;
+    const stored = this.#loaded.has(name) ? undefined : this.#table.transactionalIds.get(name);
+    return stored === undefined ? this.loaded(name) : this.current(stored);
   }
 
-  *all(): Iterable<TransactionalId> {
-    for (const { id } of this.#ids.values()) yield id;
+  loaded(name: string): TransactionalId | undefined {
+    return this.#loaded.get(name)?.id;
+  }
+
+  /** Returns the current state of an id in the offset table. */
+  current(stored: StoredId): TransactionalId {
+    const loaded = this.loaded(stored.name);
+    if (loaded !== undefined) return loaded;
+    const id = TransactionalId.decode(stored.name, stored);
+    if (stored.offset < this.lostEnd) id.fenceAfterLoss();
+    return id;
   }
 
   /** The ids with an open or completing transaction. */
@@ -49,51 +59,43 @@ export class IdTable {
     return this.#unfinished;
   }
 
-  /** The idle ids, in sets that are ordered longest idle first. */
-  get idle(): Iterable<ReadonlySet<TransactionalId>> {
-    return this.#idle.values();
-  }
-
-  /** Returns the idle ids of a fair share, longest idle first. The caller may remove each id during the iteration. */
-  idleOf(share: string): Iterable<TransactionalId> {
-    return this.#idle.get(share) ?? [];
-  }
-
-  /** Inserts or replaces an id. Call it again when the id becomes idle. */
+  /** Loads or replaces an id. Call it again when the id becomes idle. */
   put(id: TransactionalId): void {
-    const { share, sizeBytes: bytes, transactionBytes: activeBytes } = id;
-    this.remove(id.name);
-    this.#ids.set(id.name, { id, bytes, activeBytes });
-    this.shares.add(share, bytes - activeBytes);
-    this.shares.addActive(share, activeBytes);
-    if (!id.isIdle) return void this.#unfinished.add(id);
-    this.#idle.getOrInsertComputed(share, () => new Set()).add(id);
-    this.openShares.release(id.name);
+    if (this.#isClosed) return;
+    this.unload(id.name);
+    this.#loaded.set(id.name, { id, bytes: id.sizeBytes });
+    this.shares.addActive(id.share, id.sizeBytes);
+    if (id.isIdle) this.openShares.release(id.name);
+    else this.#unfinished.add(id);
   }
 
-  remove(name: string): void {
-    const entry = this.#ids.get(name);
+  /** ⛔ The offset table must have the id's current state. */
+  unload(name: string): void {
+    const entry = this.#loaded.get(name);
     if (entry === undefined) return;
-    const { share } = entry.id;
-    this.#ids.delete(name);
-    this.shares.add(share, entry.activeBytes - entry.bytes);
-    this.shares.addActive(share, -entry.activeBytes);
+    this.#loaded.delete(name);
     this.#unfinished.delete(entry.id);
-    const idle = this.#idle.get(share);
-    idle?.delete(entry.id);
-    if (idle?.size === 0) this.#idle.delete(share);
+    this.shares.addActive(entry.id.share, -entry.bytes);
   }
 
-  /** Whether the owner's share has capacity for a new or changed id. A transaction can always complete. */
-  hasCapacityFor(id: TransactionalId): boolean {
-    const { name, saved: { state }, share } = id, bytes = this.growthBy(id);
-    if (bytes <= 0 || (state !== "empty" && state !== "open")) return true;
-    return this.shares.capacityTo(this.#ids.has(name) ? "activate" : "create", share) >= bytes;
+  /** Releases all charges. */
+  close(): void {
+    this.#isClosed = true;
+    for (const name of this.#loaded.keys()) this.unload(name);
+  }
+
+  /** Whether the owner's share has capacity for the change from `before` to `id`. A transaction can always complete. */
+  hasCapacityFor(id: TransactionalId, before: TransactionalId | undefined): boolean {
+    const { saved: { state }, share } = id, bytes = this.growthBy(id);
+    if (before?.share !== share) {
+      return this.shares.capacityTo(before === undefined ? "create" : "extend", share) >= bytes;
+    }
+    return bytes <= 0 || state !== "open" || this.shares.capacityTo("activate", share) >= bytes;
   }
 
   /** Returns the additional memory that {@link put} would charge to the id's owner, in bytes. */
   growthBy(id: TransactionalId): number {
-    const entry = this.#ids.get(id.name);
+    const entry = this.#loaded.get(id.name);
     return id.sizeBytes - (entry?.id.share === id.share ? entry.bytes : 0);
   }
 }

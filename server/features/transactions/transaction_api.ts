@@ -68,6 +68,13 @@ export interface TransactionApi {
    * for the markers, so that the caller can read its own writes.
    */
   end(producer: Producer, decision: Decision & { readonly isAwaited?: boolean }): Promise<Producer>;
-  /** Lists all ids, without partitions and groups. Returns an empty list if this node is not the coordinator. */
-  list(): Promise<TransactionReport[]>;
+  /**
+   * Calls `visit` for each id, or for none if this node is not the coordinator. Reports have no partitions and groups.
+   *
+   * @param options `isUnfinishedOnly` skips the idle ids, which are on disk.
+   */
+  list(
+    visit: (id: TransactionReport) => void,
+    options?: { isUnfinishedOnly: boolean },
+  ): Promise<void>;
 }

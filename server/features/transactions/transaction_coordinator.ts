@@ -33,22 +33,23 @@ import { isRejection, type SegmentOwner } from "../groups/coordination/mod.ts";
 import {
   type CommittedOffsets,
   encodeOffsetValue,
+  isReservedId,
   type OffsetAppend,
   type OffsetCommit,
   type OffsetWriter,
   PREPAID,
+  shareOf,
 } from "../groups/offsets/mod.ts";
 import { type GroupCoordinator, NAME_CHARS_MAX } from "../groups/mod.ts";
 import type { Routes } from "../../partitions/mod.ts";
 import { ENTRY_OVERHEAD_BYTES, type StorageQuotas } from "../../quotas/mod.ts";
 import { earliestWallMs } from "../../replication/mod.ts";
 import type { Metrics } from "../../metrics/mod.ts";
-import { type IdLimits, IdTable } from "./id_table.ts";
+import { IdTable, type IdTableDeps } from "./id_table.ts";
 import { transactionMetrics } from "./transaction_metrics.ts";
 import {
   type CurrentTime,
   type Decision,
-  isReservedId,
   type ProducerEpoch,
   type ProducerStart,
   TransactionalId,
@@ -59,13 +60,8 @@ import type {
   TransactionOffsets,
   TransactionReport,
 } from "./transaction_api.ts";
+import { IdExpiry } from "./id_expiry.ts";
 
-/** Minimum time to retain the id of an HTTP request, with its idempotency key, in milliseconds. */
-const RESERVED_RETENTION_MS_MIN = 60_000;
-/** Delay of a new idempotency key when its share is full, in milliseconds. It is below the request timeout. */
-const RESERVED_DELAY_MS_MAX = 2000;
-/** Maximum number of expired ids per append. This many ids fit into an append even with maximum-length names. */
-const EXPIRY_BATCH_SIZE = 4000;
 /** Maximum wait for the id's previous transaction to complete, in milliseconds. Waiting saves the client a retry. */
 const ENDING_WAIT_MS = 2000;
 /** Interval for checking timeouts and retrying failed transaction markers, in milliseconds. */
@@ -83,7 +79,7 @@ const LISTED_MAX = 1000;
 const LISTED_ITEMS_MAX = 10;
 
 /** Dependencies of a {@link TransactionCoordinator}. */
-export interface TransactionCoordinatorDeps extends IdLimits {
+export interface TransactionCoordinatorDeps extends IdTableDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly jobs: BackgroundJobs;
@@ -134,13 +130,13 @@ class Term {
   /** Ids whose transaction has completed, but whose last record doesn't reflect that yet. */
   readonly unsaved: Set<string> = new Set();
 
-  constructor(limits: IdLimits) {
-    this.ids = new IdTable(limits);
+  constructor(deps: IdTableDeps) {
+    this.ids = new IdTable(deps);
   }
 
   /** Called when a changed copy of the id is discarded. Stops counting the partitions that the copy added. */
   onDiscarded(name: string): void {
-    const id = this.ids.get(name);
+    const id = this.ids.loaded(name);
     this.ids.openShares.release(name);
     if (id?.isIdle === false) this.ids.openShares.add(id, id.saved.partitions.values());
   }
@@ -156,6 +152,7 @@ export class TransactionCoordinator implements TransactionApi {
   readonly #writer: OffsetWriter;
   readonly #markerJob: BackgroundJob;
   readonly #timeoutJob: BackgroundJob;
+  readonly #expiry: IdExpiry;
   #term: Term;
   /** Queued requests, by transactional id. */
   readonly #requests: Map<string, QueuedRequest[]> = new Map();
@@ -181,16 +178,18 @@ export class TransactionCoordinator implements TransactionApi {
     this.#term = new Term(deps);
     this.#log = deps.groups.log;
     this.#writer = deps.groups.writer;
+    this.#expiry = new IdExpiry({
+      clock: deps.clock,
+      table: deps.committedOffsets.table,
+      writer: this.#writer,
+      retentionMs: deps.idExpiryMs,
+      isBusy: (name) => this.#term.writing.has(name) || this.#term.ids.loaded(name) !== undefined,
+    });
     this.#log.addState({ load: () => this.#load(), release: () => this.#release() });
   }
 
   get metrics(): Metrics {
     return transactionMetrics({ ids: () => this.#term.ids, rejections: () => this.#rejections });
-  }
-
-  /** The memory that all ids use, in bytes. */
-  get usedBytes(): number {
-    return this.#term.ids.shares.total;
   }
 
   async init(
@@ -212,19 +211,10 @@ export class TransactionCoordinator implements TransactionApi {
     }
     const started = await this.#change(transactionalId, (id, now) => id.start(start, now));
     const delayMs = start.isIdempotent && started.result === null
-      ? this.#keyDelayMs(transactionalId)
+      ? this.#expiry.keyDelayMs(shareOf(transactionalId, start.owner ?? ""))
       : 0;
     if (delayMs > 0) await sleep(this.#deps.clock, delayMs);
     return { transactionalId, ...started };
-  }
-
-  /** Slows down an owner whose idempotency keys arrive faster than they expire, so that its share doesn't fill up. */
-  #keyDelayMs(name: string): number {
-    const { ids, ids: { shares } } = this.#term, share = ids.get(name)?.share;
-    if (share === undefined) return 0;
-    const used = shares.usedBy(share), free = Math.max(0, shares.capacityFor(share));
-    const excess = Math.max(0, (used - free) / (used + free));
-    return Math.floor(RESERVED_DELAY_MS_MAX * excess ** 3);
   }
 
   async addPartitions(producer: Producer, names: readonly string[]): Promise<(unknown | null)[]> {
@@ -416,11 +406,18 @@ export class TransactionCoordinator implements TransactionApi {
     );
   }
 
-  async list(): Promise<TransactionReport[]> {
-    const ids = await this.#log.serveList(() => [...this.#term.ids.all()]);
-    const reports: TransactionReport[] = [];
-    await this.#deps.clock.scheduler.forEach(ids, (id) => void reports.push(reportOf(id, 0)));
-    return reports;
+  list(
+    visit: (id: TransactionReport) => void,
+    { isUnfinishedOnly } = { isUnfinishedOnly: false },
+  ): Promise<void> {
+    const { clock, committedOffsets: { table } } = this.#deps;
+    return this.#log.serveList(() => {
+      const { ids } = this.#term;
+      const listed = isUnfinishedOnly
+        ? [...ids.unfinished]
+        : table.transactionalIds.values().map((each) => ids.current(each));
+      return clock.scheduler.forEach(listed, (id) => void visit(reportOf(id, 0)));
+    });
   }
 
   /** Confirms ownership after the read. A "not found" is only valid if no other node has become coordinator. */
@@ -481,17 +478,27 @@ export class TransactionCoordinator implements TransactionApi {
 
   /** Applies the queued requests, and starts their append. */
   #applyQueued(): void {
+    const term = this.#term, append = this.#writer.begin(PREPAID), writes: Write[] = [];
+    try {
+      this.#fill(append, writes);
+    } catch (error) {
+      // The offset table has failed. ⛔ The append may have a decision without its offsets.
+      this.#settle(term, writes, { error });
+      throw error;
+    }
+    if (append.entries.count > 0) void this.#write(term, append, writes);
+  }
+
+  #fill(append: OffsetAppend, writes: Write[]): void {
     const term = this.#term;
     const { baseOffset, segment } = this.#log.next;
     const { clock, producerIds: { isOwnProducerId, newProducerId } } = this.#deps;
     const wallMs = Math.max(0, Math.round(clock.wallMs()));
-    const append = this.#writer.begin(PREPAID);
-    const writes: Write[] = [];
     for (const [name, requests] of this.#requests) {
       if (term.writing.has(name)) continue;
       const transaction = transactionNumber(segment, append.end - baseOffset);
       const now = { wallMs, transaction, isOwnProducerId, newProducerId, offset: append.end };
-      const id = term.ids.get(name)?.copy() ?? TransactionalId.unknown(name);
+      const before = term.ids.get(name), id = before?.copy() ?? TransactionalId.unknown(name);
       const responses = requests.map((each) => this.#apply(each, id, now));
       this.#requests.delete(name);
       if (!id.isChanged) {
@@ -499,10 +506,12 @@ export class TransactionCoordinator implements TransactionApi {
         continue;
       }
       const growthBytes = term.ids.growthBy(id);
-      if (isReservedId(name)) this.#expireReserved(id, append);
-      if (!term.ids.hasCapacityFor(id)) {
+
+      if (!term.ids.hasCapacityFor(id, before)) {
         term.onDiscarded(name);
-        for (const { reject } of requests) reject(this.#recordRejection(id));
+        for (const { reject } of requests) {
+          reject(this.#recordRejection(id, before?.share !== id.share));
+        }
         continue;
       }
       term.ids.shares.addActive(id.share, growthBytes);
@@ -518,7 +527,6 @@ export class TransactionCoordinator implements TransactionApi {
       this.#schedule();
       break;
     }
-    if (append.entries.count > 0) void this.#write(term, append, writes);
   }
 
   /** Applies one request, and returns a callback that delivers its outcome. */
@@ -543,6 +551,11 @@ export class TransactionCoordinator implements TransactionApi {
     // ⛔ The append may still commit. Serve no requests until the log is reloaded, because a client that is told
     // "not committed" would abort.
     if (!isCertain && term === this.#term) this.#log.release();
+    this.#settle(term, writes, failure);
+    this.#schedule();
+  }
+
+  #settle(term: Term, writes: readonly Write[], failure: { error: unknown } | null): void {
     for (const { responses, requests, growthBytes, id } of writes) {
       term.writing.delete(id.name);
       term.ids.shares.addActive(id.share, -growthBytes);
@@ -554,37 +567,15 @@ export class TransactionCoordinator implements TransactionApi {
         for (const respond of responses) respond();
       }
     }
-    this.#schedule();
-  }
-
-  /**
-   * Expires the ids of HTTP requests after their minimum retention, while they use over a third of their limit. Each
-   * idempotency key has its own id, so any steady load would otherwise fill the share.
-   */
-  #expireReserved({ name: current, share }: TransactionalId, append: OffsetAppend): void {
-    const { ids, ids: { shares }, writing } = this.#term;
-    const beforeMs = earliestWallMs(this.#deps.clock) - RESERVED_RETENTION_MS_MIN;
-    append.quotaOwner = PREPAID;
-    for (const { name, saved } of ids.idleOf(share)) {
-      if (saved.usedMs >= beforeMs || append.entries.bytes.length >= APPEND_BYTES) break;
-      if (shares.capacityFor(share) >= 2 * shares.usedBy(share)) break;
-      if (name !== current && !writing.has(name)) this.#deleteId(name, append);
-    }
-  }
-
-  /** Deletes an id. If the tombstone is lost, the next coordinator merely loads one extra idle id. */
-  #deleteId(name: string, append: OffsetAppend): void {
-    this.#term.ids.remove(name);
-    this.#term.unsaved.delete(name);
-    append.saveId(name, null);
   }
 
   /** Returns the error for an id that doesn't fit. Logs it too, because Kafka's responses carry only an error code. */
   #recordRejection(
     { name: id, saved: { owner: user }, share }: TransactionalId,
+    isNew: boolean,
   ): LimitExceededError {
-    const { clock, logger } = this.#deps, { ids, ids: { shares } } = this.#term;
-    const remedy = ids.get(id) !== undefined
+    const { clock, logger } = this.#deps, { shares } = this.#term.ids;
+    const remedy = !isNew
       ? "complete open transactions"
       : isReservedId(id)
       ? "send fewer transactions per minute"
@@ -603,7 +594,7 @@ export class TransactionCoordinator implements TransactionApi {
   #install(id: TransactionalId, openMs = 0): void {
     const term = this.#term;
     const { name, saved: { state, timeoutMs, transaction } } = id;
-    const isSameTransaction = term.ids.get(name)?.saved.transaction === transaction;
+    const isSameTransaction = term.ids.loaded(name)?.saved.transaction === transaction;
     id.onWritten();
     term.ids.put(id);
     term.unsaved.delete(name);
@@ -615,7 +606,8 @@ export class TransactionCoordinator implements TransactionApi {
       term.endings.set(name, Promise.withResolvers());
       for (const end of id.ends()) this.#sendMarker(term, id, end);
     }
-    if (!id.isIdle) this.#scheduleTick();
+    if (id.isIdle) term.ids.unload(name);
+    else this.#scheduleTick();
   }
 
   /** Sends the transaction marker to one partition, and retries until it is committed. */
@@ -646,7 +638,7 @@ export class TransactionCoordinator implements TransactionApi {
     this.#timeoutJob.retain((name) => term.deadlinesMs.has(name));
     for (const retry of term.retries.splice(0)) retry();
     for (const [name, deadlineMs] of term.deadlinesMs) {
-      if (deadlineMs <= nowMs) this.#abortTimedOut(term.ids.get(name)!);
+      if (deadlineMs <= nowMs) this.#abortTimedOut(term.ids.loaded(name)!);
     }
     // Persist completions, or every new coordinator would resend the markers. Busy ids do so with their next write.
     for (const name of term.unsaved) {
@@ -678,21 +670,9 @@ export class TransactionCoordinator implements TransactionApi {
     this.#log.serve(() => {}).catch(() => this.#scheduleTick());
   }
 
-  /** Deletes ids that have been idle for `transactional.id.expiration.ms`. Called periodically. */
+  /** See {@link IdExpiry}. Called periodically. */
   async expire(): Promise<void> {
-    if (!this.#log.isLocal) return;
-    await this.#log.serve(() => {
-      const { ids, writing } = this.#term;
-      const beforeMs = earliestWallMs(this.#deps.clock) - this.#deps.idExpiryMs();
-      const append = this.#writer.begin(PREPAID);
-      for (const idle of ids.idle) {
-        for (const { name, saved } of idle) {
-          if (saved.usedMs >= beforeMs || append.entries.count === EXPIRY_BATCH_SIZE) break;
-          if (!writing.has(name)) this.#deleteId(name, append);
-        }
-      }
-      return this.#writer.append(append);
-    });
+    if (this.#log.isLocal) await this.#log.serve(() => this.#expiry.maybeRun());
   }
 
   stop(): void {
@@ -700,17 +680,12 @@ export class TransactionCoordinator implements TransactionApi {
     this.#timer?.cancel();
   }
 
-  /** Loads the ids from the offset table, which the group coordinator has already refreshed. */
+  /** Loads the unfinished transactions from the offset table, which the group coordinator has already refreshed. */
   async #load(): Promise<void> {
     const { clock, committedOffsets: { lostEnd, table } } = this.#deps;
-    const ids: TransactionalId[] = [];
-    await clock.scheduler.forEach([...table.transactionalIds], ([name, stored]) => {
-      const id = TransactionalId.decode(name, stored);
-      if (stored.offset < lostEnd) id.fenceAfterLoss();
-      ids.push(id);
-    });
-    await clock.scheduler.forEach(ids.sort((a, b) => a.saved.usedMs - b.saved.usedMs), (id) => {
-      if (id.isIdle) return this.#install(id);
+    this.#term.ids.lostEnd = lostEnd;
+    await clock.scheduler.forEach(table.transactionalIds.unfinished, (stored) => {
+      const id = this.#term.ids.current(stored);
       this.#term.ids.openShares.add(id, id.saved.partitions.values());
       // Use the lower bound of the age, so that one skewed clock can't abort a transaction early.
       this.#install(id, Math.max(0, earliestWallMs(clock) - id.saved.startedMs));
@@ -723,6 +698,7 @@ export class TransactionCoordinator implements TransactionApi {
     for (const { resolve } of this.#term.endings.values()) resolve();
     // This node may still be the owner, in which case no other node completes these transactions.
     if (this.#term.ids.unfinished.size > 0 || this.#term.writing.size > 0) this.#scheduleTick();
+    this.#term.ids.close();
     this.#term = new Term(this.#deps);
   }
 }

@@ -6,7 +6,7 @@ import { silentJobs } from "../../../tests/helpers/silent_jobs.ts";
 import { type KeyedMessage, keyedMessagesOf } from "../../../tests/helpers/keyed_messages.ts";
 import { noStorageQuotas } from "../../../tests/helpers/no_storage_quotas.ts";
 import { SeededRandom, SimClock } from "../../../tests/sim/world/mod.ts";
-import { silentLogger, sleep } from "../../../world/mod.ts";
+import { MEMORY_SCRATCH, type ScratchFile, silentLogger, sleep } from "../../../world/mod.ts";
 import {
   ConcurrentTransactionsError,
   InvalidTimeoutError,
@@ -26,6 +26,7 @@ import { MetadataState } from "../../metadata/mod.ts";
 import type { Routes } from "../../partitions/mod.ts";
 import type { Producer } from "./transaction_api.ts";
 import { TransactionCoordinator } from "./transaction_coordinator.ts";
+import { visited } from "../../../tests/helpers/visited.ts";
 
 const TIMEOUT_MS = 60_000;
 const DAY_MS = 24 * 3600 * 1000;
@@ -48,6 +49,9 @@ class World {
   isReplaced = false;
   groups!: GroupCoordinator;
   coordinator!: TransactionCoordinator;
+  table!: OffsetTable;
+  /** Number of upcoming reads of a temporary file that return zeroes. */
+  corruptReads = 0;
   readonly #memoryBytesMax: number;
   readonly #log = { endOffset: 0 };
   #lastAppend: Promise<unknown> = Promise.resolve();
@@ -83,7 +87,15 @@ class World {
         leaderSegment: () => ({ number: 1, baseOffset: 0, writer, appendKeyedMessages }),
       },
     });
-    const table = new OffsetTable();
+    const newFile = (): ScratchFile => {
+      const file = MEMORY_SCRATCH.newFile();
+      return { ...file, read: (...range) => this.corruptReads-- > 0 || file.read(...range) };
+    };
+    const table = this.table = new OffsetTable({
+      idBytesMax: this.#memoryBytesMax,
+      chunkBytes: 1024,
+      scratch: { hashSeed: 0, newFile },
+    });
     const committedOffsets = fake<CommittedOffsets>({
       table,
       refresh: () => Promise.resolve(void this.#readInto(table)),
@@ -104,6 +116,7 @@ class World {
       ...parts,
       random: new SeededRandom("1"),
       initialDelayMs: () => 0,
+      retentionMs: () => 7 * DAY_MS,
       isUsable: () => true,
       isolation: { fallbackCoordinator: null },
       takeovers: { awaitNewLeader: () => Promise.resolve() },
@@ -123,7 +136,7 @@ class World {
       producerIds: { newProducerId: () => ++this.#producers, isOwnProducerId: () => true },
       timeoutMsMax: () => TIMEOUT_MS,
       idExpiryMs: () => 7 * DAY_MS,
-      memoryBytesMax: this.#memoryBytesMax,
+
       openTransactionsMax: OPEN_MAX,
     });
     this.coordinator.check();
@@ -145,6 +158,7 @@ class World {
   }
 
   #readInto(table: OffsetTable): OffsetTable {
+    if (table.hasFailed) table.clear();
     for (const entry of this.appends.flat().slice(table.end)) {
       table.apply(decodeOffsetRecord(entry), entry.offset);
     }
@@ -173,6 +187,15 @@ class World {
   join({ epoch: producerEpoch, ...producer }: Producer, partition = "t"): Promise<bigint> {
     const join = { ...producer, producerEpoch, partition, topicEpoch: 1, mayAdd: true };
     return this.coordinator.join(join);
+  }
+
+  /** Creates ids until one is rejected, and returns their number. */
+  async fill(prefix: string): Promise<number> {
+    let count = 0;
+    await assert.rejects(async () => {
+      for (; count < 1000; count++) await this.init(`${prefix}${count}`);
+    }, LimitExceededError);
+    return count;
   }
 
   /** Returns a producer with an open transaction in one partition. */
@@ -215,7 +238,7 @@ class World {
   }
 
   async names(): Promise<string[]> {
-    const all = await this.clock.settle(this.coordinator.list());
+    const all = await this.clock.settle(visited(this.coordinator));
     return all.map(({ transactionalId }) => transactionalId).sort();
   }
 }
@@ -439,18 +462,18 @@ Deno.test("A stale TransactionCoordinator serves no request from memory", async 
 
 Deno.test("TransactionCoordinator rejects new ids when the share is full, and serves the existing ones", async () => {
   const world = new World({ memoryBytesMax: 4600 });
-  const idle = await world.init("idle");
-  for (const name of "abcd") await world.init(name);
-  await assert.rejects(world.init("new"), LimitExceededError);
+  const idle = await world.init("idle"), count = await world.fill("");
+
   assert.equal(await partValue(world.coordinator, "walrus_transaction_limit_rejections_total"), 1);
   const limit = world.coordinator.metrics.findLast((entry) => "limit" in entry)!;
-  assert.deepEqual(await limit.use(), { used: 3008, max: 3066, by: { user: "ann" } });
+  assert.deepEqual(await limit.use(), { used: 6 * (count + 1), max: 3066, by: { user: "ann" } });
   await world.init("other", "bob");
   world.restart();
-  assert.deepEqual(await world.names(), [..."abcd", "idle", "other"]);
+  assert.equal((await world.names()).length, count + 2);
   await world.clock.settle(world.join(idle));
   await world.end(idle);
-  await world.open("a");
+  await world.pass(2000);
+  await world.open("0");
 });
 
 Deno.test("TransactionCoordinator.expire() deletes ids that were idle for a week", async () => {
@@ -487,21 +510,23 @@ Deno.test("TransactionCoordinator uses the lower bound of the current time for a
 
 Deno.test("TransactionCoordinator retains the ids of HTTP requests for a minute when their share is full", async () => {
   const world = new World({ memoryBytesMax: 4600 });
-  for (const key of "abcde") await world.init(`$${key}`);
+  await world.fill("$");
   await world.pass(50_000);
-  await assert.rejects(world.init("$f"), LimitExceededError);
+  await world.clock.settle(world.coordinator.expire());
+  await assert.rejects(world.init("$new"), LimitExceededError);
   await world.pass(20_000);
-  await world.init("$f");
-  assert.deepEqual(await world.names(), ["$e", "$f"]);
+  await world.clock.settle(world.coordinator.expire());
+  await world.init("$new");
 });
 
 Deno.test("TransactionCoordinator slows down idempotency keys instead of rejecting them", async () => {
-  const world = new World({ memoryBytesMax: 400_000 });
+  const world = new World({ memoryBytesMax: 12_000 });
   const start = { owner: "ann", timeoutMs: 10_000, isIdempotent: true };
-  for (let key = 0; key < 1000; key++) {
+  for (let key = 0; key < 2000; key++) {
     await world.clock.settle(world.coordinator.init(`$${key}`, start));
+    if (key % 10 === 0) await world.clock.settle(world.coordinator.expire());
   }
-  assert.ok((await world.names()).length < 500, "the keys don't fit at the same time");
+  assert.ok((await world.names()).length < 1400, "the keys don't fit at the same time");
 });
 
 Deno.test("TransactionCoordinator limits a user to a fair share of a partition's open transactions", async () => {
@@ -573,4 +598,29 @@ Deno.test("A redundant commit fails on a stale coordinator", async () => {
   await world.isWritten(5);
   world.isReplaced = true;
   await assert.rejects(world.isWritten(5), { name: "NotLeaderError" });
+});
+
+Deno.test("An idle id fences its old producer, also after the offset table has lost its content", async () => {
+  const world = new World(), zombie = await world.init();
+  for (let i = 0; i < 50; i++) await world.init(`other${i}`);
+  world.corruptReads = 1;
+  await assert.rejects(world.init(), /checksum mismatch/);
+  assert.deepEqual(await world.init(), { ...zombie, epoch: 1 });
+  world.table.clear();
+  assert.deepEqual(await world.init(), { ...zombie, epoch: 2 });
+  await assert.rejects(world.clock.settle(world.join(zombie)), /has fenced this one/);
+  assert.equal(world.table.idQuotas.total, 51 * 6);
+});
+
+Deno.test("TransactionCoordinator.expire() retains an old id whose next record is in flight", async () => {
+  const world = new World(), producer = await world.init();
+  await world.pass(8 * DAY_MS);
+  const release = world.hold(), joined = world.join(producer);
+  await world.pass(10);
+  const expired = world.coordinator.expire();
+  await world.pass(10);
+  release();
+  await world.clock.settle(Promise.all([joined, expired]));
+  world.restart();
+  assert.equal(await world.stateOf(), "open");
 });

@@ -8,7 +8,7 @@ import { counter, defineMetrics, type Metrics } from "../../metrics/mod.ts";
 import { OPEN_TRANSACTIONS_MAX } from "../../replication/mod.ts";
 import type { IdTable } from "./id_table.ts";
 
-/** Declares the metrics and limits. `ids` returns the current table, which is empty except on the coordinator. */
+/** Declares the metrics and limits. `ids` returns the current table. */
 export function transactionMetrics(
   { ids, rejections }: { ids: () => IdTable; rejections: () => number },
 ): Metrics {

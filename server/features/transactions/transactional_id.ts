@@ -43,7 +43,7 @@ import {
   type TransactionNumber,
   UnknownProducerError,
 } from "../../common/mod.ts";
-import type { OffsetAppend, StoredId } from "../groups/offsets/mod.ts";
+import { type OffsetAppend, shareOf, type StoredId } from "../groups/offsets/mod.ts";
 
 /** The highest epoch that is issued to a producer. The next epoch is reserved for markers that fence the producer. */
 export const EPOCH_MAX = 32_766;
@@ -163,11 +163,6 @@ function keyedMap<T>(items: Field<T[]>, keyOf: (item: T) => string): Field<Map<s
   });
 }
 
-/** Whether the id is reserved for the broker, which uses such ids on behalf of non-Kafka clients. */
-export function isReservedId(transactionalId: string): boolean {
-  return transactionalId.startsWith("$");
-}
-
 /** Returns a map key for a group and partition. It is unambiguous because partition names contain no spaces. */
 export function offsetKey(
   { groupId, partition }: Pick<PendingOffset, "groupId" | "partition">,
@@ -194,6 +189,7 @@ const OFFSETS = mapped(list(struct({ groupId: string, offsets: list(OFFSET) })),
     groups.flatMap(({ groupId, offsets }) => offsets.map((each) => ({ groupId, ...each }))),
 });
 const CHANGE = struct<TransactionChange>({ usedMs: u64, partitions: PARTITIONS, offsets: OFFSETS });
+/** `summarizeId()` also decodes the fields up to `state`. */
 const SAVED = struct<Saved>({
   owner: string,
   producer: PRODUCER,
@@ -249,7 +245,10 @@ export class TransactionalId {
   }
 
   /** Restores an id from its state record and change records. @throws {MalformedError} */
-  static decode(name: string, { changes, state }: StoredId): TransactionalId {
+  static decode(
+    name: string,
+    { changes, state }: Pick<StoredId, "changes" | "state">,
+  ): TransactionalId {
     const saved = decodeField(SAVED, state);
     const entriesBytes = bytesOf(saved.partitions.values()) + bytesOf(saved.offsets.values());
     const id = new TransactionalId(name, saved, entriesBytes);
@@ -332,19 +331,14 @@ export class TransactionalId {
     return this.#saved.state !== "open" && !this.isEnding;
   }
 
-  /** The key of the id's memory quota. Reserved ids have a separate quota, so they never block a client's own ids. */
+  /** See {@link shareOf}. */
   get share(): string {
-    return isReservedId(this.name) ? `$${this.#saved.owner}` : this.#saved.owner;
+    return shareOf(this.name, this.#saved.owner);
   }
 
-  /** The memory that is charged for the id, in bytes. */
+  /** The memory that is charged while the id is loaded, in bytes. */
   get sizeBytes(): number {
     return ID_BYTES + this.name.length + (this.#saved.result?.length ?? 0) + this.#entriesBytes;
-  }
-
-  /** The part of {@link sizeBytes} that is released when the transaction completes. */
-  get transactionBytes(): number {
-    return this.#entriesBytes;
   }
 
   get #isUnknown(): boolean {

@@ -16,17 +16,7 @@ import {
 } from "../../reports/mod.ts";
 import { timeText } from "./message_json.ts";
 import { jsonOf, noContent, type Route, route } from "./routes.ts";
-import {
-  count,
-  only,
-  page,
-  pageOf,
-  PageQuery,
-  PARTITION_MAX,
-  time,
-  TopicName,
-  Trend,
-} from "./schemas.ts";
+import { count, only, page, PageQuery, PARTITION_MAX, time, TopicName, Trend } from "./schemas.ts";
 
 /** Time that the trends in a list cover, in milliseconds. */
 const LISTED_TREND_MS = 600_000;
@@ -70,6 +60,9 @@ export const Group = z.object({
   lag: count.nullable().describe("Total lag over all partitions, in messages"),
   lagWithoutCommit: count.nullable().describe(
     "The part of `lag` in partitions without a committed offset",
+  ),
+  committedTime: time.nullable().describe(
+    "Time of the last stored commit; null if there is none, or if one has no time",
   ),
   trend: Trend.optional().describe(
     "The lag in the last ten minutes. Only in a list with `trend=true`",
@@ -158,10 +151,12 @@ export const GROUP_ROUTES: readonly Route[] = [
     }),
     response: jsonOf(GroupPage, "A page"),
   }, async ({ broker, query }) => {
-    const all = await broker.groupReports();
-    const reports = query.topic === undefined ? all : restrictedTo(query.topic, all);
-    const { items, paging } = pageOf(reports, ({ group }) => group, query);
-    const groups = items.map(groupOf);
+    const { search = "", topic } = query;
+    const { reports, ...paging } = await broker.groupPage({
+      ...query,
+      matches: (name) => name.includes(search),
+    });
+    const groups = (topic === undefined ? reports : restrictedTo(topic, reports)).map(groupOf);
     if (query.trend === "false") return { ...paging, groups };
     const { nowMs, samples } = await broker.lagHistory(
       groups.map(({ name }) => name),
@@ -240,8 +235,13 @@ function targetOf(reset: GroupReset): ResetTarget["to"] {
 function groupOf(
   { group: name, type, lag, members, positions, state, topics }: GroupReport,
 ): Group {
+  const committedMs = positions.filter((each) => each.committedOffset !== null).reduce(
+    (max, each) => Math.max(max, each.committed_ms ?? Infinity),
+    -1,
+  );
   return {
     name,
+    committedTime: committedMs === Infinity ? null : timeText(committedMs),
     lag,
     lagWithoutCommit: totalLagOf(topics, "lagWithoutCommit"),
     state,

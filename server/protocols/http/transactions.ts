@@ -99,7 +99,7 @@ export const TRANSACTION_ROUTES: readonly Route[] = [
       "idempotency-key": z.string().min(1).max(255).optional().describe(
         "A string that is unique among this user's transactions, such as a UUID. A retry of a committed " +
           "request with the same key returns the original response. " +
-          "The cluster retains about 100,000 keys per user, for at most seven days",
+          "The cluster retains several hundred thousand keys, for at most seven days",
       ),
     }),
     json: NewTransaction,

@@ -83,6 +83,10 @@ export function apiOf(bytes: Uint8Array, start = 0): ApiSchema | undefined {
 export function estimateOf(frame: Uint8Array, partitions: number): Estimate {
   const api = apiOf(frame), mayGrow = !PROPORTIONAL.has(api);
   const trafficClass = TRAFFIC_CLASSES.get(api) ?? REQUEST_CLASSES.other;
+  // A listing may have a million rows. The largest estimate makes a user's listings run one at a time.
+  if (api === APIS.ListGroups || api === APIS.ListTransactions) {
+    return { bytes: Infinity, mayGrow, trafficClass };
+  }
   const clusterBytes = mayGrow ? PARTITION_STATE_BYTES * partitions : 0;
   return { bytes: STATE_BYTES_PER_BYTE * frame.length + clusterBytes, mayGrow, trafficClass };
 }

@@ -23,7 +23,7 @@ import {
   type PartitionIdentity,
   type StoredOffset,
 } from "../../groups/offsets/mod.ts";
-import type { PartitionInfo } from "../../../metadata/mod.ts";
+import { type PartitionInfo, topicOfPartition } from "../../../metadata/mod.ts";
 import { KeyedMessages, ValueBatches } from "../../../records/mod.ts";
 import { TransactionalId } from "../../transactions/transactional_id.ts";
 
@@ -46,18 +46,25 @@ export class CoordinatorState {
   readonly #table: OffsetTable;
   /** Transactions with this number or higher started after the restore point. */
   readonly #nextTransaction: TransactionNumber;
-  /** The last transaction of each transactional id, if it is open or committed. */
-  readonly #last: Map<TransactionNumber, "open" | "committed"> = new Map();
+  readonly #open: Set<TransactionNumber> = new Set();
+  /** The last transaction of each transactional id, if it is committed. */
+  readonly #committed: BigUint64Array;
+  /** The committed offsets of the topic that {@link offsetsOf} was last called for, by partition. */
+  #ofTopic: { topic: string; offsets: Map<string, (StoredOffset & { owner: string })[]> } | null =
+    null;
 
   /** @param next The number of a transaction that would start directly after the table's last message. */
   constructor(table: OffsetTable, next: TransactionNumber) {
     this.#table = table;
     this.#nextTransaction = next;
-    for (const [name, stored] of table.transactionalIds) {
-      const { state, transaction } = TransactionalId.decode(name, stored).saved;
-      if (state === "open") this.#last.set(transaction, "open");
-      if (state === "committing" || state === "committed") this.#last.set(transaction, "committed");
+    const committed = new BigUint64Array(table.transactionalIds.size);
+    let count = 0;
+    for (const stored of table.transactionalIds.values()) {
+      const { state, transaction } = TransactionalId.decode(stored.name, stored).saved;
+      if (state === "open") this.#open.add(transaction);
+      if (state === "committing" || state === "committed") committed[count++] = transaction;
     }
+    this.#committed = committed.subarray(0, count);
   }
 
   /** Number of groups. */
@@ -69,25 +76,33 @@ export class CoordinatorState {
   offsetsOf(
     partition: PartitionInfo,
   ): { group: string; owner: string; offset: number; metadata: string | null }[] {
-    const table = this.#table;
-    return Array.from(
-      table.committedOffsetsOf(partition),
-      ([group, stored]) => {
-        const { commitMetadata, offset } = inCurrentEpoch(partition, stored);
-        const { owner } = table.groups.get(group)!;
-        return { group, owner, offset, metadata: commitMetadata?.metadata ?? null };
-      },
-    );
+    const { name, topic: { name: topic }, topicEpoch } = partition;
+    if (this.#ofTopic?.topic !== topic) {
+      const all = this.#table.groups.values().flatMap(({ offsets, owner }) =>
+        offsets.filter((each) => topicOfPartition(each.partition.name) === topic).map((each) => ({
+          ...each,
+          owner,
+        }))
+      );
+      this.#ofTopic = { topic, offsets: Map.groupBy(all, (each) => each.partition.name) };
+    }
+    return (this.#ofTopic.offsets.get(name) ?? []).filter((each) =>
+      each.partition.topicEpoch === topicEpoch
+    ).map((stored) => {
+      const { commitMetadata, offset } = inCurrentEpoch(partition, stored),
+        { groupId: group, owner } = stored;
+      return { group, owner, offset, metadata: commitMetadata?.metadata ?? null };
+    });
   }
 
   /** Whether the transaction was already committed or aborted at the restore point. */
   isDecided(transaction: TransactionNumber): boolean {
-    return transaction < this.#nextTransaction && this.#last.get(transaction) !== "open";
+    return transaction < this.#nextTransaction && !this.#open.has(transaction);
   }
 
   /** Whether a transaction that is open in a partition has committed. It is always the last one of its id. */
   isCommitted(transaction: TransactionNumber): boolean {
-    return this.#last.get(transaction) === "committed";
+    return this.#committed.includes(transaction);
   }
 
   /** Yields the records of the new topic. Each batch is valid only until the next iteration. */
@@ -106,13 +121,14 @@ export class CoordinatorState {
 
   *#entries(deps: RewriteDeps, wallMs: number): Iterable<[Uint8Array, Uint8Array | null]> {
     const table = this.#table;
-    for (const entry of table.entries()) {
-      const move = restoredCommit(entry, { endOf: deps.endOf, wallMs });
-      if (move === null) continue;
-      yield [encodeOffsetKey(move), encodeOffsetValue(move, table.groups.get(move.groupId)!.owner)];
+    for (const { owner, records } of table.groups.values()) {
+      for (const entry of records.values()) {
+        const move = restoredCommit(entry, { endOf: deps.endOf, wallMs });
+        if (move !== null) yield [encodeOffsetKey(move), encodeOffsetValue(move, owner)];
+      }
     }
-    for (const [name, stored] of table.transactionalIds) {
-      const id = TransactionalId.decode(name, stored);
+    for (const stored of table.transactionalIds.values()) {
+      const { name } = stored, id = TransactionalId.decode(name, stored);
       id.restore({ wallMs, newProducerId: deps.newProducerId });
       yield [encodeIdKey(name), id.encode()];
     }

@@ -30,6 +30,8 @@ export interface SegmentOwnerDeps {
   readonly routes: Routes;
   /** Whether a node can serve requests. */
   readonly isUsable: (node: number) => boolean;
+  /** Changes when the local copy of the log's content is discarded. The state is then loaded again. */
+  readonly contentVersion: () => number;
 }
 
 /** In-memory state that is loaded from the log. */
@@ -46,6 +48,8 @@ export class SegmentOwner {
   readonly #states: OwnedState[] = [];
   /** The segment for which the state is loaded, or 0 for none. */
   #segment = 0;
+  /** The content version at the start of the last load. */
+  #version = 0;
   #loading: Promise<void> | null = null;
   /** Number of appends in flight. */
   #writes = 0;
@@ -86,15 +90,18 @@ export class SegmentOwner {
    *
    * @throws {NotLeaderError} if no node is known to serve the listing.
    */
-  async serveList<T>(task: () => T[] | Promise<T[]>): Promise<T[]> {
+  async serveList(task: () => Promise<void>): Promise<void> {
+    let hasStarted = false;
     try {
-      return await this.serve(task);
+      await this.serve(() => {
+        hasStarted = true;
+        return task();
+      });
     } catch (error) {
-      if (errorCodeOf(error) !== "notLeader" || this.isLocal) throw error;
+      if (hasStarted || errorCodeOf(error) !== "notLeader" || this.isLocal) throw error;
       const { isUsable, routes, topic } = this.#deps;
       const partition = routes.partitionNow(topic), open = partition && openSegmentOf(partition);
       if (open !== undefined && (open.isSealing || !isUsable(open.leader))) throw error;
-      return [];
     }
   }
 
@@ -181,6 +188,7 @@ export class SegmentOwner {
   #mustWait(deadlineMs: number): Promise<unknown> | null {
     const { clock, routes, topic } = this.#deps;
     const led = routes.segments.leaderSegment(topic);
+    if (this.#segment > 0 && this.#version !== this.#deps.contentVersion()) this.release();
     const isLoaded = led?.number === this.#segment;
     // Appends in flight must succeed or fail before the state is loaded from the log.
     if (led !== undefined && !isLoaded && this.#writes === 0) {
@@ -209,6 +217,7 @@ export class SegmentOwner {
       ownSegments?.length === segment - this.#segment;
     if (!isContinued) {
       this.release();
+      this.#version = this.#deps.contentVersion();
       // ⛔ This segment may contain an append with an unknown outcome. It must not commit after the log is read.
       await routes.segments.leaderSegment(topic)!.writer.allCommitted().catch(() => {
         throw this.notOwnerError();

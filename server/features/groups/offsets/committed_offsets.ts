@@ -21,7 +21,7 @@ import {
 } from "../../../metadata/mod.ts";
 import { fetchPartition, findHighWatermark, type Routes } from "../../../partitions/mod.ts";
 import { type CommitMetadata, decodeOffsetRecord } from "./offset_record.ts";
-import { OffsetTable } from "./offset_table.ts";
+import { OffsetTable, type OffsetTableOptions } from "./offset_table.ts";
 
 /** The name of the offsets topic. It is not a valid name for a client's topic. */
 export const INTERNAL_OFFSETS_TOPIC = "$offsets";
@@ -32,6 +32,8 @@ const READ_BYTES = 128 * 1024;
 const SEGMENT_BYTES = 2 * 1024 * 1024;
 /** Tombstone retention. It is short because each `Idempotency-Key` and each Flink checkpoint leaves a tombstone. */
 const TOMBSTONE_MS = 300_000;
+/** Size of the topic from which all nodes follow it, in bytes. A smaller topic loads within a second. */
+const FOLLOWED_BYTES_MIN = 8 * 1024 * 1024;
 
 /** Returns the settings of the offsets topic. They keep it at about 125% of its live records, plus the open segment. */
 export function offsetsTopicSettingsOf(
@@ -83,27 +85,41 @@ export class CommittedOffsets {
   /** Local time at which the table was last empty or fully caught up. */
   #caughtUpMs = 0;
 
-  constructor(routes: Routes) {
+  /** The newest generation of any segment when the table was last empty. */
+  #loadGeneration = 0;
+
+  constructor(routes: Routes, options: OffsetTableOptions = {}) {
     this.#routes = routes;
     const { memory } = routes;
-    this.table = new OffsetTable(memory.bytesOf("groups"));
+    this.table = new OffsetTable({
+      ...options,
+      groupBytesMax: memory.bytesOf("groups"),
+      idBytesMax: memory.bytesOf("transactionalIds"),
+    });
     memory.observe("groups", () => this.table.quotas.total);
+    memory.observe("transactionalIds", () => this.table.idQuotas.total);
   }
 
   /**
-   * Returns the partition's committed offsets by group, as of the last {@link refresh}. Offsets below the log start
-   * offset are raised to it. The result may have a million entries.
+   * Returns the committed offsets of the active groups in a partition. Offsets below the log start offset are raised to
+   * it.
    */
-  of(partition: PartitionInfo): Map<string, number> {
-    const first = logStartOffsetOf(partition);
-    const committedOffsets = [...this.table.committedOffsetsOf(partition)].sort(([a], [b]) =>
-      a < b ? -1 : 1
-    );
-    return new Map(
-      committedOffsets.map((
-        [name, stored],
-      ) => [name, Math.max(inCurrentEpoch(partition, stored).offset, first)]),
-    );
+  async of(partition: PartitionInfo): Promise<Map<string, number>> {
+    await this.refresh();
+    const { groups } = this.table,
+      first = logStartOffsetOf(partition),
+      found = new Map<string, number>();
+    await this.#routes.clock.scheduler.forEach(groups.active, (name) => {
+      const stored = groups.offsetIn(groups.peek(name), partition);
+      if (stored) found.set(name, Math.max(inCurrentEpoch(partition, stored).offset, first));
+    });
+    return found;
+  }
+
+  /** Keeps the table current if the topic is large, so that this node can become the coordinator quickly. */
+  async maybeFollow(): Promise<void> {
+    const bytes = this.#topic?.segments.reduce((sum, { bytes }) => sum + (bytes ?? 0), 0) ?? 0;
+    if (bytes > FOLLOWED_BYTES_MIN) await this.refresh();
   }
 
   /**
@@ -116,7 +132,9 @@ export class CommittedOffsets {
   ): Promise<Map<string, CommittedGroupOffset>> {
     await this.refresh();
     const found = new Map<string, CommittedGroupOffset>();
-    for (const name of partitions ?? this.table.partitions.map(({ name }) => name)) {
+    const all = () =>
+      this.table.groups.get(groupId)?.offsets.map(({ partition }) => partition.name) ?? [];
+    for (const name of partitions ?? all()) {
       const partition = this.#routes.partitionNow(name);
       const stored = partition && this.table.offsetOf(partition, groupId);
       if (stored !== undefined) found.set(name, inCurrentEpoch(partition!, stored));
@@ -135,8 +153,9 @@ export class CommittedOffsets {
 
   async #catchUp(): Promise<void> {
     const startMs = this.#routes.clock.nowMs();
-    if (this.table.end === 0) this.#caughtUpMs = startMs;
+    if (this.table.end === 0) this.#startLoad();
     let end = await this.#findEnd();
+    if (this.table.hasFailed) this.#clear();
     while (this.table.end < end) {
       const from = this.table.end;
       const isCompacted = await this.#readChunk(end);
@@ -160,7 +179,13 @@ export class CommittedOffsets {
 
   #clear(): void {
     this.table.clear();
+    this.#startLoad();
+  }
+
+  #startLoad(): void {
     this.#caughtUpMs = this.#routes.clock.nowMs();
+    this.#loadGeneration =
+      this.#topic?.segments.reduce((max, { generation }) => Math.max(max, generation), 0) ?? 0;
   }
 
   /** Returns the high watermark. Clears the table if it may contain lost records, whose offsets have been reused. */
@@ -183,12 +208,25 @@ export class CommittedOffsets {
     const entries = await fetchPartition(this.#routes, INTERNAL_OFFSETS_TOPIC, spec)
       .catch(fallbackOn("offsetOutOfRange", null)); // records were lost
     if (entries === null) return false;
-    const topic = this.#topic!;
-    const isCompacted = segmentAt(topic, spec.offset).generation > 0;
+    try {
+      return this.#applyChunk(entries, spec);
+    } finally {
+      entries.release?.();
+    }
+  }
+
+  #applyChunk(
+    entries: Awaited<ReturnType<typeof fetchPartition>>,
+    spec: { offset: number },
+  ): boolean {
+    const { table } = this, topic = this.#topic!;
+    const { generation } = segmentAt(topic, spec.offset), isCompacted = generation > 0;
+    // A segment that predates the load has lost nothing since. Otherwise a slow load would restart for ever.
+    const isRewritten = generation > this.#loadGeneration;
     const tombstoneMs = valueOf(TOPIC_SETTINGS.deleteRetentionMs, topic.topic.settings);
     // K2: reload the table if it hasn't caught up for a long time. Compaction may have removed a tombstone that the
     // table never applied, so a deleted group would stay in the table.
-    if (isCompacted && this.#routes.clock.nowMs() - this.#caughtUpMs > tombstoneMs / 2) {
+    if (isRewritten && this.#routes.clock.nowMs() - this.#caughtUpMs > tombstoneMs / 2) {
       this.#clear();
     } else {
       // The coordinator's own appends may have advanced the table during the fetch.
@@ -198,7 +236,6 @@ export class CommittedOffsets {
       while (reader.next()) table.apply(decodeOffsetRecord(reader.message()), reader.offset);
       table.end = Math.max(table.end, reader.endOffset);
     }
-    entries.release?.();
     return isCompacted;
   }
 }

@@ -45,5 +45,5 @@ Deno.test("CommittedOffsets.refresh() terminates if a recovery loses records bel
   });
   const committedOffsets = new CommittedOffsets(routes);
   await committedOffsets.refresh();
-  assert.deepEqual(committedOffsets.of(state.partitions.get("t")!), new Map());
+  assert.equal(committedOffsets.table.end, 0);
 });

@@ -1,53 +1,24 @@
 /**
- * The in-memory view of the offsets topic (`offset_record.ts`): committed offsets, group states and transactional ids.
+ * A node's view of the offsets topic (`offset_record.ts`): committed offsets, group states and transactional ids. Idle
+ * groups and ids are in temporary files (docs/internals/idle-state.md).
  *
  * @module
  */
 
-import { StateShares } from "../../../quotas/mod.ts";
+import { crc32cByTables } from "../../../../storage/mod.ts";
+import { MEMORY_SCRATCH } from "../../../../world/mod.ts";
 import { poolBytes } from "../../../common/mod.ts";
-import {
-  type CommitMetadata,
-  GROUP_STATE,
-  type OffsetCommit,
-  type OffsetRecord,
-  type OffsetRecordKey,
-  type PartitionIdentity,
-} from "./offset_record.ts";
+import { StateShares } from "../../../quotas/mod.ts";
+import type { OffsetRecord, PartitionIdentity } from "./offset_record.ts";
+import type { StoredOffset } from "./stored_group.ts";
+import { StoredGroups, type StoredGroupsDeps } from "./stored_groups.ts";
+import { StoredIds } from "./stored_ids.ts";
 
-/** Memory that each node uses per committed offset or group state, excluding strings, in bytes. */
-export const OFFSET_BYTES = 400;
-
-interface OffsetValue {
-  readonly offset: number;
-  /** `null` if the offset never expires. */
-  readonly commitMetadata: CommitMetadata | null;
-  /** See {@link OffsetCommit.storedAt}. */
-  readonly storedAt: number;
-}
-
-/** A committed offset with its key. */
-export interface StoredOffset extends OffsetRecordKey, OffsetValue {}
-
-/** The committed offsets of one partition, by group id. */
-interface PartitionOffsets {
-  readonly partition: PartitionIdentity;
-  readonly byGroup: Map<string, OffsetValue>;
-}
-
-/** Memory accounting for a group's committed offsets and persisted state. */
-export interface GroupOffsets {
-  /** Empty if unknown. */
-  owner: string;
-  /** Memory charged to the owner's quota. */
-  bytes: number;
-}
-
-/** The stored records of a transactional id. */
-export interface StoredId {
-  readonly state: Uint8Array;
-  /** The changes to the open transaction since `state`, in log order. */
-  readonly changes: Uint8Array[];
+/** Options of an {@link OffsetTable}. By default, it keeps its files in memory. */
+export interface OffsetTableOptions extends Partial<StoredGroupsDeps> {
+  /** The sizes of the pools `groups` and `transactionalIds`, in bytes. */
+  readonly groupBytesMax?: number | undefined;
+  readonly idBytesMax?: number | undefined;
 }
 
 /** Holds the state that results from all records before `end`. Refreshes and the offset writer apply records to it. */
@@ -56,131 +27,65 @@ export class OffsetTable {
   end = 0;
   /** Segments below this number have been checked for data loss. The table holds no record that they lost. */
   checkedSegment = 0;
-  /** Keyed by {@link idOf}. The offsets of a deleted topic remain until their tombstones are applied. */
-  readonly #partitions: Map<string, PartitionOffsets> = new Map();
-  /** Keyed by group id. */
-  readonly #groups: Map<string, GroupOffsets> = new Map();
-  readonly #transactionalIds: Map<string, StoredId & { offset: number }> = new Map();
-  /** Each owner's memory quota and usage. The coordinator adds the memory of its loaded groups. */
+  /** Changes whenever the table loses its content. ⛔ A coordinator must then reload before it serves a request. */
+  version = 0;
+  /** Whether a temporary file has failed. Every access then throws `UnavailableError`, until {@link clear}. */
+  hasFailed = false;
+  groups: StoredGroups;
+  transactionalIds: StoredIds;
+  /** Each owner's quota and usage. The coordinators add the memory of members and transactions. */
   readonly quotas: StateShares;
+  readonly idQuotas: StateShares;
+  readonly #deps: StoredGroupsDeps;
 
-  /** @param bytesMax Memory limit for committed offsets on every node, plus member state on the coordinator. */
-  constructor(bytesMax: number = poolBytes("groups")) {
-    this.quotas = new StateShares(bytesMax);
+  constructor({ groupBytesMax, idBytesMax, ...deps }: OffsetTableOptions = {}) {
+    this.quotas = new StateShares(groupBytesMax ?? poolBytes("groups"));
+    this.idQuotas = new StateShares(idBytesMax ?? poolBytes("transactionalIds"));
+    this.#deps = {
+      scratch: MEMORY_SCRATCH,
+      crc32c: crc32cByTables,
+      ...deps,
+      onFailure: (error) => {
+        this.hasFailed = true;
+        this.#close();
+        deps.onFailure?.(error);
+      },
+    };
+    this.groups = new StoredGroups(this.quotas, this.#deps);
+    this.transactionalIds = new StoredIds(this.idQuotas, this.#deps);
   }
 
-  /** Clears the table, so that the topic is read again from the start. */
+  /** Clears the table, so that the topic is read again from the start. Iterations in progress fail. */
   clear(): void {
-    this.#partitions.clear();
-    for (const { bytes, owner } of this.#groups.values()) this.quotas.add(owner, -bytes);
-    this.#groups.clear();
-    this.#transactionalIds.clear();
+    this.#close();
+    for (const each of [this.quotas, this.idQuotas]) each.clearStored();
+    this.groups = new StoredGroups(this.quotas, this.#deps);
+    this.transactionalIds = new StoredIds(this.idQuotas, this.#deps);
+    this.hasFailed = false;
     this.end = 0;
   }
 
-  /** Applies the next record, which is at `offset` in the offsets topic. */
-  apply(entry: OffsetRecord, offset: number): void {
-    this.end = offset + 1;
-    if (entry.kind === "offset") this.#applyCommit(entry, offset);
-    else if (entry.kind === "change") {
-      // The id has no state if compaction has kept only a later state record, which supersedes the change.
-      if (entry.change) this.#transactionalIds.get(entry.name)?.changes.push(entry.change.slice());
-    } else if (entry.state === null) this.#transactionalIds.delete(entry.name);
-    else {this.#transactionalIds.set(entry.name, {
-        state: entry.state.slice(),
-        changes: [],
-        offset,
-      });}
+  #close(): void {
+    this.version++;
+    this.groups.close();
+    this.transactionalIds.close();
   }
 
-  #applyCommit(commit: OffsetCommit & { owner: string }, at: number): void {
-    const { groupId, commitMetadata, offset, owner, partition, storedAt = at } = commit;
-    const id = idOf(partition);
-    const byGroup = this.#partitions.get(id)?.byGroup ?? new Map<string, OffsetValue>();
-    if (byGroup.size === 0) this.#partitions.set(id, { partition, byGroup });
-    const growth = bytesOf(groupId, commit) - bytesOf(groupId, byGroup.get(groupId));
-    if (offset === null) byGroup.delete(groupId);
-    else byGroup.set(groupId, { offset, commitMetadata, storedAt });
-    if (byGroup.size === 0) this.#partitions.delete(id);
-
-    const group = this.#groups.getOrInsert(groupId, { owner, bytes: 0 });
-    if (owner !== "" && owner !== group.owner) {
-      this.quotas.add(group.owner, -group.bytes);
-      this.quotas.add(owner, group.bytes);
-      group.owner = owner;
-    }
-    group.bytes += growth;
-    this.quotas.add(group.owner, growth);
-    if (group.bytes === 0) this.#groups.delete(groupId);
+  /** Applies the next record, which is at `offset` in the offsets topic. */
+  apply(record: OffsetRecord, offset: number): void {
+    if (record.kind === "offset") this.groups.apply(record, offset);
+    else this.transactionalIds.apply(record, offset);
+    this.end = offset + 1;
   }
 
   /** Whether the table has a value for the record's key. */
   has(entry: OffsetRecord): boolean {
     if (entry.kind === "offset") return this.offsetOf(entry.partition, entry.groupId) !== undefined;
-    return entry.kind === "id" && this.#transactionalIds.has(entry.name);
-  }
-
-  /** The stored records of each transactional id, and the offset of its state record. */
-  get transactionalIds(): ReadonlyMap<string, StoredId & { offset: number }> {
-    return this.#transactionalIds;
-  }
-
-  /** Returns the additional memory that these commits would use, in bytes. */
-  growthBy(commits: readonly OffsetCommit[]): number {
-    return commits.reduce((growth, commit) => {
-      const stored = this.offsetOf(commit.partition, commit.groupId);
-      return growth + bytesOf(commit.groupId, commit) - bytesOf(commit.groupId, stored);
-    }, 0);
-  }
-
-  /** All groups that have a committed offset or a persisted state. */
-  get groups(): ReadonlyMap<string, Readonly<GroupOffsets>> {
-    return this.#groups;
-  }
-
-  /** Returns the partition's offsets by group. For {@link GROUP_STATE}, the commit metadata holds the group state. */
-  committedOffsetsOf(partition: PartitionIdentity): ReadonlyMap<string, OffsetValue> {
-    return this.#partitions.get(idOf(partition))?.byGroup ?? new Map();
+    return entry.kind === "id" && this.transactionalIds.get(entry.name) !== undefined;
   }
 
   /** Returns a group's committed offset for a partition, with its commit metadata. */
-  offsetOf(partition: PartitionIdentity, groupId: string): OffsetValue | undefined {
-    return this.#partitions.get(idOf(partition))?.byGroup.get(groupId);
+  offsetOf(partition: PartitionIdentity, groupId: string): StoredOffset | undefined {
+    return this.groups.offsetIn(this.groups.get(groupId), partition);
   }
-
-  /** The partitions that have committed offsets. They may include partitions of deleted topics. */
-  get partitions(): PartitionIdentity[] {
-    return Array.from(this.#partitions.values(), ({ partition }) => partition)
-      .filter(({ name }) => name !== GROUP_STATE.name);
-  }
-
-  /** Yields the committed offsets of all groups, or of one. */
-  *committedOffsets(groupFilter: string | null = null): Iterable<StoredOffset> {
-    for (const stored of this.entries(groupFilter)) {
-      if (stored.partition.name !== GROUP_STATE.name) yield stored;
-    }
-  }
-
-  /** Yields the committed offsets and also the group states, whose partition is {@link GROUP_STATE}. */
-  *entries(groupFilter: string | null = null): Iterable<StoredOffset> {
-    for (const { partition, byGroup } of this.#partitions.values()) {
-      for (const groupId of groupFilter === null ? byGroup.keys() : [groupFilter]) {
-        const value = byGroup.get(groupId);
-        if (value !== undefined) yield { partition, groupId, ...value };
-      }
-    }
-  }
-}
-
-function idOf({ topicEpoch, name }: PartitionIdentity): string {
-  return `${topicEpoch} ${name}`;
-}
-
-/** Returns the memory that a committed offset uses, in bytes. */
-export function bytesOf(
-  groupId: string,
-  value: Pick<OffsetCommit, "commitMetadata" | "offset"> | undefined,
-): number {
-  if (value === undefined || value.offset === null) return 0;
-  return OFFSET_BYTES + groupId.length + (value.commitMetadata?.metadata.length ?? 0);
 }

@@ -4,8 +4,10 @@ import { type KeyedMessage, keyedMessagesOf } from "../../../../tests/helpers/ke
 import { crc32cByTables } from "../../../../storage/mod.ts";
 import { ValueBatches } from "../../../records/mod.ts";
 import { decodeOffsetRecord, GROUP_STATE } from "./offset_record.ts";
-import { OFFSET_BYTES, OffsetTable } from "./offset_table.ts";
+import { OffsetTable } from "./offset_table.ts";
 import { OffsetAppend } from "./offset_writer.ts";
+import { diskBytesOf } from "./stored_group.ts";
+import { storedCharge } from "./stored_charge.ts";
 
 /** Two epochs of one topic, whose records arrive in any order. */
 const PARTITIONS = [
@@ -38,8 +40,9 @@ function written(steps: Steps): { log: KeyedMessage[]; expected: Map<string, unk
   const expected = new Map<string, unknown>();
   for (const { metadata, name, offset, owner, partition } of steps) {
     const commitMetadata = metadata === null ? null : { leaderEpoch: -1, committedMs: 5, metadata };
-    if (partition === null) append.saveId(name, offset === null ? null : Uint8Array.of(offset));
-    else append.commit({ partition, groupId: name, offset, commitMetadata }, owner);
+    if (partition === null) {
+      append.saveId(name, offset === null ? null : new Uint8Array(40).with(-1, offset));
+    } else append.commit({ partition, groupId: name, offset, commitMetadata }, owner);
     const key = JSON.stringify([partition, name]);
     if (offset === null) expected.delete(key);
     else expected.set(key, partition === null ? offset : { offset, commitMetadata });
@@ -49,11 +52,12 @@ function written(steps: Steps): { log: KeyedMessage[]; expected: Map<string, unk
 
 function contentsOf(table: OffsetTable): Map<string, unknown> {
   const found = new Map<string, unknown>();
-  for (const { groupId, commitMetadata, offset, partition } of table.entries()) {
-    found.set(JSON.stringify([partition, groupId]), { offset, commitMetadata });
+  const records = table.groups.values().flatMap(({ records }) => records.values());
+  for (const { groupId, commitMetadata, offset, partition: { name, topicEpoch } } of records) {
+    found.set(JSON.stringify([{ name, topicEpoch }, groupId]), { offset, commitMetadata });
   }
-  for (const [name, { state: [byte] }] of table.transactionalIds) {
-    found.set(JSON.stringify([null, name]), byte);
+  for (const { name, state } of table.transactionalIds.values()) {
+    found.set(JSON.stringify([null, name]), state.at(-1));
   }
   return found;
 }
@@ -69,7 +73,7 @@ Deno.test("OffsetTable has the latest record of each key, wherever it resumes in
         compacted.filter(({ value }) => value !== null),
       ];
       for (const messages of readers) {
-        const table = new OffsetTable();
+        const table = new OffsetTable({ cacheBytes: 0, chunkBytes: 4096 });
         for (const message of messages) table.apply(decodeOffsetRecord(message), message.offset);
         assert.deepEqual(contentsOf(table), expected);
       }
@@ -80,21 +84,21 @@ Deno.test("OffsetTable has the latest record of each key, wherever it resumes in
 
 Deno.test("OffsetTable tracks each owner's memory usage for any sequence of records", () => {
   fc.assert(fc.property(steps, (steps) => {
-    const table = new OffsetTable();
+    const table = new OffsetTable({ cacheBytes: 0, chunkBytes: 4096 });
     for (const message of written(steps).log) {
       table.apply(decodeOffsetRecord(message), message.offset);
     }
     const byOwner = new Map<string, number>();
-    for (const { groupId, commitMetadata } of table.entries()) {
-      const { owner } = table.groups.get(groupId)!;
-      const bytes = OFFSET_BYTES + groupId.length + (commitMetadata?.metadata.length ?? 0);
+    for (const { owner, records } of table.groups.values()) {
+      const diskBytes = records.values().reduce((sum, record) => sum + diskBytesOf(record), 0);
+      const bytes = storedCharge(diskBytes, table.quotas.max);
       byOwner.set(owner, (byOwner.get(owner) ?? 0) + bytes);
     }
     for (const owner of OWNERS) {
       assert.equal(table.quotas.usedBy(owner), byOwner.get(owner) ?? 0, owner);
     }
     table.clear();
-    assert.deepEqual([table.quotas.total, table.groups.size], [0, 0]);
+    assert.deepEqual([table.quotas.total, table.idQuotas.total, table.groups.size], [0, 0, 0]);
   }));
 });
 

@@ -25,12 +25,15 @@ import {
   type OffsetRecord,
   type OffsetRecordKey,
 } from "./offset_record.ts";
-import type { OffsetTable, StoredOffset } from "./offset_table.ts";
+import type { OffsetTable } from "./offset_table.ts";
+import type { StoredOffset } from "./stored_group.ts";
 
 /** Target number of records per append in a bulk operation. An append can hold twice as many maximum-length keys. */
 export const APPEND_BATCH_MESSAGES = 1000;
 /** A redundant commit is still written if the stored one is this old, in milliseconds, so the group doesn't expire. */
 export const COMMIT_RENEWAL_MS: number = 3600 * 1000;
+/** Minimum number of renewals within `offsets.retention.minutes`. */
+const RENEWALS_MIN = 16;
 /** Maximum number of groups in `#pendingAt`. On overflow, the next commit of every group is written. */
 const PENDING_GROUPS_MAX = 10_000;
 /** The `storedAt` of a key that has no committed offset. */
@@ -59,6 +62,7 @@ export class OffsetWriter {
   readonly #log: SegmentOwner;
   readonly #table: OffsetTable;
   readonly #appendDeps: AppendDeps;
+  readonly #retentionMs: () => number;
   /** Appends that the log has accepted but that are not applied to the table yet, in log order. */
   #unapplied: OffsetAppend[] = [];
   /** For each group, the log offset at which a transaction last added offsets. */
@@ -68,8 +72,12 @@ export class OffsetWriter {
 
   constructor(
     log: SegmentOwner,
-    { storageQuotas, table }: Pick<AppendDeps, "storageQuotas"> & { table: OffsetTable },
+    { retentionMs, storageQuotas, table }: Pick<AppendDeps, "storageQuotas"> & {
+      table: OffsetTable;
+      retentionMs: () => number;
+    },
   ) {
+    this.#retentionMs = retentionMs;
     this.#appendDeps = {
       storedBefore: this.#storedAt,
       isNew: (entry) => !table.has(entry),
@@ -110,6 +118,21 @@ export class OffsetWriter {
       }
       throw error;
     }
+    try {
+      this.#applyThrough(append, { segment, unapplied });
+    } catch (error) {
+      // The append is committed, so its request must succeed.
+      if (!table.hasFailed) throw error;
+    }
+    // ⛔ The coordinators read idle state from the table, so they can't continue without these records.
+    if (table.end < append.end && unapplied === this.#unapplied) this.#log.release();
+  }
+
+  #applyThrough(
+    append: OffsetAppend,
+    { segment, unapplied }: { segment: number; unapplied: OffsetAppend[] },
+  ): void {
+    const table = this.#table;
     // The table may be ahead after a refresh, or behind during a reload.
     while (
       unapplied.length > 0 && unapplied[0]!.end <= append.end && unapplied[0]!.start <= table.end
@@ -137,8 +160,9 @@ export class OffsetWriter {
    */
   commit(commits: readonly OffsetCommit[], { owner, quotaOwner }: Accounting): Promise<void> {
     const append = this.begin(quotaOwner);
+    const renewalMs = Math.min(COMMIT_RENEWAL_MS, this.#retentionMs() / RENEWALS_MIN);
     for (const commit of commits) {
-      if (!this.#isRedundant(commit, { append, owner })) append.commit(commit, owner);
+      if (!this.#isRedundant(commit, { append, owner, renewalMs })) append.commit(commit, owner);
     }
     const isSkipped = commits.length > 0 && append.entries.count === 0;
     return isSkipped ? this.#log.confirm() : this.append(append);
@@ -158,7 +182,7 @@ export class OffsetWriter {
   /** Whether the commit has no effect, both now and after any open transaction completes. */
   #isRedundant(
     commit: OffsetCommit,
-    { append, owner }: { append: OffsetAppend; owner: string },
+    { append, owner, renewalMs }: { append: OffsetAppend; owner: string; renewalMs: number },
   ): boolean {
     const { groupId, commitMetadata, offset, partition } = commit, table = this.#table;
     const current = table.offsetOf(partition, groupId);
@@ -173,7 +197,7 @@ export class OffsetWriter {
       return false;
     }
     const ageMs = commitMetadata.committedMs - current.commitMetadata.committedMs;
-    if (ageMs < 0 || ageMs >= COMMIT_RENEWAL_MS) return false;
+    if (ageMs < 0 || ageMs >= renewalMs) return false;
     if (owner !== "" && owner !== table.groups.get(groupId)?.owner) return false;
     // The commit must supersede a pending transactional offset, which requires a later position in the log.
     const pendingAt = this.#pendingAt.get(groupId) ?? this.#pendingBefore - 1;
@@ -184,16 +208,20 @@ export class OffsetWriter {
       !this.#unapplied.some(isUpdated);
   }
 
-  /** Writes tombstones for any number of items, in consecutive appends. It calls `SegmentOwner.serve()` itself. */
-  async appendEach<T>(
-    items: Iterator<T>,
-    add: (append: OffsetAppend, item: T) => void,
+  /**
+   * Writes tombstones for any number of names, in consecutive appends. It calls `SegmentOwner.serve()` itself.
+   *
+   * @param add Returns "again" if the append is full. It then gets the same name with the next append.
+   */
+  async appendEach(
+    names: readonly string[],
+    add: (append: OffsetAppend, name: string) => "again" | void,
   ): Promise<void> {
-    for (let next = items.next(); !next.done;) {
+    for (let next = 0; next < names.length;) {
       await this.#log.serve(() => {
         const append = this.begin(PREPAID);
-        for (; !next.done && append.entries.count < APPEND_BATCH_MESSAGES; next = items.next()) {
-          add(append, next.value);
+        while (next < names.length && !append.isFull && add(append, names[next]!) !== "again") {
+          next++;
         }
         return this.append(append);
       });
@@ -226,6 +254,11 @@ export class OffsetAppend {
   /** The offset of the next record. */
   get end(): number {
     return this.start + this.records.length;
+  }
+
+  /** Whether a bulk operation should continue in another append. */
+  get isFull(): boolean {
+    return this.records.length >= APPEND_BATCH_MESSAGES;
   }
 
   /** The `storedAt` of each commit, keyed by {@link idOf}. It is built lazily, because plain commits don't need it. */

@@ -273,6 +273,38 @@ export function encodeFieldsInSteps<F extends Fields>(
 
 type Values = Readonly<Record<string, unknown>>;
 
+/** An array of structs that is encoded as it grows. A million elements then need no objects, and no large buffer. */
+export class EncodedArray<F extends Fields> {
+  count = 0;
+  lengthBytes = 0;
+  readonly #layout: Layout;
+  readonly #writer = new WireWriter();
+  readonly #encoder: FieldsEncoder;
+  readonly #parts: Uint8Array[] = [];
+
+  constructor(element: F, version: MessageVersion) {
+    this.#layout = layoutOf(element);
+    this.#encoder = new FieldsEncoder(this.#writer, version);
+  }
+
+  get parts(): readonly Uint8Array[] {
+    this.#closePart();
+    return this.#parts;
+  }
+
+  push(element: Encodable<F>): void {
+    const before = this.#writer.lengthBytes;
+    this.#encoder.struct(this.#layout, element as Values);
+    this.lengthBytes += this.#writer.lengthBytes - before;
+    if (++this.count % ELEMENTS_PER_STEP === 0) this.#closePart();
+  }
+
+  #closePart(): void {
+    this.#parts.push(concatBytes(this.#writer.parts()));
+    this.#writer.clear();
+  }
+}
+
 class FieldsEncoder {
   readonly #writer: WireWriter;
   readonly #version: MessageVersion;
@@ -288,6 +320,11 @@ class FieldsEncoder {
     for (const field of layout) {
       if (field.tag >= 0 || !isInVersion(field, this.#version.version)) continue;
       const value = values[field.name];
+      if (value instanceof EncodedArray) {
+        this.#length(value.count, false);
+        for (const part of value.parts) this.#writer.raw(part);
+        continue;
+      }
       if (!isArray(field.type) || !Array.isArray(value)) {
         this.#field(field, value === undefined ? field.missing : value);
         continue;

@@ -1,0 +1,35 @@
+/**
+ * Builds the response of a request that lists all groups or all transactional ids. Kafka doesn't paginate these.
+ *
+ * @module
+ */
+
+import { LimitExceededError } from "../../../common/mod.ts";
+import { type Encodable, EncodedArray, type Fields } from "../codec/mod.ts";
+import type { Call } from "./api.ts";
+
+/** Maximum size of a listing, as a fraction of the memory budget, and in bytes. */
+const BUDGET_FRACTION_MAX = 1 / 5, BYTES_MAX = 1024 ** 3;
+
+/**
+ * Returns the array field of a response, with the rows that `list` adds. Only the encoder can read it.
+ *
+ * @param schema The fields of a row, and the API's first flexible version.
+ * @throws {LimitExceededError}
+ */
+export async function listingOf<const F extends Fields>(
+  { budgets, version }: Pick<Call, "budgets" | "version">,
+  { flexible, row }: { flexible: number; row: F },
+  list: (add: (row: Encodable<F>) => void) => Promise<void>,
+): Promise<readonly Encodable<F>[]> {
+  const rows = new EncodedArray(row, { version, isFlexible: version >= flexible });
+  const bytesMax = Math.min(BYTES_MAX, Math.floor(BUDGET_FRACTION_MAX * budgets.memory.totalBytes));
+  await list((each) => {
+    rows.push(each);
+    if (rows.lengthBytes <= bytesMax) return;
+    throw new LimitExceededError(
+      `the list exceeds ${bytesMax} bytes: use a filter, or increase --memory`,
+    );
+  });
+  return rows as unknown as readonly Encodable<F>[];
+}

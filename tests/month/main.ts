@@ -1,0 +1,155 @@
+/**
+ * Plays 30 days of ordinary applications on a simulated node with 512 MiB and the default retention. Each uses a new
+ * name for every run. No request may fail, and all sizes must be flat after the first expiry.
+ *
+ * `deno task nightly month` runs it.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import type { ClusterBroker } from "../../server/broker/mod.ts";
+import { INTERNAL_OFFSETS_TOPIC } from "../../server/features/groups/offsets/mod.ts";
+import { encodeSnapshot, partitionName } from "../../server/metadata/mod.ts";
+import { producedBatch } from "../helpers/records/mod.ts";
+import { sendHttp } from "../sim/http_client.ts";
+import { SimKafkaClient } from "../sim/kafka_client.ts";
+import { SmallNode } from "../sim/small_node.ts";
+
+const MINUTE_MS = 60_000, DAY_MS = 24 * 60 * MINUTE_MS, MIB = 1024 * 1024;
+const DAYS = 30, PARTITIONS = 12, FLINK_PARALLELISM = 8;
+/** Interval between the runs of each application. */
+const RUN_MS = 5 * MINUTE_MS;
+/** Tolerated growth of a peak. Without expiry, a size would grow by two thirds. */
+const GROWTH_MAX = 1.2;
+
+// Slow heartbeats make a simulated day cheap.
+const small = await SmallNode.start(1, 512 * MIB, {
+  failureTimeoutMs: 10 * MINUTE_MS,
+  monitorCheckMs: 30 * MINUTE_MS,
+  repairAfterMs: DAY_MS,
+});
+const { clock, node } = small, broker = node.broker as ClusterBroker;
+const settings = { "retention.ms": `${DAY_MS}`, "segment.ms": `${DAY_MS}` };
+await clock.settle(broker.createTopic("orders", { partitions: PARTITIONS, settings }));
+await clock.settle(broker.groups.coordinator());
+
+/** A consumer that joins, commits for these partitions, and leaves. */
+async function consume(groupId: string, partitions: readonly string[]): Promise<void> {
+  const { generation, memberId } = await broker.groups.join(groupId, {
+    memberId: "",
+    instanceId: null,
+    clientId: groupId,
+    clientHost: "client",
+    protocolType: "consumer",
+    sessionTimeoutMs: 45_000,
+    rebalanceTimeoutMs: 300_000,
+    supportsMemberIdRequired: false,
+    canSkipAssignment: false,
+    protocols: [{ name: "range", metadata: new Uint8Array(20) }],
+  }, "anonymous");
+  const member = { generation, memberId, instanceId: null };
+  await broker.groups.sync(groupId, {
+    ...member,
+    protocolType: null,
+    protocol: null,
+    assignments: [],
+  });
+  const offsets = partitions.map((partition) => ({
+    partition,
+    offset: 0,
+    leaderEpoch: -1,
+    metadata: "",
+  }));
+  const errors = await broker.groups.commit(groupId, member, offsets, "anonymous");
+  assert.deepEqual(
+    [...errors, ...await broker.groups.leave(groupId, [member])].filter(Boolean),
+    [],
+  );
+}
+
+/** A producer that sends one batch, in a transaction if it has an id. */
+async function produce(transactionalId: string | null): Promise<void> {
+  using kafka = await SimKafkaClient.connect(small, "client", "n1");
+  const { errorCode, producerEpoch, producerId } = await kafka.ask("InitProducerId", 4, {
+    transactionalId,
+    transactionTimeoutMs: MINUTE_MS,
+  });
+  assert.equal(errorCode, 0);
+  const records = producedBatch({
+    producerId,
+    isTransactional: transactionalId !== null,
+    timestampMs: clock.wallMs(),
+  });
+  const topicData = [{ name: "orders", partitionData: [{ index: 0, records }] }];
+  const { responses } = await kafka.ask("Produce", 12, {
+    transactionalId,
+    acks: -1,
+    timeoutMs: 5000,
+    topicData,
+  });
+  assert.equal(responses[0]!.partitionResponses[0]!.errorCode, 0);
+  if (transactionalId === null) return;
+  const end = { transactionalId, producerId, producerEpoch, committed: true };
+  assert.equal((await kafka.ask("EndTxn", 5, end)).errorCode, 0);
+}
+
+async function post(path: string, { body, key }: { body: object; key: string }): Promise<void> {
+  const { json, status } = await sendHttp(small, {
+    line: `POST /v1/${path}`,
+    body,
+    headers: { "idempotency-key": key },
+  });
+  assert.ok(status < 300, JSON.stringify(json));
+}
+
+const APPLICATIONS: Readonly<Record<string, (name: string) => Promise<unknown>>> = {
+  flink: (name) =>
+    Promise.all(Array.from({ length: FLINK_PARALLELISM }, (_, i) => produce(`${name}-${i}`))),
+  php: () => produce(null),
+  probe: (name) => consume(name, []),
+  spark: (name) =>
+    consume(name, Array.from({ length: PARTITIONS }, (_, i) => partitionName("orders", i))),
+  async test(name) {
+    await broker.createTopic(name, { partitions: 1, settings: {} });
+    await consume(name, [name]);
+    await broker.deleteTopic(name);
+  },
+  webhook: (key) => post("topics/orders/messages", { key, body: { value: "x" } }),
+  payment: (key) =>
+    post("transactions", { key, body: { messages: [{ topic: "orders", value: "x" }] } }),
+};
+
+function measure(): Record<string, number> {
+  (globalThis as unknown as { gc(): void }).gc();
+  const { memory, metadata } = node.inspect(), { table } = broker.committedOffsets;
+  const pools = memory.pools.filter(({ pool }) =>
+    ["groups", "producers", "transactional_ids"].includes(pool)
+  );
+  return {
+    heapBytes: Deno.memoryUsage().heapUsed,
+    ...Object.fromEntries(pools.map(({ pool, usedBytes }) => [`${pool} pool`, usedBytes!])),
+    groups: table.groups.size,
+    ids: table.transactionalIds.size,
+    metadataBytes: encodeSnapshot(metadata).length,
+    offsetsTopicBytes: broker.storedBytes().get(INTERNAL_OFFSETS_TOPIC)!,
+  };
+}
+
+const days: Record<string, number>[] = [];
+for (let run = 1; days.length < DAYS; run++) {
+  await clock.settle(
+    Promise.all(Object.entries(APPLICATIONS).map(([name, start]) => start(`${name}-${run}`))),
+  );
+  await clock.runFor(RUN_MS - clock.nowMs() % RUN_MS);
+  if (run % (DAY_MS / RUN_MS) !== 0) continue;
+  // deno-lint-ignore no-console -- the result of a long run
+  console.log(`day ${days.push(measure())}`, JSON.stringify(days.at(-1)));
+}
+for (const name of Object.keys(days[0]!)) {
+  const [early, late] = [days.slice(7, 18), days.slice(18)].map((some) =>
+    Math.max(...some.map((day) => day[name]!))
+  );
+  assert.ok(late! <= GROWTH_MAX * early!, `${name} has grown from ${early} to ${late}`);
+}
+await small.finish();
