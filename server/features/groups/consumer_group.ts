@@ -34,7 +34,6 @@ import {
 } from "./described_group.ts";
 import {
   type Group,
-  GROUP_BYTES_MAX,
   type GroupDeps,
   GroupMembers,
   infoOf,
@@ -46,6 +45,13 @@ import {
   type Reply,
 } from "./group.ts";
 import { GroupError, toPersistError } from "./group_error.ts";
+import {
+  decodeSubscriptions,
+  encodeSubscriptions,
+  mustMeasureSubscriptions,
+  type SavedSubscription,
+  Subscription,
+} from "./subscriptions.ts";
 
 /** Heartbeat interval of a member that waits for other members to revoke partitions, in milliseconds. */
 const WAITING_HEARTBEAT_MS = 500;
@@ -57,6 +63,7 @@ const WAITING_HEARTBEAT_MS = 500;
 const ASSIGNMENT_DELAY = { fromMembers: 100, msPerMember: 0.5 };
 
 const ALL_TOPICS: TopicFilter = () => true;
+const NO_SUBSCRIPTION = new Subscription([], "");
 
 /** The member epoch of a request to join the group. */
 export const JOIN_EPOCH = 0;
@@ -115,9 +122,7 @@ export interface SavedConsumers {
 }
 
 /** The persisted state of a member. */
-export interface SavedConsumer extends Readonly<MemberInfo> {
-  readonly topics: readonly string[];
-  readonly pattern: string;
+export interface SavedConsumer extends Readonly<MemberInfo>, SavedSubscription {
   readonly assignor: string;
   readonly epoch: number;
   /** The member's partitions, each with the epoch in which it was assigned. */
@@ -127,17 +132,14 @@ export interface SavedConsumer extends Readonly<MemberInfo> {
 /** Dependencies of a {@link ConsumerGroup}. */
 export interface ConsumerGroupDeps extends GroupDeps<SavedConsumers> {
   readonly topics: GroupTopics;
+  /** Returns the cluster's metadata version. */
+  readonly format: () => number;
   /** Returns the group's explicit settings, if any. */
   readonly settings?: () => SettingValues | undefined;
 }
 
-/** A member's subscription. */
-interface Subscription {
-  readonly topics: readonly string[];
-  readonly pattern: string;
-}
-
 interface Member extends MemberInfo {
+  /** Members with equal subscriptions share the object. */
   subscription: Subscription;
   /** See {@link ConsumerHeartbeat}. `null` until the member sends a heartbeat to this coordinator. */
   isVisible: TopicFilter | null;
@@ -194,11 +196,14 @@ export class ConsumerGroup implements Group {
   /** Restores the group from its persisted state. Members continue without rejoining. */
   static restore(deps: ConsumerGroupDeps, record: SavedConsumers, nowMs: number): ConsumerGroup {
     const group = new ConsumerGroup(deps, record.epoch - 1);
-    for (const { partitions, topics, pattern, ...saved } of record.members) {
+    const subscriptions = decodeSubscriptions(record.members);
+    for (const [index, saved] of record.members.entries()) {
+      const { assignor, epoch, partitions, pattern } = saved;
       group.#addMember({
         ...newMember(saved),
-        ...saved,
-        subscription: { topics, pattern },
+        assignor,
+        epoch,
+        subscription: subscriptions[index]!,
         partitions: new Map(partitions),
         target: new Set(partitions.map(([id]) => id)),
         expiresMs: nowMs + group.#sessionMs,
@@ -249,11 +254,11 @@ export class ConsumerGroup implements Group {
   }
 
   get topics(): Set<string> {
-    const members = [...this.#members.values()];
-    return new Set(members.flatMap(({ subscription, topics }) => [
-      ...subscription.topics,
-      ...topics.map(({ name }) => name),
-    ]));
+    const resolved = new Set(this.#members.values().map(({ topics }) => topics));
+    return new Set([
+      ...[...new Set(this.#subscriptions())].flatMap(({ topics }) => topics),
+      ...[...resolved].flat().map(({ name }) => name),
+    ]);
   }
 
   /** The assignor that most members prefer. */
@@ -265,12 +270,13 @@ export class ConsumerGroup implements Group {
 
   /** The state to persist. */
   get record(): SavedConsumers {
+    const subscriptions = encodeSubscriptions(this.#subscriptions(), this.#deps.format());
     return {
       kind: "consumer",
       epoch: this.#epoch,
-      members: [...this.#members.values()].map((member) => ({
+      members: [...this.#members.values()].map((member, index) => ({
         ...infoOf(member),
-        ...member.subscription,
+        ...subscriptions[index]!,
         assignor: member.assignor,
         epoch: member.epoch,
         partitions: [...member.partitions],
@@ -290,10 +296,13 @@ export class ConsumerGroup implements Group {
       protocolType: CONSUMER,
       epoch: this.#epoch,
       assignor: this.assignor,
-      members: this.record.members.map(({ partitions, ...member }) => ({
-        ...member,
-        partitions: byTopic(partitions.map(([id]) => id)),
-        target: byTopic(this.#members.get(member.id)!.target),
+      members: [...this.#members.values()].map((member) => ({
+        ...infoOf(member),
+        topics: member.subscription.topics,
+        pattern: member.subscription.pattern,
+        epoch: member.epoch,
+        partitions: byTopic(member.partitions.keys()),
+        target: byTopic(member.target),
       })),
     };
   }
@@ -383,7 +392,7 @@ export class ConsumerGroup implements Group {
       existing.lastSent = null;
       return existing;
     }
-    this.#requireCapacity({ topics: request.topics ?? [], pattern: request.pattern ?? "" });
+    this.#requireCapacity(this.#requestedSubscription(request, NO_SUBSCRIPTION));
     const member = newMember(info);
     this.#addMember(member);
     this.#deps.onRebalance("joined", member);
@@ -436,17 +445,16 @@ export class ConsumerGroup implements Group {
     member.clientId = request.clientId;
     member.clientHost = request.clientHost;
     member.rebalanceTimeoutMs = request.rebalanceTimeoutMs ?? member.rebalanceTimeoutMs;
-    const { assignor, subscription } = member;
-    const topics = request.topics ?? subscription.topics;
-    const pattern = request.pattern ?? subscription.pattern;
-    const isNewSubscription = pattern !== subscription.pattern ||
-      (topics !== subscription.topics && !areSame(new Set(topics), new Set(subscription.topics)));
-    if (isNewSubscription) this.#requireCapacity({ topics, pattern }, member);
+    const { assignor } = member;
+    const subscription = this.#requestedSubscription(request, member.subscription);
+    const { pattern } = subscription;
+    const isNewSubscription = subscription !== member.subscription;
+    if (isNewSubscription) this.#requireCapacity(subscription, member);
     member.assignor = request.assignor ?? assignor;
     const isChanged = isNewSubscription || member.assignor !== assignor;
     if (isChanged) {
       if (member.epoch !== JOIN_EPOCH) this.#deps.onRebalance("subscriptionChanged", member);
-      member.subscription = { topics: [...new Set(topics)].sort(), pattern };
+      member.subscription = subscription;
       if (pattern !== "") this.#patterns.add(pattern);
       this.#isUnsaved = true;
     }
@@ -459,25 +467,40 @@ export class ConsumerGroup implements Group {
     }
   }
 
+  /** Applies the request to `current`. If a member has an equal subscription, returns that object. */
+  #requestedSubscription(
+    { pattern, topics }: ConsumerHeartbeat,
+    current: Subscription,
+  ): Subscription {
+    if (topics === null && (pattern === null || pattern === current.pattern)) return current;
+    const requested = new Subscription(topics ?? current.topics, pattern ?? current.pattern);
+    if (requested.equals(current)) return current;
+    return new Set(this.#subscriptions()).values().find((each) => each.equals(requested)) ??
+      requested;
+  }
+
+  /** Returns each member's subscription, in join order. */
+  #subscriptions(except?: Member): Subscription[] {
+    const members = [...this.#members.values()].filter((member) => member !== except);
+    return members.map(({ subscription }) => subscription);
+  }
+
   #lookUpTopics(): void {
     const { topics: source } = this.#deps;
     this.#topicsVersion = source.version;
     this.#patterns = new Set();
     // Members with the same subscription and ACLs share the result.
-    const found = new Map<TopicFilter, Map<string, readonly SubscribedTopic[]>>();
+    const found = new Map<TopicFilter, Map<Subscription, readonly SubscribedTopic[]>>();
     for (const member of this.#members.values()) {
       const { pattern, topics } = member.subscription;
       if (pattern !== "") this.#patterns.add(pattern);
       const isVisible = pattern === "" ? ALL_TOPICS : member.isVisible ?? this.#ownedFilter(member);
       const bySubscription = found.getOrInsert(isVisible, new Map());
-      member.topics = bySubscription.getOrInsertComputed(
-        JSON.stringify(member.subscription),
-        () => {
-          const matching = pattern === "" ? [] : source.matching(pattern) ?? [];
-          const names = new Set([...topics, ...matching.filter(isVisible)]);
-          return [...names].flatMap((name) => source.find(name) ?? []);
-        },
-      );
+      member.topics = bySubscription.getOrInsertComputed(member.subscription, () => {
+        const matching = pattern === "" ? [] : source.matching(pattern) ?? [];
+        const names = new Set([...topics, ...matching.filter(isVisible)]);
+        return [...names].flatMap((name) => source.find(name) ?? []);
+      });
     }
   }
 
@@ -604,26 +627,15 @@ export class ConsumerGroup implements Group {
     this.#maybeUpdateTarget(nowMs);
   }
 
-  /**
-   * Checks the group's size limits. `member` is the subscriber, if it is already in the group. All subscriptions are
-   * written as one record. A record that exceeds the RPC size limit would block the offsets topic for all groups.
-   */
+  /** Checks the group's size limits. `member` is the subscriber, if it is already in the group. */
   #requireCapacity(requested: Subscription, member?: Member): void {
-    let lengthChars = lengthOf(requested);
-    let members = 1;
-    for (const other of this.#members.values()) {
-      if (other === member) continue;
-      lengthChars += lengthOf(other.subscription);
-      members++;
-    }
-    if (members > MEMBERS_MAX || lengthChars > GROUP_BYTES_MAX / 4) {
-      const text = members > MEMBERS_MAX
-        ? `group ${this.id} has reached its limit of ${MEMBERS_MAX} members`
-        : `the subscriptions of group ${this.id} exceed ${GROUP_BYTES_MAX / 4} characters: ` +
-          "subscribe with a pattern, or use fewer members";
+    const all = [...this.#subscriptions(member), requested];
+    if (all.length > MEMBERS_MAX) {
+      const text = `group ${this.id} has reached its limit of ${MEMBERS_MAX} members`;
       throw new GroupError("full", text);
     }
-    this.#deps.onResize(lengthChars + members * MEMBER_BYTES);
+    const bytes = mustMeasureSubscriptions(all, { format: this.#deps.format(), groupId: this.id });
+    this.#deps.onResize(bytes + all.length * MEMBER_BYTES);
   }
 
   #fencedEpochError({ epoch, id }: Member, requestEpoch: number): GroupError {
@@ -668,7 +680,7 @@ export class ConsumerGroup implements Group {
 function newMember(info: MemberInfo): Member {
   return {
     ...infoOf(info),
-    subscription: { topics: [], pattern: "" },
+    subscription: NO_SUBSCRIPTION,
     isVisible: null,
     topics: [],
     assignor: "",
@@ -703,10 +715,6 @@ function validateHeartbeat(request: ConsumerHeartbeat): void {
   if (assignor === null || ASSIGNORS.some((name) => name === assignor)) return;
   const text = `unsupported assignor ${assignor}: expected one of ${ASSIGNORS.join(", ")}`;
   throw new GroupError("unsupportedAssignor", text);
-}
-
-function lengthOf({ pattern, topics }: Subscription): number {
-  return topics.reduce((sum, { length }) => sum + length, pattern.length);
 }
 
 function areSame<T>(a: ReadonlySet<T>, b: ReadonlySet<T>): boolean {

@@ -28,6 +28,8 @@ class Scene {
   readonly topics: Map<string, SubscribedTopic> = new Map();
   version = 0;
   nowMs = 0;
+  format = 2;
+  chargedBytes = 0;
   group: ConsumerGroup;
   readonly clients: Map<string, Client> = new Map();
   /** Writes that aren't durable yet. */
@@ -50,7 +52,8 @@ class Scene {
     return {
       groupId: "g",
       newId: () => `id${++this.#ids}`,
-      onResize: () => {},
+      format: () => this.format,
+      onResize: (bytes) => this.chargedBytes = bytes,
       onRebalance: (reason) => this.reasons.push(reason),
       topics: {
         get version() {
@@ -439,4 +442,39 @@ Deno.test("ConsumerGroup rejects subscriptions above the record size limit, also
   assert.notEqual(scene.beat("a", { topics: half.slice(1) }), "full", "it replaces the last one");
   assert.equal(scene.beat("b", { topics: half }), "full");
   assert.notEqual(scene.beat("b"), "full", "it stays in the group");
+});
+
+const MANY_TOPICS = Array.from({ length: 1000 }, (_, i) => `${i}`.padStart(40, "0"));
+
+/** Adds members with equal subscriptions until one is rejected. Returns the group's size. */
+function fill(scene: Scene): number {
+  for (let count = scene.group.memberCount; count < 1000; count++) {
+    const topics = count % 2 === 0 ? [...MANY_TOPICS] : MANY_TOPICS.toReversed();
+    if (scene.beat(`m${count}`, { topics }) === "full") break;
+  }
+  return scene.group.memberCount;
+}
+
+Deno.test("ConsumerGroup stores equal subscriptions once, and restores them after a failover", () => {
+  const scene = new Scene();
+  assert.equal(fill(scene), 292, "the description must fit in one RPC");
+  assert.ok(scene.durable!.length < 100_000);
+  assert.ok(scene.chargedBytes < 3_500_000);
+  scene.beat("m0", { epoch: LEAVE_EPOCH });
+  scene.beat("m1", { topics: ["logs"], pattern: "l" });
+  scene.moveOn();
+  const [changed, ...others] = scene.group.describe(() => null).members;
+  assert.deepEqual([changed!.topics, changed!.pattern], [["logs"], "l"]);
+  assert.deepEqual([...new Set(others.map(({ topics }) => topics))], [MANY_TOPICS]);
+});
+
+Deno.test("ConsumerGroup repeats subscriptions in its record until the upgrade is finalized", () => {
+  const scene = new Scene();
+  scene.format = 1;
+  assert.equal(fill(scene), 26);
+  for (const { topics } of scene.group.record.members) assert.deepEqual(topics, MANY_TOPICS);
+  scene.moveOn();
+  scene.format = 2;
+  assert.equal(fill(scene), 292);
+  assert.ok(scene.durable!.length < 100_000);
 });

@@ -668,6 +668,7 @@ export class GroupCoordinator implements GroupApi {
       initialDelayMs,
       settings: () => metadata.state.queues.settings.get(groupId)?.settings,
       topics: this.#topics,
+      format: () => metadata.state.format,
       newId: () => random.uuid(),
       onRebalance: this.rebalances.listenerOf(groupId),
       onResize: (bytes: number) => this.#resize(groupId, bytes),
