@@ -54,7 +54,8 @@ const AppendHeaders = z.object({
   "idempotency-key": z.string().min(1).max(255).optional().describe(
     "A unique string, such as a UUID. A retry of the same request with the same key stores no duplicates. " +
       "The cluster retains the key for at least an hour, " +
-      "unless more than 100,000 producers write to the partition in that time. " +
+      "unless more than 100,000 producers write to the partition in that time, " +
+      "or the leader's memory for producers is full. " +
       "If partitions are added while the first attempt is still running, retry only after it has ended",
   ),
 });

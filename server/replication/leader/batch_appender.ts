@@ -64,6 +64,8 @@ const USE_REPORT_MS = 1000;
 export const UNTAGGED_PRODUCERS_MAX = 1000;
 /** A larger table is written when this fraction of its tags is unsaved. A failover loses at most those tags. */
 const UNSAVED_TAGS_RATIO = 1 / 8;
+/** A table is written when a third of its producers, and at least this number, have expired early. */
+const UNSAVED_EXPIRIES_MIN = 16;
 /** Minimum time between a snapshot and a following one that only saves the producers' tags, in milliseconds. */
 export const TAGS_SAVE_MS_MIN = 60_000;
 
@@ -475,6 +477,9 @@ export class BatchAppender {
     if (unsaved >= UNTAGGED_PRODUCERS_MAX && unsaved >= UNSAVED_TAGS_RATIO * this.#table!.size) {
       return true;
     }
+    // Without a new snapshot, the next leader would load all expired producers again.
+    const expiries = this.#table?.unsavedExpiries ?? 0;
+    if (expiries >= UNSAVED_EXPIRIES_MIN && 2 * expiries >= this.#table!.size) return true;
     return control.tableAt === null ||
       log.payloadBytes - this.#writtenAtBytes >= this.#intervalBytes;
   }
@@ -528,7 +533,7 @@ export class BatchAppender {
     written.catch(() => {});
     this.#writtenAtBytes = writer.log.payloadBytes;
     this.#writtenMs = nowMs;
-    this.#table!.unsavedTags = 0;
+    this.#table!.unsavedTags = this.#table!.unsavedExpiries = 0;
     this.#markUsed();
     return null;
   }

@@ -535,6 +535,17 @@ Deno.test("BatchAppender saves the user tags of new producers, so that a failove
   assert.ok(producers - tagged <= UNTAGGED_PRODUCERS_MAX, `${tagged} have their tag`);
 });
 
+Deno.test("BatchAppender writes a snapshot after an early expiry, so that the next leader loads a small table", async () => {
+  const { batches, clock, writer } = await setUp({ budgetBytes: 2400 });
+  for (let id = 0n; id < 300n; id++) {
+    await clock.settle(batches.append(packed({ ...of(0), producerId: id })));
+    await clock.runFor(1000);
+  }
+  const durable = new BoundedLog(writer.log, writer.log.endPosition);
+  const { size } = await clock.settle(readProducers(durable, { baseOffset: BASE, nowMs: 0 }));
+  assert.ok(size >= 40 && size < 80, `${size} producers`);
+});
+
 Deno.test("BatchAppender.check() expires the producers of an idle partition", async () => {
   const { append, batches, budget, clock } = await setUp();
   await append(of(0), of(1));

@@ -2,20 +2,24 @@
  * Bounds the memory of a node's producer tables. A table is derived from its partition's log, so an idle table can be
  * evicted and reloaded on demand.
  *
- * It evicts whole tables, never single producers, because a producer that is evicted early could store a duplicate.
- * The limit is therefore soft: active tables are retained regardless of their size.
+ * Active tables can't be evicted. They shrink when short-lived producers expire early (`early_expiry.ts`). Other
+ * producers are retained regardless of their size, so the limit is soft.
  *
  * @module
  */
 
 import type { Clock } from "../../../world/mod.ts";
 import { counter, defineMetrics, highestUse, type Metrics } from "../../metrics/mod.ts";
-import { PRODUCERS_MAX } from "../segment/producer_table.ts";
+import { PRODUCERS_MAX, type ProducerTable } from "../segment/producer_table.ts";
+import { EarlyExpiry, RETAINED_POOL_RATIO } from "./early_expiry.ts";
 
 /** Minimum idle time before a table can be evicted, in milliseconds. It limits how often a table is reloaded. */
 export const TABLE_IDLE_MS_MIN = 5000;
 /** Maximum number of tables that one call scans. The next use of a table, or the periodic check, continues the scan. */
 const SCANNED_MAX = 256;
+
+/** An early expiry is due after `intervalMs`, or when the tables have grown by `growthRatio` of the pool. */
+const EARLY_EXPIRY = { intervalMs: 60_000, growthRatio: 0.25 };
 
 /** The owner of a table. */
 export interface TableOwner {
@@ -23,27 +27,29 @@ export interface TableOwner {
   maybeDropTable(): boolean;
 }
 
-/** The size of a table. */
-export interface TableSize {
-  readonly memoryBytes: number;
-  /** Number of producers. */
-  readonly size: number;
-}
+/** The part of a table that the budget uses. */
+export type BudgetedTable = Pick<
+  ProducerTable,
+  "expireEarly" | "ids" | "memoryBytes" | "shortLived" | "size"
+>;
 
 interface Entry {
+  table: BudgetedTable;
+  /** The table's size as of the last report. */
   memoryBytes: number;
-  size: number;
   usedMs: number;
 }
 
 /** Tracks the loaded tables, and evicts the least recently used ones above the limit. Called by `BatchAppender`. */
 export class ProducerBudget {
-  readonly #clock: Pick<Clock, "nowMs">;
+  readonly #clock: Pick<Clock, "nowMs" | "scheduler">;
   readonly #bytesMax: number;
   /** Least recently used first. */
   readonly #entries: Map<TableOwner, Entry> = new Map();
   #usedBytes = 0;
   #evictions = 0;
+  /** The time and the usage at which the next early expiry is due. `null` while one is running. */
+  #expiryDue: { atMs: number; atBytes: number } | null = { atMs: -Infinity, atBytes: 0 };
   readonly metrics: Metrics = [
     defineMetrics({
       walrus_producer_state_evictions_total: counter(
@@ -58,11 +64,11 @@ export class ProducerBudget {
         "At the limit, producers are evicted early and their retries can create duplicates. " +
         "Check for an application that creates a new producer for each message",
       max: PRODUCERS_MAX,
-      use: () => highestUse(this.#entries.values().map(({ size }) => ({ used: size }))),
+      use: () => highestUse(this.#entries.values().map(({ table }) => ({ used: table.size }))),
     },
   ];
 
-  constructor(clock: Pick<Clock, "nowMs">, bytesMax: number) {
+  constructor(clock: Pick<Clock, "nowMs" | "scheduler">, bytesMax: number) {
     this.#clock = clock;
     this.#bytesMax = bytesMax;
   }
@@ -73,26 +79,65 @@ export class ProducerBudget {
   }
 
   /** Marks the owner's table as most recently used. May evict other tables. */
-  markUsed(owner: TableOwner, table: TableSize): void {
-    const entry = this.#entries.get(owner) ?? { memoryBytes: 0, size: 0, usedMs: 0 };
+  markUsed(owner: TableOwner, table: BudgetedTable): void {
+    const entry = this.#entries.get(owner) ?? { table, memoryBytes: 0, usedMs: 0 };
     this.#moveToEnd(owner, entry);
     this.updateSize(owner, table);
   }
 
   /** Records the size of the owner's table. May evict idle tables, including this one. */
-  updateSize(owner: TableOwner, { memoryBytes, size }: TableSize): void {
+  updateSize(owner: TableOwner, table: BudgetedTable): void {
     const entry = this.#entries.get(owner);
     if (entry === undefined) return;
-    this.#usedBytes += memoryBytes - entry.memoryBytes;
-    entry.memoryBytes = memoryBytes;
-    entry.size = size;
+    entry.table = table;
+    this.#recount(entry);
     if (this.#usedBytes > this.#bytesMax) this.#evictIdle();
+    if (this.#isExpiryDue) void this.#expireEarly();
   }
 
   /** Stops tracking the owner's table. */
   remove(owner: TableOwner): void {
     this.#usedBytes -= this.#entries.get(owner)?.memoryBytes ?? 0;
     this.#entries.delete(owner);
+  }
+
+  #recount(entry: Entry): void {
+    this.#usedBytes += entry.table.memoryBytes - entry.memoryBytes;
+    entry.memoryBytes = entry.table.memoryBytes;
+  }
+
+  get #isExpiryDue(): boolean {
+    const due = this.#expiryDue;
+    return due !== null && this.#usedBytes > RETAINED_POOL_RATIO * this.#bytesMax &&
+      (this.#usedBytes > due.atBytes || this.#clock.nowMs() >= due.atMs);
+  }
+
+  /** Measures the short-lived producers of all loaded tables, and expires the oldest ones. */
+  async #expireEarly(): Promise<void> {
+    const clock = this.#clock, { scheduler } = clock, expiry = new EarlyExpiry();
+    this.#expiryDue = null;
+    // The caller may be in the middle of an append.
+    await scheduler.next("background");
+    await scheduler.forEach(this.#producers(), ([table, id]) => {
+      const producer = table.shortLived(id);
+      if (producer !== null) expiry.add(producer);
+    });
+    const cutoffs = expiry.cutoffs({ nowMs: clock.nowMs(), poolBytes: this.#bytesMax });
+    if (cutoffs.size > 0) {
+      await scheduler.forEach(this.#producers(), ([table, id]) => table.expireEarly(id, cutoffs));
+      for (const entry of this.#entries.values()) this.#recount(entry);
+    }
+    this.#expiryDue = {
+      atMs: clock.nowMs() + EARLY_EXPIRY.intervalMs,
+      atBytes: this.#usedBytes + EARLY_EXPIRY.growthRatio * this.#bytesMax,
+    };
+  }
+
+  *#producers(): Iterable<[BudgetedTable, bigint]> {
+    // Copy the entries, because each use of a table moves it to the end.
+    for (const { table } of [...this.#entries.values()]) {
+      for (const id of table.ids()) yield [table, id];
+    }
   }
 
   #moveToEnd(owner: TableOwner, entry: Entry): void {

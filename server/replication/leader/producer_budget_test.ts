@@ -1,19 +1,28 @@
 import { limitUsage, partValue } from "../../../tests/helpers/metric_value.ts";
 import assert from "node:assert/strict";
+import { ProducerTable } from "../segment/mod.ts";
+import { openWriter } from "../../../tests/helpers/replication/mod.ts";
+import { RETRY_WINDOW_MS } from "./early_expiry.ts";
 import { ProducerBudget, TABLE_IDLE_MS_MIN } from "./producer_budget.ts";
 
 Deno.test("ProducerBudget evicts the least recently used tables, and only as many as necessary", async () => {
-  let nowMs = 0;
-  const budget = new ProducerBudget({ nowMs: () => nowMs }, 400);
+  const { clock } = await openWriter([1]);
+  const budget = new ProducerBudget(clock, 400);
   const dropped: number[] = [];
   // Table 1 can't be evicted.
   const owners = [0, 1, 2, 3, 4].map((id) => (
     { maybeDropTable: () => id !== 1 && dropped.push(id) > 0 }
   ));
   const use = (id: number, memoryBytes = 100) =>
-    budget.markUsed(owners[id]!, { memoryBytes, size: memoryBytes / 100 });
+    budget.markUsed(owners[id]!, {
+      memoryBytes,
+      size: memoryBytes / 100,
+      ids: () => [],
+      shortLived: () => null,
+      expireEarly: () => {},
+    });
   for (const id of [0, 1, 2, 3, 0]) use(id);
-  nowMs += TABLE_IDLE_MS_MIN;
+  await clock.runFor(TABLE_IDLE_MS_MIN);
   use(4);
   assert.deepEqual([dropped, budget.usedBytes], [[2], 400]);
   // An active table is retained, even above the limit.
@@ -23,4 +32,76 @@ Deno.test("ProducerBudget evicts the least recently used tables, and only as man
     await limitUsage(budget, "partition_producers"),
     await partValue(budget, "walrus_producer_state_evictions_total"),
   ], [10, 3]);
+});
+
+/** Holds about 1,000 producers with one batch each. */
+const POOL_BYTES = 240_000;
+
+/** Creates four tables that can't be evicted. */
+async function setUp() {
+  const { clock } = await openWriter([1]), budget = new ProducerBudget(clock, POOL_BYTES);
+  const owners = [0, 1, 2, 3].map(() => ({
+    table: new ProducerTable(),
+    maybeDropTable: () => false,
+  }));
+  let offset = 0, lastId = 100;
+  /** Returns whether the batch is a duplicate. */
+  const send = (id: number, { baseSequence = 0, tag = 1 } = {}) => {
+    const owner = owners[id % owners.length]!;
+    const batch = {
+      producerId: BigInt(id),
+      producerEpoch: 0,
+      baseSequence,
+      recordCount: 1,
+      leaderEpoch: tag,
+    };
+    const stored = owner.table.accept(batch, { offset: ++offset, nowMs: clock.nowMs() });
+    owner.table.commit();
+    budget.markUsed(owner, owner.table);
+    return stored !== offset;
+  };
+  /** Sends each batch with a new producer. Returns the last id. */
+  const run = async ({ perSecond, seconds }: { perSecond: number; seconds: number }) => {
+    for (let second = 0; second < seconds; second++) {
+      for (let i = 0; i < perSecond; i++) send(++lastId);
+      await clock.runFor(1000);
+    }
+    return lastId;
+  };
+  return { budget, run, send, table: owners[0]!.table };
+}
+
+Deno.test("ProducerBudget keeps a producer for each request within the pool", async () => {
+  const { budget, run, send } = await setUp();
+  const lastId = await run({ perSecond: 1, seconds: 5000 });
+  assert.ok(budget.usedBytes < 0.8 * POOL_BYTES, `${budget.usedBytes} bytes`);
+  assert.ok(send(lastId - 690), "producers that fit are retained");
+});
+
+Deno.test("ProducerBudget exceeds the pool to retain producers that may still retry", async () => {
+  const { run, send } = await setUp();
+  const lastId = await run({ perSecond: 10, seconds: 1000 });
+  for (let i = 0; i < 10 * RETRY_WINDOW_MS / 1000; i++) assert.ok(send(lastId - i));
+});
+
+Deno.test("ProducerBudget bounds a flood, and retains other users, steady producers and open transactions", async () => {
+  const { budget, run, send, table } = await setUp();
+  send(1, { tag: 2 });
+  for (let baseSequence = 0; baseSequence < 5; baseSequence++) send(2, { baseSequence });
+  for (const [id, openFrom] of [[4, 0], [8, null]] as const) {
+    for (let baseSequence = 0; baseSequence < 5; baseSequence++) send(id, { baseSequence });
+    table.recordTransaction({ producerId: BigInt(id), producerEpoch: 0, transaction: 1n }, {
+      openFrom,
+      nowMs: 0,
+    });
+  }
+  const lastId = await run({ perSecond: 100, seconds: 400 });
+  assert.ok(budget.usedBytes < 4.5 * POOL_BYTES, `${budget.usedBytes} bytes`);
+  assert.deepEqual([send(1, { tag: 2 }), send(2), send(4), send(lastId - 3900)], [
+    true,
+    true,
+    true,
+    true,
+  ]);
+  assert.equal(table.transactionOf(8n), null);
 });

@@ -152,10 +152,19 @@ interface Producer {
   transaction: LatestTransaction | null;
 }
 
+/** A producer that may never write again: its transaction has ended, or it has sent fewer than {@link BATCHES_MAX} batches. */
+export interface ShortLivedProducer {
+  readonly tag: number;
+  readonly lastSeenMs: number;
+  readonly memoryBytes: number;
+}
+
 /** The producer state of one open segment. Owned by `BatchAppender`. All `nowMs` values use one monotonic clock. */
 export class ProducerTable {
   /** Number of tags that {@link accept} has changed. The caller resets it when it writes a snapshot. */
   unsavedTags = 0;
+  /** Number of producers that {@link expireEarly} has removed. The caller resets it when it writes a snapshot. */
+  unsavedExpiries = 0;
   /** Number of producers that this object has expired or evicted. */
   removals = 0;
   readonly #producers: Map<bigint, Producer> = new Map();
@@ -338,6 +347,28 @@ export class ProducerTable {
   /** Calls {@link expire} if the last scan was at least {@link SWEEP_MS} ago. */
   maybeExpire(nowMs: number): void {
     if (nowMs - this.#sweptMs >= SWEEP_MS) this.expire(nowMs);
+  }
+
+  /** Returns the ids of all producers. The table may change during the iteration. */
+  ids(): Iterable<bigint> {
+    return this.#producers.keys();
+  }
+
+  /** Returns the producer if it is short-lived, or else `null`. */
+  shortLived(id: bigint): ShortLivedProducer | null {
+    const producer = this.#producers.get(id);
+    if (producer === undefined || this.#open?.has(producer)) return null;
+    const { last, lastSeenMs, tag, transaction } = producer, batches = lengthOf(last);
+    if (transaction === null && batches >= BATCHES_MAX) return null;
+    return { tag, lastSeenMs, memoryBytes: PRODUCER_BYTES + BATCH_BYTES * batches };
+  }
+
+  /** Removes the producer if it is short-lived, and was last used before the cutoff for its tag. */
+  expireEarly(id: bigint, cutoffs: ReadonlyMap<number, number>): void {
+    const found = this.shortLived(id);
+    if (found === null || found.lastSeenMs >= (cutoffs.get(found.tag) ?? -Infinity)) return;
+    this.#remove(this.#producers.get(id)!);
+    this.unsavedExpiries++;
   }
 
   write(writer: ByteWriter, nowMs: number): void {

@@ -1,0 +1,62 @@
+/**
+ * Decides which short-lived producers expire early, because a node's producer tables outgrow their memory pool. An
+ * application with a new producer or idempotency key for each request would otherwise exhaust the node's memory. Pure.
+ *
+ * @module
+ */
+
+import { Counts } from "../../common/mod.ts";
+import { fairCap } from "../../quotas/mod.ts";
+import type { ShortLivedProducer } from "../segment/producer_table.ts";
+
+/** The part of the pool that short-lived producers may use for their full lifetime. The alert fires above it, at 0.8. */
+export const RETAINED_POOL_RATIO = 0.7;
+
+/** Time during which a client may retry a batch, in milliseconds. librdkafka's default is 5 minutes, and Java's is 2. */
+export const RETRY_WINDOW_MS = 300_000;
+
+/** Above this multiple of the pool, short-lived producers expire even within {@link RETRY_WINDOW_MS}. */
+const POOL_RATIO_MAX = 4;
+
+/** Resolution of the histograms, in milliseconds. */
+const BUCKET_MS = 1000;
+
+/** Histograms of the memory of short-lived producers by their last use. `ProducerBudget` fills one per scan. */
+export class EarlyExpiry {
+  /** For each user's tag, the bytes by the start of their bucket. */
+  readonly #histograms: Map<number, Map<number, number>> = new Map();
+  readonly #totals = new Counts<number>();
+
+  add({ lastSeenMs, memoryBytes, tag }: ShortLivedProducer): void {
+    const histogram = this.#histograms.getOrInsertComputed(tag, () => new Map());
+    const startMs = BUCKET_MS * Math.floor(lastSeenMs / BUCKET_MS);
+    histogram.set(startMs, (histogram.get(startMs) ?? 0) + memoryBytes);
+    this.#totals.add(tag, memoryBytes);
+  }
+
+  /**
+   * Returns a time for each tag. Producers that were last used before it expire. ⛔ A user within its fair share loses
+   * none. Otherwise one user's new producers could turn another user's retries into duplicates.
+   */
+  cutoffs({ nowMs, poolBytes }: { nowMs: number; poolBytes: number }): Map<number, number> {
+    const totals = [...this.#histograms.keys()].map((tag) => this.#totals.of(tag));
+    const softBytes = fairCap(totals, RETAINED_POOL_RATIO * poolBytes);
+    const hardBytes = fairCap(totals, POOL_RATIO_MAX * poolBytes);
+    const cutoffs = new Map<number, number>();
+    for (const [tag, histogram] of this.#histograms) {
+      if (this.#totals.of(tag) <= softBytes) continue;
+      const softMs = Math.min(oldestRetainedMs(histogram, softBytes), nowMs - RETRY_WINDOW_MS);
+      cutoffs.set(tag, Math.max(softMs, oldestRetainedMs(histogram, hardBytes)));
+    }
+    return cutoffs;
+  }
+}
+
+/** Returns the start of the bucket in which the newest producers exceed `bytes`, or -Infinity if they all fit. */
+function oldestRetainedMs(histogram: ReadonlyMap<number, number>, bytes: number): number {
+  for (const startMs of Float64Array.from(histogram.keys()).sort().reverse()) {
+    bytes -= histogram.get(startMs)!;
+    if (bytes < 0) return startMs;
+  }
+  return -Infinity;
+}
