@@ -25,6 +25,12 @@ export const CLUSTER_QUEUES_MAX = 20_000;
 /** Maximum total partition count of all queues. A partition with messages uses leader memory and log space. */
 export const QUEUE_PARTITIONS_MAX = 150_000;
 
+/** Number of names without a queue for which a topic deletion retains a user's settings. */
+export const UNUSED_SETTINGS_MAX = 1000;
+
+/** The first metadata version in which a topic deletion evicts unused settings. */
+const SETTINGS_EVICTION_FORMAT = 2;
+
 /** A queue on a topic. Immutable. */
 export interface QueueInfo
   extends Omit<CommandOf<"createQueue">, "topicEpoch" | "isExplicit" | "kind"> {
@@ -217,11 +223,34 @@ export class QueueTable {
   }
 
   /** Deletes the queues of a deleted topic. Returns whether there were any. */
-  deleteAllOf(topic: string): boolean {
+  deleteAllOf(topic: string, { format }: Pick<MetadataState, "format">): boolean {
     const all = [...this.of(topic).values()];
     for (const { id } of all) this.#delete(id);
     this.deleted.removeAllOf(topic);
+    if (format >= SETTINGS_EVICTION_FORMAT) this.#evictUnusedSettings(all);
     return all.length > 0;
+  }
+
+  /**
+   * Settings outlive a topic, because it may be re-created. Evicts the oldest unused ones of the users who configured
+   * the deleted queues. Otherwise temporary topics with unique queue names would use up {@link CLUSTER_QUEUES_MAX}.
+   */
+  #evictUnusedSettings(deleted: readonly QueueInfo[]): void {
+    const affected = deleted.flatMap(({ name }) => this.settings.get(name) ?? []);
+    for (const info of affected) {
+      this.settings.delete(info.name);
+      this.settings.set(info.name, info); // now the newest
+    }
+    if (affected.length === 0 || this.settings.size <= UNUSED_SETTINGS_MAX) return;
+    const used = new Set(this.byId.values().map(({ name }) => name));
+    for (const owner of new Set(affected.map((info) => info.owner))) {
+      const unused = [...this.settings.values()]
+        .filter((info) => info.owner === owner && !used.has(info.name) && isEvictable(info));
+      for (const { name } of unused.slice(0, -UNUSED_SETTINGS_MAX)) {
+        this.settings.delete(name);
+        this.#shares.add(owner, -1);
+      }
+    }
   }
 
   #delete(id: number): void {
@@ -257,4 +286,9 @@ export class QueueTable {
     else this.addSettings({ name, owner: existing?.owner ?? owner, settings, choices });
     return null;
   }
+}
+
+/** ⛔ A consumer group uses its settings without a queue, and resetting a dead-letter setting needs authorization. */
+function isEvictable({ choices, settings }: QueueSettingsInfo): boolean {
+  return choices.length === 0 && Object.keys(settings).every((name) => name.startsWith("share."));
 }

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { creation } from "../../tests/helpers/metadata/mod.ts";
-import { CLUSTER_QUEUES_MAX, QueueTable } from "./queues.ts";
+import { CLUSTER_QUEUES_MAX, QueueTable, UNUSED_SETTINGS_MAX } from "./queues.ts";
 import { decodeSnapshot, encodeSnapshot } from "./snapshot.ts";
 import { MetadataState } from "./state.ts";
 
@@ -26,7 +26,7 @@ Deno.test("QueueTable limits each user to a fair share of the cluster's queues, 
   assert.equal(count, Math.floor(2 * CLUSTER_QUEUES_MAX / 3));
   assert.match(configure("greedy", "more")!, /13333 of them owned by greedy\. Delete unused/);
   assert.equal(configure("next", "more"), null);
-  for (const topic of ["0", "1"]) table.deleteAllOf(topic);
+  for (const topic of ["0", "1"]) table.deleteAllOf(topic, { format: 1 });
   assert.equal(configure("greedy", "again"), null);
 });
 
@@ -69,7 +69,33 @@ Deno.test("QueueTable counts a queue once for each partition, also after a snaps
     assert.equal(each.shareProblem(each.topics.get("t")!, 5000), null);
     assert.equal(fill(each, { owner: "b", topic: "t" }), 3);
     assert.match(each.shareProblem(each.topics.get("t")!, 5000)!, /it has 13 queues/);
-    each.queues.deleteAllOf("t");
+    each.queues.deleteAllOf("t", each);
     assert.equal(fill(each, { owner: "c", topic: "t" }), 10);
   }
+});
+
+Deno.test("QueueTable evicts the oldest settings that deleted topics left behind, from metadata version 2", () => {
+  const table = new QueueTable();
+  const configure = (name: string, { owner = "ci", setting = "share.delivery.count.limit" } = {}) =>
+    table.addSettings({ name, owner, settings: { [setting]: "1" }, choices: [] });
+  const create = (name: string) => {
+    const queue = { name, topic: name, isShareGroup: false, fromMs: 0, partitions: 1 };
+    table.add({ ...queue, id: ++table.lastId, createdMs: 0, startStates: [], owner: "ci" });
+    configure(name);
+  };
+  configure("foreign", { owner: "other" });
+  configure("consumers", { setting: "consumer.session.timeout.ms" });
+  configure("private", { setting: "errors.deadletterqueue.copy.record.enable" });
+  create("live");
+  create("old");
+  for (let i = 0; i < UNUSED_SETTINGS_MAX + 10; i++) {
+    create(`test${i}`);
+    table.deleteAllOf(`test${i}`, { format: 1 });
+  }
+  assert.equal(table.settings.size, UNUSED_SETTINGS_MAX + 15);
+  table.deleteAllOf("old", { format: 2 });
+  const names = [...table.settings.keys()];
+  assert.deepEqual(names.slice(0, 5), ["foreign", "consumers", "private", "live", "test11"]);
+  assert.equal(names.at(-1), "old");
+  assert.equal(table.queueUse.used, UNUSED_SETTINGS_MAX + 4);
 });

@@ -441,7 +441,7 @@ export class MetadataState {
     const topic = this.topics.get(command.topic);
     if (topic?.topicEpoch !== command.topicEpoch) return null;
     this.topics.delete(topic.name);
-    if (this.queues.deleteAllOf(topic.name)) changes.push({ kind: "queues" });
+    if (this.queues.deleteAllOf(topic.name, this)) changes.push({ kind: "queues" });
     this.leads.subtract(topic.leads);
     this.shares.add(topic.owner, -topic.partitions.length);
     let last = 0;
