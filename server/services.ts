@@ -59,7 +59,7 @@ import {
   serveStatus,
   settingConflictLogger,
 } from "./reports/mod.ts";
-import { type Change, Metadata, serveMetadata } from "./metadata/mod.ts";
+import { type Change, Metadata, metadataBytesMax, serveMetadata } from "./metadata/mod.ts";
 import { type Endpoints, type RpcServer, serve } from "./rpc/mod.ts";
 import {
   CursorSource,
@@ -249,6 +249,7 @@ export class Services {
         entries: config.maxSegmentEntries,
         textEntries: config.maxTextSegmentEntries,
         bytes: config.maxSegmentBytes,
+        metadataBytes: metadataBytesMax(memory.totalBytes),
         messageBytes: config.bounds?.messageBytes,
         producersEveryBytes: config.bounds?.producersEveryBytes,
       },

@@ -5,7 +5,7 @@ import type { UnfoldedSegment } from "./folded_fields.ts";
 import { isFolded, isManifestObsolete, neededUnfolded, summaryOf, withAborts } from "./folds.ts";
 import { MetadataMachine } from "./machine.ts";
 import { decodeSnapshot, encodeSnapshot } from "./snapshot.ts";
-import { estimatedSnapshotBytes } from "./snapshot_size.ts";
+import { estimatedSnapshotBytes, metadataBytesMax } from "./snapshot_size.ts";
 import { lastNumberOf, logStartOffsetOf, type MetadataState, segmentOf } from "./state.ts";
 
 const FOLDER = "cluster";
@@ -194,4 +194,9 @@ Deno.test("estimatedSnapshotBytes() slightly overestimates a snapshot with many 
   ]);
   const ratio = estimatedSnapshotBytes(state) / encodeSnapshot(state).length;
   assert.ok(ratio >= 0.98 && ratio < 1.1, `${ratio}`);
+});
+
+Deno.test("metadataBytesMax() follows the memory budget, up to the size of a snapshot", () => {
+  const limits = [512, 4096, 65_536].map((mib) => metadataBytesMax(mib * 2 ** 20) >> 20);
+  assert.deepEqual(limits, [25, 256, 256]);
 });

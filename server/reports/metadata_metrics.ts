@@ -4,7 +4,6 @@
  * @module
  */
 
-import { MAX_SNAPSHOT_BYTES } from "../../raft/mod.ts";
 import { partitionsMaxForMemory } from "../common/mod.ts";
 import {
   defineMetrics,
@@ -19,6 +18,7 @@ import {
   CLUSTER_PARTITIONS_MAX,
   CLUSTER_QUEUES_MAX,
   estimatedSnapshotBytes,
+  metadataBytesMax,
   type MetadataState,
   openSegmentOf,
   type PartitionInfo,
@@ -29,7 +29,7 @@ import {
   WRITABLE_SEGMENT_NUMBER_MAX,
 } from "../metadata/mod.ts";
 
-/** Declares the metadata metrics and limits. A small memory budget, `memoryBytes`, lowers the partition limits. */
+/** Declares the metadata metrics and limits. A small memory budget, `memoryBytes`, lowers some of them. */
 export function metadataMetrics(state: () => MetadataState, memoryBytes: number): Metrics {
   const sum = (of: (partition: PartitionInfo) => number) =>
     state().partitions.values().reduce((total, partition) => total + of(partition), 0);
@@ -46,10 +46,12 @@ export function metadataMetrics(state: () => MetadataState, memoryBytes: number)
   }, {
     limit: "metadata_bytes",
     what: "metadata size",
-    advice: "Above 75 %, segment.ms no longer rolls segments. At the limit, no node can join. " +
-      "Delete old segments, or offload them with local.retention.ms, which moves their metadata to the bucket",
+    advice:
+      "Above 75 %, segment.ms no longer rolls segments. At the limit, nodes may run out of memory. " +
+      "At 256 MiB, no node can join. Increase --memory up to 4 GiB, " +
+      "delete old segments, or offload them with local.retention.ms, which moves their metadata to the bucket",
     severity: "warning",
-    max: MAX_SNAPSHOT_BYTES,
+    max: metadataBytesMax(memoryBytes),
     use: () => ({ used: estimatedSnapshotBytes(state()) }),
   }, {
     limit: "segment_numbers",

@@ -55,7 +55,7 @@ export interface OpenSize {
 }
 
 /**
- * Whether metadata has reached `METADATA_SOFT_LIMIT_BYTES`. If so, a segment is sealed because of its age only if that
+ * Whether metadata has reached `METADATA_SOFT_LIMIT_RATIO`. If so, a segment is sealed because of its age only if that
  * allows data to be deleted.
  */
 export interface MetadataPressure {

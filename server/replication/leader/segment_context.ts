@@ -101,6 +101,8 @@ export interface SegmentContext {
     entries: number;
     textEntries?: number | undefined;
     bytes: number;
+    /** See `metadataBytesMax()`. Default: no limit. */
+    metadataBytes?: number;
     messageBytes?: number | undefined;
     producersEveryBytes?: number | undefined;
   };

@@ -17,7 +17,7 @@ import {
 import {
   estimatedSnapshotBytes,
   isInternal,
-  METADATA_SOFT_LIMIT_BYTES,
+  METADATA_SOFT_LIMIT_RATIO,
   openSegmentOf,
   type PartitionInfo,
   retentionOf,
@@ -311,7 +311,8 @@ export class Segments {
       return partition !== undefined && this.#isOwnedLocally(openSegmentOf(partition));
     });
     const dateMs = earliestWallMs(clock);
-    const isMetadataLarge = estimatedSnapshotBytes(metadata.state) >= METADATA_SOFT_LIMIT_BYTES;
+    const isMetadataLarge = estimatedSnapshotBytes(metadata.state) >=
+      METADATA_SOFT_LIMIT_RATIO * (this.#context.limits.metadataBytes ?? Infinity);
     const seals: Promise<void>[] = [];
     let transferred = 0;
     await clock.scheduler.forEach([...this.#leaderSegments.keys()].reverse(), (name) => {
