@@ -302,9 +302,13 @@ export class TopicAdmin {
     return existing;
   }
 
-  #proposeCreation(command: CommandOf<"createTopic">): Promise<void> {
+  async #proposeCreation(command: CommandOf<"createTopic">): Promise<void> {
     const { owner, partitions, topic: name } = command;
-    return this.#proposeWithinLimits(command, { name, owner }, partitions.length);
+    await this.#proposeWithinLimits(command, { name, owner }, partitions.length);
+    // The deletion of another topic may have raised the minimum topic epoch. The command then had no effect.
+    const { firstSegmentMin: firstSegment, topics } = this.#deps.metadata.state;
+    if (topics.has(name) || firstSegment <= command.firstSegment) return;
+    await this.#proposeCreation({ ...command, firstSegment });
   }
 
   /** @throws {LimitExceededError} */
