@@ -76,6 +76,10 @@ const LIMITS: Readonly<Record<string, string | number>> = {
   "Pending password checks per host": "server/auth/password_checks.ts WAITING_MAX",
   "Member metadata per classic group": "server/features/groups/classic_group.ts METADATA_BYTES_MAX",
   "Assignments per classic group": "server/features/groups/group.ts GROUP_BYTES_MAX",
+  "Distinct subscriptions per KIP-848 group":
+    "server/features/groups/subscriptions.ts STORED_CHARS_MAX",
+  "All subscriptions per KIP-848 group":
+    "server/features/groups/subscriptions.ts DESCRIBED_BYTES_MAX",
   "Characters in a group or member id": "server/features/groups/group_names.ts NAME_CHARS_MAX",
   "Characters in a subscription pattern":
     "server/features/groups/topic_catalog.ts PATTERN_SIZE_MAX",
@@ -87,6 +91,7 @@ const LIMITS: Readonly<Record<string, string | number>> = {
   "Messages per HTTP queue request": "server/protocols/http/queues.ts JOBS_MAX",
   "Waiting messages per queue and partition": "server/features/queues/queue_state.ts WAITING_MAX",
   "Delay lists per queue and partition": "server/features/queues/delay_lists.ts LISTS_MAX",
+  "Settings without a queue, per user": "server/metadata/queues.ts UNUSED_SETTINGS_MAX",
   "Deleted queues that are remembered": "server/metadata/deleted_queues.ts DELETED_QUEUES_MAX",
   "Transaction timeout": NODE_SETTINGS.transactionTimeoutMsMax.default,
 };

@@ -105,7 +105,7 @@ Deno.test("Consumer protocol groups and share groups name the limit that rejects
       topicPartitions: [],
     };
     let message: string | null = null;
-    for (let i = 0; i < 200 && message === null; i++) {
+    for (let i = 0; i < 400 && message === null; i++) {
       message =
         (await small.clock.settle(kafka.ask(api, 1, { ...join, memberId: `${i}` }))).errorMessage;
     }

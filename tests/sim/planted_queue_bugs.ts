@@ -193,7 +193,7 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
   queueOutlivesTopic: tested("Q5: a queue belongs to a topic epoch, not to a topic name", {
     name: "deleted with its topic",
     file: "server/metadata/state.ts",
-    from: "if (this.queues.deleteAllOf(topic.name))",
+    from: "if (this.queues.deleteAllOf(topic.name, this))",
     to: "if (false)",
   }),
   listInLaterRecord: bug("Q7: one record moves a message from the runs to a delay list", {

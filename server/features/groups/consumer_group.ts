@@ -63,7 +63,7 @@ const WAITING_HEARTBEAT_MS = 500;
 const ASSIGNMENT_DELAY = { fromMembers: 100, msPerMember: 0.5 };
 
 const ALL_TOPICS: TopicFilter = () => true;
-const NO_SUBSCRIPTION = new Subscription([], "");
+const NO_SUBSCRIPTION: Readonly<Subscription> = new Subscription([], "");
 
 /** The member epoch of a request to join the group. */
 export const JOIN_EPOCH = 0;

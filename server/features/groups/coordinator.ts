@@ -94,7 +94,9 @@ export interface GroupCoordinatorDeps
   readonly initialDelayMs: () => number;
   readonly takeovers: Pick<NodeContext["takeovers"], "awaitNewLeader">;
   /** Provides the topics for subscriptions, and the users for memory quotas. */
-  readonly metadata: TopicSource & { readonly state: Pick<MetadataState, "queues" | "users"> };
+  readonly metadata: TopicSource & {
+    readonly state: Pick<MetadataState, "format" | "queues" | "users">;
+  };
   /** Creates the offsets topic if it doesn't exist. */
   readonly ensureOffsetsTopic: () => Promise<void>;
   /** Forwards a non-member's commit to the coordinator. */

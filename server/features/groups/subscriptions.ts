@@ -5,14 +5,13 @@
  * @module
  */
 
-import { GROUP_BYTES_MAX } from "./group.ts";
 import { GroupError } from "./group_error.ts";
 
 /** The first metadata version in which a group's record may use {@link SavedSubscription.subscriptionOf}. */
 const SHARING_FORMAT = 2;
 
 /** Maximum length of the subscriptions in a group's record. An oversized record would block the offsets topic. */
-const STORED_CHARS_MAX = GROUP_BYTES_MAX / 4;
+const STORED_CHARS_MAX = 1024 * 1024;
 
 /** Maximum size of the subscriptions in a group's description, which repeats them. It must fit in one RPC. */
 const DESCRIBED_BYTES_MAX = 12 * 1024 * 1024;
