@@ -93,7 +93,9 @@ export interface GroupCoordinatorDeps
   readonly retentionMs: () => number;
   readonly takeovers: Pick<NodeContext["takeovers"], "awaitNewLeader">;
   /** Provides the topics for subscriptions, and the users for memory quotas. */
-  readonly metadata: TopicSource & { readonly state: Pick<MetadataState, "queues" | "users"> };
+  readonly metadata: TopicSource & {
+    readonly state: Pick<MetadataState, "format" | "queues" | "users">;
+  };
   /** Creates the offsets topic if it doesn't exist. */
   readonly ensureOffsetsTopic: () => Promise<void>;
   /** Forwards a non-member's commit to the coordinator. */
@@ -672,6 +674,7 @@ export class GroupCoordinator implements GroupApi {
       initialDelayMs,
       settings: () => metadata.state.queues.settings.get(groupId)?.settings,
       topics: this.#topics,
+      format: () => metadata.state.format,
       newId: () => random.uuid(),
       onRebalance: this.rebalances.listenerOf(groupId),
       onResize: (bytes: number) => this.#resize(groupId, bytes),
