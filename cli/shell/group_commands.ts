@@ -23,8 +23,9 @@ import {
 } from "./parts.ts";
 import { counted, durationText, grouped } from "../../world/units.ts";
 import { changesTable, parseTarget, type ResetFlags, TARGET_NOTE } from "./offset_reset.ts";
-import { ServerError, type WalrusClient } from "../../client/mod.ts";
-import { mapConcurrently } from "../../server/common/mod.ts";
+import { ServerError } from "../../client/errors.ts";
+import type { WalrusClient } from "../../client/mod.ts";
+import { mapConcurrently } from "../../server/common/concurrency.ts";
 import { durationOption } from "../common/mod.ts";
 
 function pathOf(group: string): `/v1/groups/${string}` {

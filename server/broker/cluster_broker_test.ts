@@ -25,6 +25,7 @@ import { NodeSettings } from "./node_settings.ts";
 import { creation, registration, sealing } from "../../tests/helpers/metadata/mod.ts";
 import { NO_TRANSACTIONS } from "../replication/mod.ts";
 import { MetricRegistry } from "../metrics/mod.ts";
+import { MEMORY_SCRATCH } from "../../world/mod.ts";
 
 const IDS: Readonly<TopicIds> = new TopicIds("6ba7b810-9dad-11d1-80b4-00c04fd430c8");
 
@@ -116,7 +117,7 @@ class StaleNode {
         },
       },
     });
-    const unused = { calls: {} }, groups = groupsFeature(deps);
+    const unused = { calls: {} }, groups = groupsFeature({ ...deps, scratch: MEMORY_SCRATCH });
     const features = fake<Features>({
       groups,
       transactions: unused,

@@ -23,12 +23,7 @@ const RUN_MS = 5 * MINUTE_MS;
 /** Tolerated growth of a peak. Without expiry, a size would grow by two thirds. */
 const GROWTH_MAX = 1.2;
 
-// Slow heartbeats make a simulated day cheap.
-const small = await SmallNode.start(1, 512 * MIB, {
-  failureTimeoutMs: 10 * MINUTE_MS,
-  monitorCheckMs: 30 * MINUTE_MS,
-  repairAfterMs: DAY_MS,
-});
+const small = await SmallNode.start(1, 512 * MIB, { monitorCheckMs: MINUTE_MS });
 const { clock, node } = small, broker = node.broker as ClusterBroker;
 const settings = { "retention.ms": `${DAY_MS}`, "segment.ms": `${DAY_MS}` };
 await clock.settle(broker.createTopic("orders", { partitions: PARTITIONS, settings }));
@@ -136,12 +131,13 @@ function measure(): Record<string, number> {
   };
 }
 
-const days: Record<string, number>[] = [];
+const days: Record<string, number>[] = [], startMs = clock.wallMs();
 for (let run = 1; days.length < DAYS; run++) {
   await clock.settle(
     Promise.all(Object.entries(APPLICATIONS).map(([name, start]) => start(`${name}-${run}`))),
   );
-  await clock.runFor(RUN_MS - clock.nowMs() % RUN_MS);
+  // Only the wall clock skips ahead. Simulating every timer of a month would take an hour.
+  clock.jumpWall(startMs + run * RUN_MS - clock.wallMs());
   if (run % (DAY_MS / RUN_MS) !== 0) continue;
   // deno-lint-ignore no-console -- the result of a long run
   console.log(`day ${days.push(measure())}`, JSON.stringify(days.at(-1)));

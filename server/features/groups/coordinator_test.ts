@@ -509,7 +509,7 @@ Deno.test("GroupCoordinator treats a negative offset as a deletion, for KafkaJS"
 const OFFSET = { partition: "t", offset: 1, leaderEpoch: -1, metadata: "" };
 
 Deno.test("GroupCoordinator rejects only the new groups of the user whose share is full", async () => {
-  const pair = new Pair({ groupBytes: { mallory: 50 * 6, alice: null } });
+  const pair = new Pair({ groupBytes: { mallory: 50 * 8, alice: null } });
   const [{ coordinator, table }] = pair.nodes as [Pair["nodes"][number]];
   const commit = (group: string, caller: string) =>
     pair.clock.settle(coordinator.commit(group, NON_MEMBER, [OFFSET], caller));
