@@ -33,14 +33,17 @@ def repeated(call):
 
 
 def new_producer(name, timeout_ms):
-    producer = Producer({**common, "transactional.id": name, "transaction.timeout.ms": int(timeout_ms)})
+    # In a rolling restart, librdkafka sees each broker go down once, and may conclude that all are down. By default it
+    # then discards all brokers and bootstraps again, which triggers the bug of end_if_stuck().
+    producer = Producer({**common, "transactional.id": name, "transaction.timeout.ms": int(timeout_ms),
+                         "metadata.recovery.strategy": "none"})
     repeated(producer.init_transactions)
     return producer
 
 
 def end_if_stuck():
     """librdkafka 2.16 never returns from send_offsets_to_transaction() if its cached coordinator has left the broker
-    list in the meantime. The supervisor then restarts this process."""
+    list in the meantime. transaction_kills_test.ts then restarts this process. In an upgrade, it is a failure."""
     while time.monotonic() - sending_since < STUCK_S:
         time.sleep(1)
     tell("ended", "stuck")
