@@ -409,6 +409,7 @@ export class Services {
         compaction: compaction.report,
         damage: salvage.report,
         impaired: () => health.impaired,
+        hasRecentReadError: () => health.disk.hasRecentReadError,
         queues: queues.report,
       },
     });

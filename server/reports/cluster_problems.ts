@@ -57,6 +57,7 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
     ["runbooks/node-down.md", impairmentProblems(view)],
     ["runbooks/disk-full.md", diskProblems(others)],
     ["runbooks/lost-messages.md", damageProblems(all)],
+    ["runbooks/corrupt-data.md", readErrorProblems(all)],
     ["runbooks/under-replicated-segments.md", replicaProblems(view)],
     ["upgrade.md#catching-up", catchUpProblems(queriedNode)],
     [
@@ -100,6 +101,15 @@ function impairmentProblems(
     text: `node ${node} is impaired: ${reason}`,
     advice:
       `Repair its network or disk. If that is impossible, stop it and run: walrus cli nodes remove ${node}`,
+  }));
+}
+
+/** Reports failed reads. Other replicas serve them, so clients notice nothing until one of those stops. */
+function readErrorProblems(statuses: readonly NodeStatus[]): ClusterProblem[] {
+  return statuses.filter(({ hasRecentReadError }) => hasRecentReadError).map(({ id }) => ({
+    severity: "warning",
+    text: `node ${id} failed to read from its disk in the last minute`,
+    advice: "Check the disk with dmesg and SMART. If the errors recur, replace it",
   }));
 }
 

@@ -79,6 +79,8 @@ export interface NodeStatus {
   readonly hiddenDamageCount?: number;
   /** The nodes that this node considers impaired. Absent from a node that runs 0.1.0. */
   readonly impaired?: readonly { readonly node: number; readonly reason: string }[];
+  /** Whether a read from the disk has failed in the last minute. Absent from a node that runs 0.1.0. */
+  readonly hasRecentReadError?: boolean;
   readonly openTransactions: readonly WaitingPartition[];
   readonly queues: readonly QueueRow[];
   readonly limits: readonly LimitReport[];
@@ -108,6 +110,7 @@ export interface StatusDeps extends Pick<PlacementView, "topology"> {
   compaction: () => CompactionReport;
   damage: () => DamagedSegment[];
   impaired: () => ReadonlyMap<number, string>;
+  hasRecentReadError: () => boolean;
   bucket: () => BucketReport | null;
   queues: () => Promise<readonly QueueRow[]>;
 }
@@ -142,6 +145,7 @@ export async function nodeStatus(
     compaction: deps.compaction(),
     damage: deps.damage(),
     impaired: [...deps.impaired()].map(([node, reason]) => ({ node, reason })),
+    hasRecentReadError: deps.hasRecentReadError(),
     openTransactions,
     certificateLeftMs: expiryMs === null ? null : expiryMs - deps.clock.wallMs(),
     access: accessReport(state.users),

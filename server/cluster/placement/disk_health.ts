@@ -5,6 +5,7 @@
  */
 
 import type { LogStore } from "../../../storage/mod.ts";
+import type { Clock } from "../../../world/mod.ts";
 import type { HealthReport } from "./impairment.ts";
 
 /** Number of ticks for which a sample counts. */
@@ -13,22 +14,39 @@ const WINDOW_TICKS = 60;
 const SAMPLES = 5;
 /** Number of logs with read errors at which the disk is failing. A bad sector affects only one. */
 const ERROR_LOGS = 3;
+/** Time for which `check` reports a read error, in milliseconds. */
+const ERROR_REPORT_MS = 60_000;
 /** Mean commit size above which the latency reflects the load and not the disk, in bytes. */
 const COMMIT_BYTES_MAX = 256 * 1024;
 
 /** Keeps the recent samples of commit latency and read errors. */
 export class DiskHealth {
   readonly #store: Pick<LogStore, "stats">;
+  readonly #clock: Pick<Clock, "nowMs">;
+  #readFailedMs = -Infinity;
+  #isWriting = false;
   #before = { count: 0, sumMs: 0, bytes: 0 };
   #ticks = 0;
   #samples: { tick: number; latencyMs: number }[] = [];
   #errors: { tick: number; log: string }[] = [];
 
-  constructor(store: Pick<LogStore, "stats">) {
+  constructor({ clock, store }: { clock: Pick<Clock, "nowMs">; store: Pick<LogStore, "stats"> }) {
     this.#store = store;
+    this.#clock = clock;
+  }
+
+  /** Whether there were commits in the last tick. */
+  get isWriting(): boolean {
+    return this.#isWriting;
+  }
+
+  /** Whether any read has failed recently. That alone doesn't make the node impaired. */
+  get hasRecentReadError(): boolean {
+    return this.#clock.nowMs() - this.#readFailedMs < ERROR_REPORT_MS;
   }
 
   readFailed(log: string): void {
+    this.#readFailedMs = this.#clock.nowMs();
     const others = this.#errors.filter((each) => each.log !== log);
     this.#errors = [...others, { tick: this.#ticks, log }].slice(-ERROR_LOGS);
   }
@@ -38,6 +56,7 @@ export class DiskHealth {
     const { payloadBytes: bytes, commitLatency: { count, sumMs } } = this.#store.stats;
     const tick = this.#ticks++, before = this.#before, commits = count - before.count;
     this.#before = { count, sumMs, bytes };
+    this.#isWriting = commits > 0;
     if (commits > 0 && !isBusy && bytes - before.bytes <= commits * COMMIT_BYTES_MAX) {
       this.#samples.push({ tick, latencyMs: Math.ceil((sumMs - before.sumMs) / commits) });
     }

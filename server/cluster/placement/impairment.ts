@@ -47,13 +47,28 @@ export function findImpaired(
   return impaired;
 }
 
-/** Explains the faulty links with few nodes: a greedy vertex cover.  */
+/**
+ * Returns both ends of each faulty link that no single node explains. All of their links need an echo. Otherwise a link
+ * that carries only small messages seems to work, and the tie is blamed on the healthy end too.
+ */
+export function findSuspects(reports: ReadonlyMap<number, HealthReport>): Set<number> {
+  const blamed = blameLinks(reports, false);
+  return new Set(
+    faultyLinksOf(reports).filter((ends) => !ends.some((id) => blamed.has(id))).flat(),
+  );
+}
+
+function faultyLinksOf(reports: ReadonlyMap<number, HealthReport>): number[][] {
+  return [...reports].flatMap(([node, { faulty }]) => faulty.map(({ peer }) => [node, peer]));
+}
+
+/** Explains the faulty links with few nodes: a greedy vertex cover. */
 function blameLinks(
   reports: ReadonlyMap<number, HealthReport>,
   blamesTies: boolean,
 ): Map<number, string> {
   const blamed = new Map<number, string>();
-  let links = [...reports].flatMap(([node, { faulty }]) => faulty.map(({ peer }) => [node, peer]));
+  let links = faultyLinksOf(reports);
   const reached = new Set([...reports].flatMap(([node, { reached }]) => [node, ...reached]));
   while (links.length > 0) {
     const peersOf = new Map<number, Set<number>>();

@@ -32,12 +32,12 @@ import {
   serve,
 } from "../../rpc/mod.ts";
 import { DiskHealth } from "./disk_health.ts";
-import { findImpaired, type HealthReport } from "./impairment.ts";
+import { findImpaired, findSuspects, type HealthReport } from "./impairment.ts";
 
 /** Larger than a jumbo frame. */
 const PADDING: Readonly<Uint8Array> = new Uint8Array(16 * 1024);
-/** Interval between large probes. They find a path MTU black hole in an idle cluster. */
-const LARGE_EVERY_TICKS = 30;
+/** Interval between large probes. They find a fault on a link that so far carries only small messages. */
+const LARGE_EVERY_TICKS = { writing: 3, idle: 30 };
 /** Time for which a link must fail until it is faulty. It exceeds the process pause that failure detection tolerates. */
 const FAULTY_TICKS = 3;
 /** Time for which a tie must last. At the start and the end of every fault, old reports cause a brief one. */
@@ -124,12 +124,14 @@ export class NodeHealth {
   #ticks = 0;
   /** The nodes that are blamed only because of a tie, and since when. */
   #tie = { nodes: "", since: 0 };
+  /** See {@link findSuspects}. */
+  #suspects: ReadonlySet<number> = new Set();
   #timer: Timer | null = null;
   #isRunning = false;
 
   constructor(deps: NodeHealthDeps) {
     this.#deps = deps;
-    this.disk = new DiskHealth(deps.store);
+    this.disk = new DiskHealth(deps);
   }
 
   start(): void {
@@ -196,6 +198,7 @@ export class NodeHealth {
       );
       reports.set(peer, { ...report, faulty });
     }
+    this.#suspects = findSuspects(reports);
     const before = this.impaired;
     this.impaired = links.length > 0 ? this.#verdictsOf(reports) : new Map();
     for (const [peer, reason] of this.impaired) {
@@ -213,8 +216,9 @@ export class NodeHealth {
   }
 
   async #probe(peer: number, link: Link): Promise<void> {
-    const { peers, timeouts } = this.#deps, since = this.#ticks;
-    const padding = since % LARGE_EVERY_TICKS === 0 ? PADDING : new Uint8Array(0);
+    const { nodeId, peers, timeouts } = this.#deps, since = this.#ticks;
+    const largeEveryTicks = LARGE_EVERY_TICKS[this.disk.isWriting ? "writing" : "idle"];
+    const padding = since % largeEveryTicks === 0 ? PADDING : new Uint8Array(0);
     link.isProbing = true;
     const isReached = await HEALTH_RPC.probe.call(peers, peer, padding, {
       timeoutMs: timeouts.failoverMs,
@@ -223,7 +227,8 @@ export class NodeHealth {
       link.reportedAt = this.#ticks;
       return true;
     }, isResponse);
-    const isSuspect = !isReached || link.failingSince < Infinity;
+    const isSuspect = !isReached || link.failingSince < Infinity || this.#suspects.has(peer) ||
+      this.#suspects.has(nodeId);
     if (!isSuspect || await this.#echo(peer)) link.worked(this.#ticks);
     else link.failed({ since, now: this.#ticks });
     link.isProbing = false;
