@@ -49,6 +49,12 @@ export const PARTS: Readonly<Record<string, Part>> = {
     phases: () => [simulationPhase(simulationFiles())],
     effort: 3,
   },
+  lasting: {
+    ...filePart("about 150 simulations of network and disk faults that never end", [
+      "tests/sim/lasting/lasting_faults_test.ts",
+    ]),
+    effort: 8,
+  },
   ...Object.fromEntries(Array.from({ length: BUG_PARTS }, (_, i) => [`bugs-${i + 1}`, bugPart(i)])),
   failover: filePart("kills, pauses, restarts and network partitions of real nodes", [
     ...clusterFiles("restart", "paused_node", "network_partition", "conformance", "membership"),

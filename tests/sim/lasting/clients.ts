@@ -7,7 +7,9 @@
 import assert from "node:assert/strict";
 import type { ClusterBroker } from "../../../server/broker/mod.ts";
 import { keyedBatch } from "../../helpers/records/mod.ts";
+import { SimClient } from "../client.ts";
 import type { DirectedCluster } from "../directed_cluster.ts";
+import { readPage, sendHttp } from "../http_client.ts";
 import { SimKafkaClient } from "../kafka_client.ts";
 import type { Machine } from "../machine.ts";
 import { QUEUE } from "../queues/directed.ts";
@@ -21,7 +23,7 @@ export function clientsOf(
   { acknowledged, machine: { host, node } }: { machine: Machine; acknowledged: string[] },
 ): Record<string, () => Promise<void>> {
   const broker = node!.broker as ClusterBroker, { queues, transactionAdmin } = broker;
-  let count = 0, offset = 0;
+  let count = 0, offset = 0, httpOffset = 0;
   const nextValue = () => `${host} ${count++}`.padEnd(VALUE_BYTES);
   const connect = (to = host) => SimKafkaClient.connect(cluster, "client", to);
   return {
@@ -35,6 +37,24 @@ export function clientsOf(
       const fetched = await kafka.fetch("t", offset, { isReadCommitted: true, waitMs: 500 });
       assert.equal(fetched.status, "records");
       offset = fetched.nextOffset;
+    },
+    async textGet() {
+      using text = await SimClient.connect(cluster, "client", host);
+      assert.match(await text.ask((out) => out.addTextFrame("GET t")), /^OK /);
+    },
+    async httpProduce() {
+      const value = nextValue();
+      const { json, status } = await sendHttp(cluster, {
+        line: "POST /v1/topics/t/messages",
+        body: value,
+      }, host);
+      assert.equal(status, 200, JSON.stringify(json));
+      acknowledged.push(value);
+    },
+    async httpRead() {
+      const page = await readPage(cluster, { partition: "t", offset: httpOffset, count: 10 }, host);
+      assert.ok(page?.length, "no message");
+      httpOffset = page.at(-1)![0] + 1;
     },
     async commit() {
       using bootstrap = await connect();

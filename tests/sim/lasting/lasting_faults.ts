@@ -16,6 +16,8 @@ import { clientsOf } from "./clients.ts";
 
 /** Time after the start of the fault in which each client must resume, in milliseconds. */
 const RESUME_MS = 20_000;
+/** Additional time until both ends of the only faulty link are blamed, in milliseconds. */
+const TIE_MS = 8000;
 /** Time for which the clients are observed after that, and their longest pause meanwhile, in milliseconds. */
 const SETTLED = { forMs: 15_000, pauseMsMax: 5000 };
 const THINK_MS = 1000;
@@ -69,15 +71,32 @@ export const FAULTS = {
   slowDisk: (_, { sick }) => void (sick.drive.latencyMs = { min: 100, max: 200 }),
   failingReads: failing("read"),
   failingWrites: failing("write"),
+  // Only one of a pair's connections works, as with `refusedOut` and `refusedIn`, but nobody gets an error.
+  droppedOut: onLinks(({ network }, sick, other) => network.dropFrom(sick, other)),
+  droppedIn: onLinks(({ network }, sick, other) => network.dropFrom(other, sick)),
 } satisfies Record<string, Fault>;
+
+/** The faults that don't affect links. */
+export const DISK_FAULTS: readonly (keyof typeof FAULTS)[] = [
+  "slowDisk",
+  "failingReads",
+  "failingWrites",
+];
 
 /** What the sick node is when its fault starts. */
 export const ROLES = ["leader", "coordinator", "raft"] as const;
 
+interface LastingCase {
+  fault: keyof typeof FAULTS;
+  role: typeof ROLES[number];
+  /** Whether only one link of the sick node has the fault. Then nobody can tell which end is sick. */
+  isOneLink?: boolean;
+}
+
 /** Runs one case. @throws {AssertionError} */
 export async function runLastingFault(
   seed: number,
-  { fault, role }: { fault: keyof typeof FAULTS; role: typeof ROLES[number] },
+  { fault, isOneLink = false, role }: LastingCase,
 ): Promise<void> {
   const random = new SeededRandom(`lasting ${seed}`);
   const cluster = await damagedCluster(`lasting ${seed}`, "", {
@@ -98,7 +117,8 @@ export async function runLastingFault(
     : openSegmentOf(partitions.get(role === "leader" ? "t" : "$offsets")!).leader;
   const sick = machines[id - 1]!, healthy = machines.filter((each) => each !== sick);
   const acknowledged: string[] = [], startMs = clock.nowMs();
-  FAULTS[fault](cluster, { sick, others: healthy.map(({ host }) => host) });
+  const others = isOneLink ? [random.pick(healthy)] : healthy;
+  FAULTS[fault](cluster, { sick, others: others.map(({ host }) => host) });
 
   let isRunning = true;
   const clients = healthy.slice(0, 2).flatMap((machine) =>
@@ -115,7 +135,7 @@ export async function runLastingFault(
       return client;
     })
   );
-  await wait(RESUME_MS);
+  await wait(RESUME_MS + (isOneLink ? TIE_MS : 0));
   for (const endMs = clock.nowMs() + SETTLED.forMs; clock.nowMs() < endMs; await wait(250)) {
     for (const { error, lastMs, name } of clients) {
       assert.ok(
@@ -134,7 +154,8 @@ export async function runLastingFault(
   ) {
     assert.match(problems, new RegExp(`node ${id}\\b`));
   }
-  assert.doesNotMatch(problems, new RegExp(`node [^${id}] is impaired`));
+  const suspects = isOneLink ? [id, others[0]!.nodeId] : [id];
+  assert.doesNotMatch(problems, new RegExp(`node [^${suspects.join("")}] is impaired`));
   isRunning = false;
   await wait(2 * THINK_MS);
   const stored = new Set((await cluster.consume(healthy[0]!.host)).messages.values());

@@ -3,7 +3,7 @@ import { openSegmentOf } from "../../../server/metadata/mod.ts";
 import { keyedBatch } from "../../helpers/records/mod.ts";
 import { testSeeds } from "../../helpers/world/test_effort.ts";
 import { damagedCluster } from "../damage/damaged_cluster.ts";
-import { FAULTS, ROLES, runLastingFault } from "./lasting_faults.ts";
+import { DISK_FAULTS, FAULTS, ROLES, runLastingFault } from "./lasting_faults.ts";
 
 const SHAPE = { nodes: 3, replicationFactor: 3, maxSegmentEntries: 1000 };
 
@@ -12,6 +12,9 @@ for (const [index, fault] of (Object.keys(FAULTS) as (keyof typeof FAULTS)[]).en
     const role = ROLES[(seed + index + 2) % ROLES.length]!;
     Deno.test(`A healthy majority keeps serving: ${fault}, sick ${role} node, seed ${seed}`, () =>
       runLastingFault(100 * seed + index, { fault, role }));
+    if (DISK_FAULTS.includes(fault) || (seed + index) % 2 === 1) continue;
+    Deno.test(`A healthy majority keeps serving: ${fault} on one link of the ${role} node, seed ${seed}`, () =>
+      runLastingFault(100 * seed + index, { fault, role, isOneLink: true }));
   }
 }
 

@@ -71,6 +71,8 @@ export class SimNetwork {
   readonly #dark = new Set<string>();
   /** Directed links `from>to` on which new connections are refused, with the number of firewalls. */
   readonly #refusals = new Map<string, number>();
+  /** Directed links `from>to` on which the connections that `from` opens carry no traffic. */
+  readonly #drops = new Set<string>();
   /** Hosts whose process is paused, with their pending TLS handshakes. */
   readonly #frozen = new Map<string, (() => void)[]>();
   /** The time until which the listener of a killed process still accepts connections, by host. */
@@ -118,6 +120,7 @@ export class SimNetwork {
   /** Heals all cuts, stalls and firewalls. */
   healAll(): void {
     this.#refusals.clear();
+    this.#drops.clear();
     this.#cuts.clear();
     this.#limits.clear();
     this.#stalledUntilMs.clear();
@@ -156,6 +159,11 @@ export class SimNetwork {
       void this.#refusals.set(link, Math.max(0, (this.#refusals.get(link) ?? 0) + count));
     add(1);
     return () => add(-1);
+  }
+
+  /** Drops all packets of the connections that `from` opens to `to`, old and new, until {@link healAll}. */
+  dropFrom(from: string, to: string): void {
+    this.#drops.add(linkName(from, to));
   }
 
   /** Resets and refuses all connections between `host` and the others. Returns a function that undoes this. */
@@ -231,7 +239,8 @@ export class SimNetwork {
     return latencyMsMin + (latencyMsMax - latencyMsMin) * (this.#random.nextU32() / 2 ** 32);
   }
 
-  #makePipe(from: string, to: string): Pipe {
+  /** `opener` is the link on which the connection was opened. */
+  #makePipe(from: string, to: string, { opener }: { opener: string }): Pipe {
     return new Pipe({
       clock: this.#clock,
       random: this.#random,
@@ -239,8 +248,8 @@ export class SimNetwork {
       splitProbability: this.options.splitProbability,
       giveUpMs: this.options.giveUpMs,
       latencyMs: () => this.#drawLatencyMs(),
-      passes: () => this.passes(from, to),
-      passesBack: () => this.passes(to, from),
+      passes: () => this.passes(from, to) && !this.#drops.has(opener),
+      passesBack: () => this.passes(to, from) && !this.#drops.has(opener),
       limits: () => this.#limits.size === 0 ? undefined : this.#limits.get(linkName(from, to)),
     });
   }
@@ -292,7 +301,7 @@ export class SimNetwork {
         });
       };
       const arrive = () => {
-        if (over || this.#dark.has(to)) return;
+        if (over || this.#dark.has(to) || this.#drops.has(linkName(from, to))) return;
         const isRefused = !!this.#refusals.get(linkName(from, to));
         const listener = isRefused ? undefined : this.#listeners.get(`${to}:${address.port}`);
         if (listener === undefined) {
@@ -312,13 +321,14 @@ export class SimNetwork {
   }
 
   #open(from: string, target: { to: string; port: number }): SimStream {
+    const opener = linkName(from, target.to);
     const stream = new SimStream({
       client: from,
       server: target.to,
       clientRemote: `${target.to}:${target.port}`,
       serverRemote: `${from}:${this.#nextPort++}`,
-      toServer: this.#makePipe(from, target.to),
-      toClient: this.#makePipe(target.to, from),
+      toServer: this.#makePipe(from, target.to, { opener }),
+      toClient: this.#makePipe(target.to, from, { opener }),
       isDirect: this.#nextPort % 2 === 1, // every other connection
       onNodeDown: () => this.#streams.delete(stream),
     });
