@@ -312,7 +312,7 @@ export class Services {
         : config.scrubBytesPerSecond,
       isSoleReplica: (target) => segmentWith(machine.state, target)?.replicas.length === 1,
       onCorruption: (target) => segments.damaged(target),
-      onReadError: (log) => health.disk.readFailed(log),
+      onReadError: (log, options) => health.disk.readFailed(log, options),
     });
     const membership = this.membership = new Membership({
       ...base,

@@ -40,13 +40,14 @@ export class DiskHealth {
     return this.#isWriting;
   }
 
-  /** Whether any read has failed recently. That alone doesn't make the node impaired. */
+  /** Whether a read has failed recently. That alone doesn't make the node impaired. */
   get hasRecentReadError(): boolean {
     return this.#clock.nowMs() - this.#readFailedMs < ERROR_REPORT_MS;
   }
 
-  readFailed(log: string): void {
-    this.#readFailedMs = this.#clock.nowMs();
+  /** An unreadable sole replica is reported as damage instead, until it is readable or its loss is accepted. */
+  readFailed(log: string, { isSoleReplica }: { isSoleReplica: boolean }): void {
+    if (!isSoleReplica) this.#readFailedMs = this.#clock.nowMs();
     const others = this.#errors.filter((each) => each.log !== log);
     this.#errors = [...others, { tick: this.#ticks, log }].slice(-ERROR_LOGS);
   }

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { findImpaired, type HealthReport } from "./impairment.ts";
+import { findImpaired, findSuspects, type HealthReport } from "./impairment.ts";
 
 /** Returns the impaired nodes, for the reports of nodes 1, 2 and so on. Nodes without a report are down. */
 function impaired(...reports: Partial<HealthReport>[]): number[] {
@@ -36,4 +36,16 @@ Deno.test("findImpaired() blames a disk only if it is slow, and much slower than
     [],
     [],
   ]);
+});
+
+Deno.test("findSuspects() returns both ends of a faulty link until one node explains it", () => {
+  const healthy = { reached: [], faulty: [], commitMs: 2, hasReadErrors: false };
+  const of = (
+    ...all: number[][]
+  ) => [
+    ...findSuspects(new Map(all.map((peers, at) => [at + 1, { ...healthy, ...faultyTo(peers) }]))),
+  ];
+  assert.deepEqual(of([3], [], []), [1, 3]);
+  assert.deepEqual(of([3], [3], []), []);
+  assert.deepEqual(of([3], []), [], "node 3 is down");
 });

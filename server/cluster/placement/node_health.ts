@@ -218,7 +218,11 @@ export class NodeHealth {
   async #probe(peer: number, link: Link): Promise<void> {
     const { nodeId, peers, timeouts } = this.#deps, since = this.#ticks;
     const largeEveryTicks = LARGE_EVERY_TICKS[this.disk.isWriting ? "writing" : "idle"];
-    const padding = since % largeEveryTicks === 0 ? PADDING : new Uint8Array(0);
+    const isSuspect = link.failingSince < Infinity || this.#suspects.has(peer) ||
+      this.#suspects.has(nodeId);
+    const wasFaulty = link.isFaulty;
+    // The echo tests a suspect link. A large probe would only block its main connection.
+    const padding = !isSuspect && since % largeEveryTicks === 0 ? PADDING : new Uint8Array(0);
     link.isProbing = true;
     const isReached = await HEALTH_RPC.probe.call(peers, peer, padding, {
       timeoutMs: timeouts.failoverMs,
@@ -227,11 +231,10 @@ export class NodeHealth {
       link.reportedAt = this.#ticks;
       return true;
     }, isResponse);
-    const isSuspect = !isReached || link.failingSince < Infinity || this.#suspects.has(peer) ||
-      this.#suspects.has(nodeId);
-    if (!isSuspect || await this.#echo(peer)) link.worked(this.#ticks);
+    if ((isReached && !isSuspect) || await this.#echo(peer)) link.worked(this.#ticks);
     else link.failed({ since, now: this.#ticks });
     link.isProbing = false;
+    if (link.isFaulty && !wasFaulty) this.#judge(); // peers get the finding one tick earlier
   }
 
   /** ⛔ Tests the link on a new connection. A probe may only have waited behind replication, and overload is no fault. */

@@ -51,7 +51,7 @@ export interface ScrubDeps {
   /** Called when any read has found a corrupt frame. The log's `damage` lists the frame. */
   onCorruption: (target: SegmentTarget) => void;
   /** Called when any read has failed with an I/O error. */
-  onReadError?: (log: string) => void;
+  onReadError?: (log: string, options: { isSoleReplica: boolean }) => void;
 }
 
 /** Runs the scrub passes over the local log store, and owns their rate limit and metrics. */
@@ -122,8 +122,11 @@ export class Scrub {
   /** Starts the scrub, which runs until {@link stop}. With a rate of 0, it only follows up on other reads. */
   start(): void {
     this.#deps.store.onDamage = (log, kind) => {
-      if (kind === "unreadable") this.#deps.onReadError?.(log.name);
       const target = parseSegmentLogName(log.name), suspects = this.#suspects[kind];
+      if (kind === "unreadable") {
+        const isSoleReplica = target !== null && this.#deps.isSoleReplica(target);
+        this.#deps.onReadError?.(log.name, { isSoleReplica });
+      }
       if (target === null || suspects.has(log)) return;
       suspects.add(log);
       const handled = kind === "corrupt" ? this.#report(log, target) : this.#confirm(log, target);

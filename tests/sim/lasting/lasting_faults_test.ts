@@ -80,3 +80,13 @@ Deno.test("An impaired leader stays if the other replicas can't recover without 
   assert.equal(openSegmentOf(partition()).number, number);
   cluster.finish();
 });
+
+Deno.test("A cluster that writes only small messages finds an MTU black hole within ten seconds", async () => {
+  const cluster = await damagedCluster("small", "", SHAPE);
+  await cluster.wait(3000);
+  FAULTS.mtuIn(cluster, { sick: cluster.machines[2]!, others: ["n1", "n2"] });
+  for (let left = 20; left > 0; left--, await cluster.wait(500)) await cluster.write(1);
+  const { impaired } = await cluster.call((broker) => broker.status());
+  assert.deepEqual(impaired?.map(({ node }) => node), [3]);
+  cluster.finish();
+});
