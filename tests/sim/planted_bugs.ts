@@ -518,7 +518,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "? responses : responses",
     }],
     scenario: "repetitions",
-    test: { file: "tests/sim/lasting/lasting_faults_test.ts", filter: "mtuOut" },
+    test: { file: "tests/sim/lasting/lasting_faults_test.ts", filter: "longest tail" },
     seedsMax: 1,
   },
   producersForgotten: {

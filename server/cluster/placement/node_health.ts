@@ -216,7 +216,9 @@ export class NodeHealth {
   }
 
   async #probe(peer: number, link: Link): Promise<void> {
-    const { nodeId, peers, timeouts } = this.#deps, since = this.#ticks;
+    const { clock, nodeId, peers, timeouts } = this.#deps,
+      since = this.#ticks,
+      startMs = clock.nowMs();
     const largeEveryTicks = LARGE_EVERY_TICKS[this.disk.isWriting ? "writing" : "idle"];
     const isSuspect = link.failingSince < Infinity || this.#suspects.has(peer) ||
       this.#suspects.has(nodeId);
@@ -232,7 +234,11 @@ export class NodeHealth {
       return true;
     }, isResponse);
     if ((isReached && !isSuspect) || await this.#echo(peer)) link.worked(this.#ticks);
-    else link.failed({ since, now: this.#ticks });
+    else {
+      // Timeouts are whole ticks, so they race with the tick's timer. Count a tick that is about to fire.
+      const elapsedTicks = Math.round((clock.nowMs() - startMs) / timeouts.failoverMs);
+      link.failed({ since, now: Math.min(since + elapsedTicks, this.#ticks + 1) });
+    }
     link.isProbing = false;
     if (link.isFaulty && !wasFaulty) this.#judge(); // peers get the finding one tick earlier
   }

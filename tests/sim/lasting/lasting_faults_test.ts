@@ -90,3 +90,31 @@ Deno.test("A cluster that writes only small messages finds an MTU black hole wit
   assert.deepEqual(impaired?.map(({ node }) => node), [3]);
   cluster.finish();
 });
+
+Deno.test("Appends resume within ten seconds if the longest tail is behind an MTU black hole", async () => {
+  const cluster = await damagedCluster("tail", "partitions=3", SHAPE),
+    { call, machines, wait } = cluster;
+  await wait(3000);
+  const { raftLeader } = await call((broker) => broker.status()),
+    node = machines[raftLeader! - 1]!.node!;
+  const partition = node.inspect().metadata.partitions.values().find((each) =>
+    openSegmentOf(each).leader !== raftLeader
+  )!;
+  const sick = machines[openSegmentOf(partition).leader - 1]!;
+  const append = () =>
+    node.broker.openAppends().append(
+      partition.name,
+      keyedBatch([{ key: "k", value: "v".repeat(2000) }]),
+    );
+  await call(append);
+  FAULTS.mtuOut(cluster, {
+    sick,
+    others: machines.filter((each) => each !== sick).map(({ host }) => host),
+  });
+  let acknowledged = 0;
+  for (let left = 10; left > 0; left--, await wait(1000)) {
+    append().then(() => acknowledged++, () => {});
+  }
+  assert.ok(acknowledged > 0, "no append has succeeded");
+  cluster.finish();
+});
