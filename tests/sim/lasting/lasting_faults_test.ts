@@ -3,7 +3,7 @@ import { openSegmentOf } from "../../../server/metadata/mod.ts";
 import { keyedBatch } from "../../helpers/records/mod.ts";
 import { testSeeds } from "../../helpers/world/test_effort.ts";
 import { damagedCluster } from "../damage/damaged_cluster.ts";
-import { FAULTS, ROLES, runLastingFault } from "./lasting_faults.ts";
+import { DISK_FAULTS, FAULTS, ROLES, runLastingFault } from "./lasting_faults.ts";
 
 const SHAPE = { nodes: 3, replicationFactor: 3, maxSegmentEntries: 1000 };
 
@@ -12,6 +12,9 @@ for (const [index, fault] of (Object.keys(FAULTS) as (keyof typeof FAULTS)[]).en
     const role = ROLES[(seed + index + 2) % ROLES.length]!;
     Deno.test(`A healthy majority keeps serving: ${fault}, sick ${role} node, seed ${seed}`, () =>
       runLastingFault(100 * seed + index, { fault, role }));
+    if (DISK_FAULTS.includes(fault) || (seed + index) % 2 === 1) continue;
+    Deno.test(`A healthy majority keeps serving: ${fault} on one link of the ${role} node, seed ${seed}`, () =>
+      runLastingFault(100 * seed + index, { fault, role, isOneLink: true }));
   }
 }
 
@@ -75,5 +78,43 @@ Deno.test("An impaired leader stays if the other replicas can't recover without 
   for (let left = 15; left > 0; left--, await wait(500)) await cluster.write(1);
   assert.match(await cluster.check(), new RegExp(`node ${sick.nodeId} is impaired: its disk`));
   assert.equal(openSegmentOf(partition()).number, number);
+  cluster.finish();
+});
+
+Deno.test("A cluster that writes only small messages finds an MTU black hole within ten seconds", async () => {
+  const cluster = await damagedCluster("small", "", SHAPE);
+  await cluster.wait(3000);
+  FAULTS.mtuIn(cluster, { sick: cluster.machines[2]!, others: ["n1", "n2"] });
+  for (let left = 20; left > 0; left--, await cluster.wait(500)) await cluster.write(1);
+  const { impaired } = await cluster.call((broker) => broker.status());
+  assert.deepEqual(impaired?.map(({ node }) => node), [3]);
+  cluster.finish();
+});
+
+Deno.test("Appends resume within ten seconds if the longest tail is behind an MTU black hole", async () => {
+  const cluster = await damagedCluster("tail", "partitions=3", SHAPE),
+    { call, machines, wait } = cluster;
+  await wait(3000);
+  const { raftLeader } = await call((broker) => broker.status()),
+    node = machines[raftLeader! - 1]!.node!;
+  const partition = node.inspect().metadata.partitions.values().find((each) =>
+    openSegmentOf(each).leader !== raftLeader
+  )!;
+  const sick = machines[openSegmentOf(partition).leader - 1]!;
+  const append = () =>
+    node.broker.openAppends().append(
+      partition.name,
+      keyedBatch([{ key: "k", value: "v".repeat(2000) }]),
+    );
+  await call(append);
+  FAULTS.mtuOut(cluster, {
+    sick,
+    others: machines.filter((each) => each !== sick).map(({ host }) => host),
+  });
+  let acknowledged = 0;
+  for (let left = 10; left > 0; left--, await wait(1000)) {
+    append().then(() => acknowledged++, () => {});
+  }
+  assert.ok(acknowledged > 0, "no append has succeeded");
   cluster.finish();
 });
