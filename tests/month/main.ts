@@ -18,12 +18,14 @@ import { SmallNode } from "../sim/small_node.ts";
 
 const MINUTE_MS = 60_000, DAY_MS = 24 * 60 * MINUTE_MS, MIB = 1024 * 1024;
 const DAYS = 30, PARTITIONS = 12, FLINK_PARALLELISM = 8;
+/** Tests per run, each with a topic. Metadata remembers the last 10,000 deleted names, which takes them a week. */
+const TESTS = 5;
 /** Interval between the runs of each application. */
 const RUN_MS = 5 * MINUTE_MS;
 /** Tolerated growth of a peak. Without expiry, a size would grow by two thirds. */
 const GROWTH_MAX = 1.2;
 
-const small = await SmallNode.start(1, 512 * MIB, { monitorCheckMs: MINUTE_MS });
+const small = await SmallNode.start(1, 512 * MIB, { monitorCheckMs: 60 * MINUTE_MS });
 const { clock, node } = small, broker = node.broker as ClusterBroker;
 const settings = { "retention.ms": `${DAY_MS}`, "segment.ms": `${DAY_MS}` };
 await clock.settle(broker.createTopic("orders", { partitions: PARTITIONS, settings }));
@@ -105,11 +107,13 @@ const APPLICATIONS: Readonly<Record<string, (name: string) => Promise<unknown>>>
   probe: (name) => consume(name, []),
   spark: (name) =>
     consume(name, Array.from({ length: PARTITIONS }, (_, i) => partitionName("orders", i))),
-  async test(name) {
-    await broker.createTopic(name, { partitions: 1, settings: {} });
-    await consume(name, [name]);
-    await broker.deleteTopic(name);
-  },
+  test: (run) =>
+    Promise.all(Array.from({ length: TESTS }, async (_, i) => {
+      const name = `${run}-${i}`;
+      await broker.createTopic(name, { partitions: 1, settings: {} });
+      await consume(name, [name]);
+      await broker.deleteTopic(name);
+    })),
   webhook: (key) => post("topics/orders/messages", { key, body: { value: "x" } }),
   payment: (key) =>
     post("transactions", { key, body: { messages: [{ topic: "orders", value: "x" }] } }),
@@ -131,13 +135,14 @@ function measure(): Record<string, number> {
   };
 }
 
-const days: Record<string, number>[] = [], startMs = clock.wallMs();
+const days: Record<string, number>[] = [];
 for (let run = 1; days.length < DAYS; run++) {
   await clock.settle(
     Promise.all(Object.entries(APPLICATIONS).map(([name, start]) => start(`${name}-${run}`))),
   );
-  // Only the wall clock skips ahead. Simulating every timer of a month would take an hour.
-  clock.jumpWall(startMs + run * RUN_MS - clock.wallMs());
+  // Each timer fires once per run. Simulating every heartbeat of a month would take an hour.
+  clock.skip(RUN_MS - clock.nowMs() % RUN_MS);
+  await clock.runFor(1000);
   if (run % (DAY_MS / RUN_MS) !== 0) continue;
   // deno-lint-ignore no-console -- the result of a long run
   console.log(`day ${days.push(measure())}`, JSON.stringify(days.at(-1)));

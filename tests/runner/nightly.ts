@@ -161,6 +161,10 @@ export const PARTS: Readonly<Record<string, Part>> = {
     })],
   },
   "kafka-clients": kafkaPart(["clients", "compacted", "logins", "transactions", "zones-3"]),
+  "kafka-differential": {
+    summary: "generated requests to Kafka and to Walrus, whose responses must be equal",
+    phases: () => [oneByOne(taskStep("test:differential", "exit code"))],
+  },
   "kafka-hostile": kafkaPart(["hostile"]),
   "kafka-franz-go": kafkaPart(["franz-go"]),
   "kafka-librdkafka": kafkaPart(["librdkafka"]),

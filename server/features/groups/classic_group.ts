@@ -271,6 +271,7 @@ export class ClassicGroup implements Group {
       this.#issuedMemberIds.delete(memberId);
       this.#requireCapacity(request);
       const id = memberId === "" ? this.#newId(request) : memberId;
+      this.#current.protocolType = request.protocolType;
       this.#addMember(memberFrom(request, { id, nowMs }), reply, nowMs);
     } else {
       this.#rejoin(this.#members.mustFind(request), request, { reply, nowMs });
@@ -433,9 +434,11 @@ export class ClassicGroup implements Group {
       for (const member of this.#members.values()) member.isSyncPending = false;
       this.#respondToSyncs(rebalancing, nowMs);
       const limitMs = this.#rebalanceTimeoutMs;
-      const isFirst = this.#state === "empty" && this.#deps.initialDelayMs() > 0;
+      const isFirst = this.#state === "empty";
       this.#state = "joining";
       this.#phaseEndsMs = nowMs + limitMs;
+      // As in Kafka, the first rebalance doesn't wait for clients that only have a member id.
+      if (isFirst && this.#deps.initialDelayMs() === 0) return this.#endJoining(nowMs);
       if (isFirst) {
         this.#initial = { leftMs: limitMs, hasNew: false };
         this.#startInitialDelay(nowMs);
@@ -590,10 +593,7 @@ export class ClassicGroup implements Group {
     const hasValidType = protocolType !== "" &&
       (!hasMembers || protocolType === this.#current.protocolType);
     const common = this.#commonProtocols();
-    if (hasValidType && protocols.some(({ name }) => !hasMembers || common.has(name))) {
-      this.#current.protocolType = protocolType;
-      return;
-    }
+    if (hasValidType && protocols.some(({ name }) => !hasMembers || common.has(name))) return;
     const text = hasMembers
       ? `group ${this.id} requires protocol type ${this.#current.protocolType} ` +
         `and one of these protocols: ${[...common].join(", ")}`
@@ -604,7 +604,10 @@ export class ClassicGroup implements Group {
   #commonProtocols(): Set<string> {
     const counts = new Map<string, number>();
     for (const { protocols } of this.#members.values()) {
-      for (const { name } of protocols) counts.set(name, (counts.get(name) ?? 0) + 1);
+      // A member may list a protocol twice.
+      for (const name of new Set(protocols.map(({ name }) => name))) {
+        counts.set(name, (counts.get(name) ?? 0) + 1);
+      }
     }
     return new Set([...counts.keys()].filter((name) => counts.get(name) === this.#members.size));
   }

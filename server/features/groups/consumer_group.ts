@@ -695,7 +695,7 @@ function newMember(info: MemberInfo): Member {
 }
 
 /** Validates a heartbeat by the same rules as Kafka. @throws {GroupError} */
-function validateHeartbeat(request: ConsumerHeartbeat): void {
+export function validateHeartbeat(request: ConsumerHeartbeat): void {
   const { assignor, epoch, instanceId, memberId, owned, pattern, rebalanceTimeoutMs, topics } =
     request;
   const problem = epoch < STATIC_LEAVE_EPOCH

@@ -36,6 +36,7 @@ import {
   type HeartbeatResult,
   JOIN_EPOCH,
   type SavedConsumers,
+  validateHeartbeat,
 } from "./consumer_group.ts";
 import {
   describeClassic,
@@ -206,6 +207,7 @@ export class GroupCoordinator implements GroupApi {
     caller: string = "",
   ): Promise<HeartbeatResult> {
     const { clientId, epoch, instanceId, memberId, pattern } = request;
+    validateHeartbeat(request);
     validateNames(groupId, [memberId, clientId, instanceId ?? "", ...request.topics ?? []]);
     const loaded = this.#groups.get(groupId)?.group;
     const patterns = loaded?.kind === "consumer" ? loaded.patterns : [];
@@ -250,7 +252,11 @@ export class GroupCoordinator implements GroupApi {
 
   leave(groupId: string, members: readonly MemberIdentity[]): Promise<(unknown | null)[]> {
     return this.log.serve((nowMs) => {
-      const entry = this.#mustFind(groupId);
+      validateNames(groupId);
+      const entry = this.#find(groupId);
+      if (entry === undefined) {
+        return Array(members.length).fill(errorOf(() => this.#mustFind(groupId)));
+      }
       const results = members.map((member) => errorOf(() => entry.group.leave(member, nowMs)));
       this.#scheduleTick(entry);
       return results;
@@ -386,7 +392,7 @@ export class GroupCoordinator implements GroupApi {
   }
 
   mustBeMember(groupId: string, member: MemberOfGeneration): Promise<void> {
-    return this.log.serve(() => this.#mustFind(groupId).group.mustBeMember(member));
+    return this.log.serve(() => this.#find(groupId)?.group.mustBeMember(member));
   }
 
   /** Like `SegmentOwner.serve()`, but passes the group's owner to `task`, and reports rejections at a limit. */
@@ -629,6 +635,7 @@ export class GroupCoordinator implements GroupApi {
   #mustFind(groupId: string): LoadedGroup {
     const loaded = this.#find(groupId);
     if (loaded !== undefined) return loaded;
+    validateNames(groupId);
     throw new GroupError("unknownMember", `group ${groupId} not found`);
   }
 

@@ -7,7 +7,7 @@ bootstrap=${1:?usage: defaults.sh BOOTSTRAP [declared|copied]…}
 shift
 need java mvn python3
 [ $# -gt 0 ] || set -- declared copied
-python_ready && maven_jars "$CACHE/kafka-server-$KAFKA" "org.apache.kafka:kafka_2.13:$KAFKA" "$NO_LOG" || exit "$NOT_INSTALLED"
+python_ready && kafka_server_jars || exit "$NOT_INSTALLED"
 
 read -r port controller <<<"$KAFKA_PORTS"
 folder=$(mktemp -d)
@@ -19,7 +19,7 @@ controller.listener.names=CONTROLLER
 listeners=PLAINTEXT://127.0.0.1:$port,CONTROLLER://127.0.0.1:$controller
 log.dirs=$folder/data
 END
-export CLASSPATH="$CACHE/kafka-server-$KAFKA/libs/*"
+export CLASSPATH="$KAFKA_SERVER/*"
 java kafka.tools.StorageTool format -t d2FscnVzLWRlZmF1bHRzIQ -c "$folder/server.properties" >/dev/null
 java -Xmx512m -XX:TieredStopAtLevel=1 kafka.Kafka "$folder/server.properties" &
 kafka=$!

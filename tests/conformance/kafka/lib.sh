@@ -84,6 +84,13 @@ kafka_jars() {
   maven_jars "$CACHE/kafka-$KAFKA" "org.apache.kafka:kafka-tools:$KAFKA" "$NO_LOG"
 }
 
+# kafka_server_jars: downloads Kafka's broker, and sets KAFKA_SERVER to the directory of its jars.
+kafka_server_jars() {
+  # shellcheck disable=SC2034 # used by the suites
+  KAFKA_SERVER=$CACHE/kafka-server-$KAFKA/libs
+  maven_jars "$CACHE/kafka-server-$KAFKA" "org.apache.kafka:kafka_2.13:$KAFKA" "$NO_LOG"
+}
+
 # kafka_tools BOOTSTRAP: sets KAFKA_JAVA to the command that runs a class of Kafka's tools. A class data sharing archive
 # makes each start three times faster.
 kafka_tools() {

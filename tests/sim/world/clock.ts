@@ -82,6 +82,17 @@ export class SimClock implements Clock {
     this.#wallOffsetMs += byMs;
   }
 
+  /** Advances both clocks at once, as if the host was suspended. Overdue events run next, in their order. */
+  skip(byMs: number): void {
+    this.#nowMs += byMs;
+    while (this.#heap.length > 0 && this.#heap[0]!.atMs < this.#nowMs) {
+      pushEvent(
+        this.#heap,
+        Object.assign(popEvent(this.#heap)!, { atMs: this.#nowMs, order: this.#order++ }),
+      );
+    }
+  }
+
   /** Number of scheduled events, excluding cancelled ones. */
   get pending(): number {
     return this.#heap.length - this.#cancelled;

@@ -196,6 +196,8 @@ function patternFor(
   resource: Resource,
   { resourceName: name, resourcePatternType: type }: Decoded<typeof CREATION>,
 ): Pick<AclBinding, "isPrefix" | "name"> {
+  // ⛔ An empty prefix, as from an unset variable, would grant access to everything.
+  if (name === "") throw invalidRequest(`the resource name is empty: use ${WILDCARD} for all`);
   if (resource === "cluster") {
     if (name !== CLUSTER) throw invalidRequest(`the cluster's resource name must be ${CLUSTER}`);
     return { name: "", isPrefix: false };
@@ -254,7 +256,8 @@ function matchesFilter(acl: Acl, filter: Decoded<typeof FILTER>): boolean {
     [ANY, acl.operation].includes(operation) &&
     [ANY, PERMISSION.allow].includes(permissionType) &&
     (hostFilter === null || hostFilter === WILDCARD) &&
-    (principalFilter === null || userOf(principalFilter) === acl.user) &&
+    (principalFilter === null ||
+      (principalFilter.startsWith(USER_PREFIX) && userOf(principalFilter) === acl.user)) &&
     matchesPattern(acl, filter);
 }
 

@@ -18,6 +18,7 @@ import type { FetchSessionSlot } from "./fetch_session.ts";
 import type { LeaderRedirects } from "./leader_redirects.ts";
 import type { SaslLogin } from "./sasl_login.ts";
 import type { ShareSessions } from "./share_sessions.ts";
+import { invalidRequest } from "./error_table.ts";
 
 export { ERROR_CODES, OPERATIONS_UNKNOWN, optional } from "../codec/mod.ts";
 export {
@@ -189,4 +190,17 @@ export async function mapPartitions<T extends { readonly partitions: readonly un
     ...topic,
     partitions: results.slice(next, next += topic.partitions.length),
   }));
+}
+
+/** Returns a check that rejects each item whose name occurs more than once. Kafka applies none of these. */
+export function uniqueAmong<T>(
+  items: readonly T[],
+  nameOf: (item: T) => string,
+): (item: T) => void {
+  const byName = Map.groupBy(items, nameOf);
+  return (item) => {
+    if (byName.get(nameOf(item))!.length > 1) {
+      throw invalidRequest(`duplicate ${nameOf(item)} in the request`);
+    }
+  };
 }

@@ -5,7 +5,7 @@
  */
 
 import type { Assignments } from "../../../metadata/mod.ts";
-import { api, type Call, mapAll, outcomeOf } from "./api.ts";
+import { api, type Call, mapAll, outcomeOf, uniqueAmong } from "./api.ts";
 import { invalidAssignmentError, validateAssignments } from "./create_topics.ts";
 
 /** All versions have the same fields. */
@@ -30,16 +30,25 @@ export const CreatePartitions = api({
       errorMessage: { type: "string", nullable: 0, default: null },
     }],
   },
-}, async ({ topics, validateOnly }, call) => ({
-  results: await mapAll(topics, call.budgets.scheduler, async ({ assignments, count, name }) => ({
-    name,
-    ...await outcomeOf(async () => {
-      const assigned = assignments?.length ? assignments.map((each) => each.brokerIds) : undefined;
-      if (assigned !== undefined) await validateNewAssignments(assigned, { name, count, call });
-      await call.broker.addPartitions(name, count, { assigned, validateOnly });
+}, async ({ topics, validateOnly }, call) => {
+  const mustBeUnique = uniqueAmong(topics.map(({ name }) => name), (name) => `topic ${name}`);
+  const results = await mapAll(
+    topics,
+    call.budgets.scheduler,
+    async ({ assignments, count, name }) => ({
+      name,
+      ...await outcomeOf(async () => {
+        mustBeUnique(name);
+        const assigned = assignments?.length
+          ? assignments.map((each) => each.brokerIds)
+          : undefined;
+        if (assigned !== undefined) await validateNewAssignments(assigned, { name, count, call });
+        await call.broker.addPartitions(name, count, { assigned, validateOnly });
+      }),
     }),
-  })),
-}));
+  );
+  return { results };
+});
 
 async function validateNewAssignments(
   assigned: Assignments,

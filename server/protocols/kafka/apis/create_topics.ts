@@ -18,7 +18,7 @@ import {
   outcomeOf,
   RESULT,
 } from "./api.ts";
-import { isKafkaTopicName } from "./names.ts";
+import { validateTopicName } from "./names.ts";
 import { configEntryOf, topicConfigs } from "./describe_configs.ts";
 
 /** A partition count or replication factor that selects the default. */
@@ -87,12 +87,9 @@ async function create(
   { assignments, configs, name, numPartitions, replicationFactor }: Decoded<typeof NEW_TOPIC>,
   { validateOnly, call }: { validateOnly: boolean; call: Call },
 ): Promise<TopicDescription> {
-  if (!isKafkaTopicName(name)) {
-    throw new KafkaError(
-      "INVALID_TOPIC_EXCEPTION",
-      `invalid topic name "${name}": expected 1 to 249 letters, digits, ".", "_" or "-"`,
-    );
-  }
+  validateTopicName(name);
+  const unset = configs.find(({ value }) => value === null);
+  if (unset) throw new KafkaError("INVALID_CONFIG", `the value of ${unset.name} is null: omit it`);
   const assigned = assignments.length > 0 ? inOrder(assignments) : undefined;
   const replicas = assigned?.[0]?.length ?? replicationFactor;
   const partitions = assigned?.length ?? numPartitions;

@@ -43,7 +43,7 @@ export const DeleteRecords = api({
       ...await outcomeOf(async () => {
         const { broker } = call;
         const partition = partitionOf(name, partitionIndex);
-        if (offset < ALL) throw new KafkaError("OFFSET_OUT_OF_RANGE", `invalid offset ${offset}`);
+
         // As in Kafka, this protects live keys. Walrus's own trim has no such limit.
         if (
           partitionIndex <
@@ -54,6 +54,7 @@ export const DeleteRecords = api({
             `topic ${name} has cleanup.policy=compact: write tombstones instead`,
           );
         }
+        if (offset < ALL) throw new KafkaError("OFFSET_OUT_OF_RANGE", `invalid offset ${offset}`);
         const end = offset === ALL ? (await broker.listOffsets(partition)).highWatermark : offset;
         return { lowWatermark: await broker.deleteRecords(partition, end) };
       }, "produce"),

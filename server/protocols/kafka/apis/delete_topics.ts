@@ -4,7 +4,15 @@
  * @module
  */
 
-import { api, invalidRequest, KafkaError, mapAll, optional, outcomeOf } from "./api.ts";
+import {
+  api,
+  invalidRequest,
+  KafkaError,
+  mapAll,
+  optional,
+  outcomeOf,
+  uniqueAmong,
+} from "./api.ts";
 import { findTopicById, hasId, NO_TOPIC_ID } from "./names.ts";
 
 /** Version 5: error messages. 6: topic ids. */
@@ -32,6 +40,7 @@ export const DeleteTopics = api({
 }, async ({ topics, topicNames }, { broker, budgets }) => {
   const byName = topicNames.map((name) => ({ name, topicId: NO_TOPIC_ID }));
   const all = [...topics, ...byName];
+  const mustBeUnique = uniqueAmong(all, ({ name, topicId }) => `topic ${name || topicId}`);
   const responses = await mapAll(all, budgets.scheduler, async (requested) => ({
     ...requested,
     ...await outcomeOf(async () => {
@@ -40,6 +49,8 @@ export const DeleteTopics = api({
       if (isById && name) {
         throw invalidRequest(`specify topic ${name} by name or id, not both`);
       }
+      if (!isById && name === null) throw invalidRequest("specify a topic name or id");
+      mustBeUnique(requested);
       const found = isById
         ? await findTopicById(broker, topicId)
         : await broker.describeTopic(name ?? "");

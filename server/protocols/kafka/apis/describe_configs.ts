@@ -17,7 +17,7 @@ import {
   outcomeOf,
   RESULT,
 } from "./api.ts";
-import { findTopic } from "./names.ts";
+import { findTopic, isInternalTopic, validateTopicName } from "./names.ts";
 
 /** Kafka's config resource types. */
 export const RESOURCE = { topic: 2, broker: 4, group: 32 } as const;
@@ -103,6 +103,7 @@ async function configsOf(
     });
   }
   if (resourceType !== RESOURCE.topic) throw unknownResource(resourceType);
+  if (!isInternalTopic(name)) validateTopicName(name);
   const topic = await findTopic(call.broker, name);
   if (topic === null) throw new UnknownTopicError(name);
   return topicConfigs(call.broker, topic);

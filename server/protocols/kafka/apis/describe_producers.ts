@@ -7,7 +7,7 @@
 
 import { coordinatorEpochOf } from "../../../common/mod.ts";
 import { api, mapPartitions, outcomeOf } from "./api.ts";
-import { isInternalTopic, partitionOf } from "./names.ts";
+import { isInternalTopic, partitionOf, validateTopicName } from "./names.ts";
 import { eachPartitionOnce } from "./offset_fetch.ts";
 
 /** Only version 0 exists. */
@@ -44,6 +44,7 @@ export const DescribeProducers = api({
       ...await outcomeOf(async () => {
         // The tool queries all topics. The offsets topic has no producer state in Walrus.
         if (isInternalTopic(name)) return { activeProducers: [] };
+        validateTopicName(name);
         const found = await call.broker.transactionAdmin.producers(
           partitionOf(name, partitionIndex),
         );

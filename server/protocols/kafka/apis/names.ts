@@ -13,6 +13,7 @@ import { UnknownTopicError } from "../../../common/mod.ts";
 import { INTERNAL_OFFSETS_TOPIC } from "../../../features/groups/offsets/mod.ts";
 import { isInternal, partitionName } from "../../../metadata/mod.ts";
 import type { Broker } from "../../../broker/mod.ts";
+import { KafkaError } from "./error_table.ts";
 
 /** The zero topic id, for a topic that is identified by name or doesn't exist. */
 export const NO_TOPIC_ID = "00000000-0000-0000-0000-000000000000";
@@ -27,6 +28,15 @@ export function hasId({ topicId }: { readonly topicId: string }): boolean {
 
 /** Whether the topic name is valid for Kafka clients. */
 export const isKafkaTopicName = isValidInAllProtocols;
+
+/** @throws {KafkaError} a permanent error. Clients would retry after UNKNOWN_TOPIC_OR_PARTITION. */
+export function validateTopicName(name: string): void {
+  if (isKafkaTopicName(name)) return;
+  throw new KafkaError(
+    "INVALID_TOPIC_EXCEPTION",
+    `invalid topic name "${name}": expected 1 to 249 letters, digits, ".", "_" or "-"`,
+  );
+}
 
 /** Describes a topic by its Kafka name. Returns `null` if it doesn't exist. */
 export async function findTopic(

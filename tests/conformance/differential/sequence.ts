@@ -1,0 +1,167 @@
+/**
+ * Plays one sequence on both servers.
+ *
+ * @module
+ */
+
+import { withLimit } from "../../../server/common/mod.ts";
+import { RealClock } from "../../../world/real/mod.ts";
+import { type Difference, differences, normalize } from "./comparison.ts";
+import { INTENDED, type Intended, UNUSED_PARTITION } from "./intended.ts";
+import { timeoutMs } from "./log_requests.ts";
+import type { Server } from "./server.ts";
+import {
+  type Area,
+  type Body,
+  type RequestStep,
+  resolve,
+  type Session,
+  type Step,
+} from "./steps.ts";
+
+const CHANGES_METADATA = /^(Create|DeleteTopics|DeleteAcls|DeleteRecords|.*AlterConfigs)/;
+const READS = /Describe|^List|Fetch$|^Metadata|^Find|^OffsetFor/;
+const WAITS_FOR_MEMBERS = /^(Join|Sync)Group$/;
+/** A request waits for other members if neither server responds within this time, in milliseconds. */
+const WAITING_MS = 200;
+const RESPONSE_MS_MAX = 20_000;
+
+/** Both servers, and the counts of a run. */
+export interface Pair {
+  readonly servers: readonly [kafka: Server, walrus: Server];
+  readonly restart: (node: number) => Promise<void>;
+  readonly counts: { requests: number; restarts: number; readonly intended: Map<Intended, number> };
+}
+
+interface Exchange {
+  readonly step: RequestStep;
+  readonly requests: readonly Body[];
+  readonly responses: readonly Promise<Body>[];
+}
+
+/** Returns the unlisted differences, each with the number of steps before it. Stops where the states diverge. */
+export async function play(
+  pair: Pair,
+  { area, steps }: { area: Area; steps: readonly Step[] },
+): Promise<(Difference & { stepCount: number })[]> {
+  const sequence = new Sequence(pair), found = [];
+  for (const [i, step] of [...area.setUp, ...steps].entries()) {
+    if ("api" in step) await sequence.send(step);
+    else if (!area.hasMembers || step.restart !== await pair.servers[1].coordinator()) {
+      await pair.restart(step.restart);
+    }
+    const stepCount = Math.max(0, i + 1 - area.setUp.length);
+    for (const each of sequence.unlisted.splice(0)) found.push({ ...each, stepCount });
+    if (sequence.hasDiverged) break;
+  }
+  await sequence.cleanUp();
+  return found;
+}
+
+class Sequence {
+  readonly unlisted: Difference[] = [];
+  hasDiverged = false;
+  readonly #pair: Pair;
+  readonly #clock = new RealClock();
+  readonly #prefix = `${crypto.randomUUID().slice(0, 8)}-`;
+  readonly #sessions: readonly Session[];
+  readonly #waiting: Set<Exchange> = new Set();
+
+  constructor(pair: Pair) {
+    this.#pair = pair;
+    const startMs = Date.now() - 60_000;
+    this.#sessions = pair.servers.map(() => ({ prefix: this.#prefix, startMs, known: new Map() }));
+  }
+
+  async send(step: RequestStep): Promise<void> {
+    const { counts, servers } = this.#pair, { api } = step;
+    const mayEnd = /^(EndTxn|InitProducerId)$/.test(api),
+      skipsMarker = mayEnd && await this.#hasUnusedPartition();
+    const requests = this.#sessions.map((session) => resolve(step.body, session));
+    const exchange = {
+      step,
+      requests,
+      responses: servers.map((each, i) => each.ask(api, requests[i], step)),
+    };
+    counts.requests++;
+    if (WAITS_FOR_MEMBERS.test(api)) this.#waiting.add(exchange);
+    else await this.#compare(exchange);
+    if (api.endsWith("Group")) await this.#compareAnswered();
+    if (CHANGES_METADATA.test(api)) await Promise.all(servers.map((each) => each.awaitMetadata()));
+    if (skipsMarker) {
+      this.#count(UNUSED_PARTITION);
+      this.hasDiverged = true;
+    }
+    if (mayEnd) {
+      await Promise.all(servers.map((each) => each.awaitMarkers(`${this.#prefix}id`)));
+    }
+  }
+
+  async cleanUp(): Promise<void> {
+    const topics = ["a", "b"].map((name) => ({ name: this.#prefix + name }));
+    for (const server of this.#pair.servers) server.abandonRequests();
+    await Promise.all(
+      this.#pair.servers.map((each) => each.ask("DeleteTopics", { topics, timeoutMs })),
+    );
+  }
+
+  #count(intended: Intended): void {
+    const { intended: counts } = this.#pair.counts;
+    counts.set(intended, (counts.get(intended) ?? 0) + 1);
+  }
+
+  /** Whether Kafka's open transaction has a partition without a message. */
+  async #hasUnusedPartition(): Promise<boolean> {
+    const [kafka] = this.#pair.servers, name = `${this.#prefix}a`;
+    const described = await kafka.ask("DescribeTransactions", {
+      transactionalIds: [`${this.#prefix}id`],
+    });
+    const added = described.transactionStates[0].topics.find(({ topic }: Body) => topic === name);
+    if (added === undefined) return false;
+    const { topics } = await kafka.ask("DescribeProducers", {
+      topics: [{ name, partitionIndexes: added.partitions }],
+    });
+    return topics[0].partitions.some(({ activeProducers }: Body) =>
+      activeProducers.every((each: Body) => each.currentTxnStartOffset < 0)
+    );
+  }
+
+  /** Compares the waiting requests that either server has answered. */
+  async #compareAnswered(): Promise<void> {
+    const waiting = [...this.#waiting];
+    const answered = await Promise.all(
+      waiting.map(({ responses }) => withLimit(this.#clock, WAITING_MS, Promise.race(responses))),
+    );
+    for (const exchange of waiting.filter((_, i) => answered[i])) {
+      this.#waiting.delete(exchange);
+      if (!this.hasDiverged) await this.#compare(exchange);
+    }
+  }
+
+  async #compare(
+    { requests, responses, step: { api, body, learn, version } }: Exchange,
+  ): Promise<void> {
+    // Kafka never responds to some invalid AlterConfigs requests.
+    const limitMs = WAITS_FOR_MEMBERS.test(api) || api === "AlterConfigs"
+      ? 10 * WAITING_MS
+      : RESPONSE_MS_MAX;
+    const [kafka, walrus] = await Promise.all(responses.map(async (promise, i) => {
+      const response = await withLimit(this.#clock, limitMs, promise)
+        ? await promise
+        : { errorCode: "no response" };
+      const session = this.#sessions[i]!, request = requests[i];
+      if (typeof response.errorCode !== "string") learn?.(session.known, response, request);
+      return normalize(response, { request, session });
+    }));
+
+    for (const each of differences(kafka, walrus)) {
+      const difference = { ...each, api, version, request: body };
+      const intended = INTENDED.find(({ matches }) => matches(difference));
+      if (intended === undefined) this.unlisted.push(difference);
+      else this.#count(intended);
+      const isRejectedByBoth = each.field === "error" &&
+        [each.kafka, each.walrus].every((name) => name.includes("_"));
+      if (!READS.test(api) && !isRejectedByBoth && !intended?.keepsState) this.hasDiverged = true;
+    }
+  }
+}
