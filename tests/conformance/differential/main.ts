@@ -21,6 +21,8 @@ import { IDEMPOTENCE, transactions } from "./producer_requests.ts";
 import { type Pair, play } from "./sequence.ts";
 import { Server } from "./server.ts";
 import { type Area, NODES, type Step, textOf, weighted } from "./steps.ts";
+import { WalrusClient } from "../../../client/mod.ts";
+import { usersBy } from "../../helpers/users.ts";
 
 const AREAS: Readonly<Record<string, Area>> = {
   "topics": TOPICS,
@@ -51,8 +53,10 @@ const KAFKA_SETTINGS = [
   "super.users=User:ANONYMOUS",
 ];
 const PASSWORD = "differential-test-password";
+const passwordFile = Deno.makeTempFileSync();
+Deno.writeTextFileSync(passwordFile, PASSWORD);
 const WALRUS_SETTINGS = {
-  WALRUS_PASSWORD: PASSWORD,
+  WALRUS_CLUSTER_PASSWORD_FILE: passwordFile,
   WALRUS_AUTO_CREATE_TOPICS_ENABLE: "false",
   WALRUS_GROUP_INITIAL_REBALANCE_DELAY_MS: "0",
   WALRUS_MAX_SEGMENT_ENTRIES: "5",
@@ -130,8 +134,13 @@ async function startKafka(stack: AsyncDisposableStack): Promise<number> {
 }
 
 await using stack = new AsyncDisposableStack();
+stack.defer(() => Deno.remove(passwordFile));
 const kafkaPort = flags.kafkaPort ?? await startKafka(stack);
 await withCluster(WALRUS_SETTINGS, async ({ clientPorts, nodes, restart }) => {
+  const owner = await WalrusClient.connect(nodes[0]!.clientAddress, { password: PASSWORD });
+  await usersBy(owner).setPassword("admin", PASSWORD);
+  await usersBy(owner).grant("admin", [{ operation: "alter", resource: "cluster", name: "" }]);
+  owner.close();
   const servers = [new Server([kafkaPort]), new Server(clientPorts, PASSWORD)] as const;
   const counts: Pair["counts"] = { requests: 0, restarts: 0, intended: new Map() };
   const pair: Pair = {

@@ -29,7 +29,7 @@ export class Server {
   readonly #busy: Set<KafkaConnection> = new Set();
   #barrier = Date.now();
 
-  /** @param password The cluster password, without which Walrus changes no ACLs. */
+  /** @param password That of the user `admin`. Walrus lets no anonymous client change ACLs. */
   constructor(ports: readonly number[], readonly password?: string) {
     this.#ports = ports;
   }
@@ -109,7 +109,7 @@ export class Server {
     if (this.password === undefined) return connection;
     await connection.ask("SaslHandshake", 1, { mechanism: "PLAIN" });
     const { errorMessage } = await connection.ask("SaslAuthenticate", 1, {
-      authBytes: new TextEncoder().encode(`\0owner\0${this.password}`),
+      authBytes: new TextEncoder().encode(`\0admin\0${this.password}`),
     });
     if (errorMessage) throw new Error(errorMessage);
     return connection;
