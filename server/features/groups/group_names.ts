@@ -12,8 +12,12 @@ import { GroupError } from "./group_error.ts";
  */
 export const NAME_CHARS_MAX = 1000;
 
-/** Validates the length of the group id and of other client-supplied names. @throws {GroupError} */
+/** Validates the group id, and the length of other client-supplied names. @throws {GroupError} */
 export function validateNames(groupId: string, others: readonly string[] = []): void {
+  // Its record would have another id, so its offsets would never be found.
+  if (!groupId.isWellFormed()) {
+    throw new GroupError("invalidGroup", "invalid group id: it contains an unpaired surrogate");
+  }
   const tooLong = [groupId, ...others].find(({ length }) => length > NAME_CHARS_MAX);
   if (tooLong === undefined && groupId !== "") return;
   const text = `invalid id or name length ${tooLong?.length ?? 0}: expected 1 to ${NAME_CHARS_MAX}`;
