@@ -24,6 +24,7 @@ import {
   READ_BYTES_MAX,
   REQUEST_TIMEOUT_MS,
   type Reservation,
+  UnavailableError,
   URGENT_CLASSES,
 } from "../common/mod.ts";
 import type { PollMemory } from "../partitions/mod.ts";
@@ -66,6 +67,8 @@ export interface Estimate {
   readonly mayGrow: boolean;
   /** One of {@link REQUEST_CLASSES}. */
   readonly trafficClass: number;
+  /** Whether the request may scan for seconds. A user's listings run one at a time. */
+  readonly isListing?: boolean;
 }
 
 const NO_ESTIMATE: Estimate = { bytes: 0, mayGrow: false, trafficClass: REQUEST_CLASSES.other };
@@ -82,6 +85,8 @@ export class Admission implements PollMemory {
   readonly #decompresses: boolean;
   #estimate = NO_ESTIMATE;
   #state: Reservation | null = null;
+  /** Lets the user's next listing start. */
+  #endListing: (() => void) | null = null;
   /** What the request retains from its first wait until its response. */
   #retained: Reservation | null = null;
   /** Whether the request reads records or waits. If so, its unsent response never occupies `requestState`. */
@@ -117,6 +122,34 @@ export class Admission implements PollMemory {
   begin(estimate: Estimate): Promise<void> | undefined {
     this.releaseState();
     this.#estimate = estimate;
+    return estimate.isListing ? this.#reserveListing(estimate) : this.#reserve(estimate);
+  }
+
+  /** Waits for the user's earlier listings. In the pool's queue, it would block the user's writes during their scans. */
+  async #reserveListing(estimate: Estimate): Promise<void> {
+    const { budgets: { listings }, clock, connection: { closed, user } } = this.#client;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const previous = listings.get(user), deadlineMs = clock.nowMs() + ADMISSION_TIMEOUT_MS;
+    const endTurn = () => {
+      if (listings.get(user) === promise) listings.delete(user);
+      resolve();
+    };
+    listings.set(user, promise);
+    try {
+      await previous;
+      closed.throwIfAborted();
+      if (clock.nowMs() > deadlineMs) {
+        throw new UnavailableError("too many concurrent list requests: retry later");
+      }
+      await this.#reserve(estimate);
+      this.#endListing = endTurn;
+    } catch (error) {
+      endTurn();
+      throw error;
+    }
+  }
+
+  #reserve(estimate: Estimate): Promise<void> | undefined {
     const { connection } = this.#client, pool = this.#statePool;
     const isSmall = estimate.bytes <= UNRESERVED_BYTES_MAX;
     if (isSmall && !estimate.mayGrow) return undefined;
@@ -224,6 +257,8 @@ export class Admission implements PollMemory {
 
   releaseState(): void {
     this.detachState()?.release();
+    this.#endListing?.();
+    this.#endListing = null;
   }
 
   /** Releases the message reservation. A streaming response calls it once the client has read all messages so far. */

@@ -147,6 +147,7 @@ export class ClientListener {
       largeMessages: memory.pool("largeMessages"),
       largeRequests: memory.pool("largeRequests"),
       partitionCount: deps.partitionCount,
+      listings: new Map(),
       onUnreserved: (bytes) => {
         this.#uncheckedBytes += bytes;
         if (this.#uncheckedBytes > UNCHECKED_FRACTION_MAX * bufferBytes) this.#limitBuffers();

@@ -77,6 +77,8 @@ export interface SessionBudgets {
   /** Serializes status reports to JSON, once for all concurrent requests. */
   reports: SharedReports;
   startGate: StartGate;
+  /** For each user with a listing in progress, a promise that resolves when its last one has ended. */
+  listings: Map<string | null, Promise<void>>;
 }
 
 /** An accepted connection and its context, which the listener passes to a session. */

@@ -83,9 +83,9 @@ export function apiOf(bytes: Uint8Array, start = 0): ApiSchema | undefined {
 export function estimateOf(frame: Uint8Array, partitions: number): Estimate {
   const api = apiOf(frame), mayGrow = !PROPORTIONAL.has(api);
   const trafficClass = TRAFFIC_CLASSES.get(api) ?? REQUEST_CLASSES.other;
-  // A listing may have a million rows. The largest estimate makes a user's listings run one at a time.
+  // A listing may have a million rows.
   if (api === APIS.ListGroups || api === APIS.ListTransactions) {
-    return { bytes: Infinity, mayGrow, trafficClass };
+    return { bytes: Infinity, mayGrow, trafficClass, isListing: true };
   }
   const clusterBytes = mayGrow ? PARTITION_STATE_BYTES * partitions : 0;
   return { bytes: STATE_BYTES_PER_BYTE * frame.length + clusterBytes, mayGrow, trafficClass };

@@ -29,6 +29,7 @@ export function testBudgets(clock: Clock, budgets: Partial<SessionBudgets> = {})
     largeMessages: new MemoryPool(1e8, clock),
     largeRequests: new MemoryPool(1e8, clock),
     partitionCount: () => 1,
+    listings: new Map(),
     onUnreserved: () => {},
     scheduler: clock.scheduler,
     reports: new SharedReports(clock),
