@@ -47,10 +47,14 @@ export interface GroupReportsDeps extends Pick<NodeContext, "clock" | "routes"> 
 export class GroupReports {
   readonly #deps: GroupReportsDeps;
   readonly #queue: SharedReports;
+  readonly #scans: SharedReports;
+  /** The visitors that wait for the next scan. */
+  readonly #visitors: ((group: StoredGroup) => void)[] = [];
 
   constructor(deps: GroupReportsDeps) {
     this.#deps = deps;
     this.#queue = new SharedReports(deps.clock);
+    this.#scans = new SharedReports(deps.clock);
   }
 
   /** Reports one group with all partitions of its topics, or nothing if it doesn't exist. */
@@ -83,7 +87,7 @@ export class GroupReports {
     { after = "", limit, matches = () => true, topic }: GroupQuery,
     members: ReadonlyMap<string, MembersReport>,
   ): Promise<{ names: string[]; total: number }> {
-    const { clock, routes } = this.#deps, names: string[] = [];
+    const { routes } = this.#deps, names: string[] = [];
     let total = 0, last: string | undefined;
     const add = (name: string) => {
       total++;
@@ -102,10 +106,29 @@ export class GroupReports {
         return now?.topicEpoch === each.topicEpoch && (topic ?? now.topic.name) === now.topic.name;
       });
     for (const [name, report] of members) if (isAssigned(report) && matches(name)) add(name);
-    await clock.scheduler.forEach((await this.#stored()).values(), (group) => {
+    await this.#scan((group) => {
       if (matches(group.id) && !isAssigned(members.get(group.id)) && isStored(group)) add(group.id);
     });
     return { names: names.sort(), total };
+  }
+
+  /** Visits all stored groups. Concurrent calls share a scan, so that the retries of impatient clients don't pile up. */
+  async #scan(visit: (group: StoredGroup) => void): Promise<void> {
+    const errors: unknown[] = [];
+    this.#visitors.push((group) => {
+      try {
+        if (errors.length === 0) visit(group);
+      } catch (error) {
+        errors.push(error); // a revoked login fails only its own request
+      }
+    });
+    await this.#scans.request("scan", async () => {
+      const visitors = this.#visitors.splice(0);
+      await this.#deps.clock.scheduler.forEach((await this.#stored()).values(), (group) => {
+        for (const each of visitors) each(group);
+      });
+    });
+    if (errors.length > 0) throw errors[0];
   }
 
   /** Reports the first `count` of the groups: as many as fit into memory. */
