@@ -7,7 +7,7 @@
 import assert from "node:assert/strict";
 import { MAX_FRAME_BYTES_MAX, MEMORY_BYTES_MIN, type NodeConfig } from "../../server/common/mod.ts";
 import { type Node, startNode } from "../../server/mod.ts";
-import { silentLogger } from "../../world/mod.ts";
+import { MEMORY_SCRATCH, type Scratch, silentLogger } from "../../world/mod.ts";
 import { metricValue } from "../helpers/metric_value.ts";
 import type { PoolReport } from "../../server/common/mod.ts";
 import { sendHttp } from "./http_client.ts";
@@ -35,7 +35,7 @@ export class SmallNode {
   static async start(
     partitions: number,
     memoryBytes: number = MEMORY_BYTES_MIN,
-    config: Partial<NodeConfig> = {},
+    { scratch = MEMORY_SCRATCH, ...config }: Partial<NodeConfig> & { scratch?: Scratch } = {},
   ): Promise<SmallNode> {
     const small = new SmallNode(), { clock, network } = small;
     const random = new SeededRandom("node");
@@ -63,6 +63,7 @@ export class SmallNode {
       network: network.host("n1"),
       disk: new SimDrive({ clock, random }).mount(),
       logger: silentLogger,
+      scratch,
     }));
     // Not over HTTP, because a client's fair share of memory on this node is too small for the largest topic.
     const spec = { partitions, settings: { "cleanup.policy": "compact" } };

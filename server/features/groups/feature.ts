@@ -9,6 +9,7 @@ import type { Feature, NodeContext } from "../contract/mod.ts";
 import { GroupCoordinator } from "./coordinator.ts";
 import { GroupCalls, serveGroups } from "./group_calls.ts";
 import { CommittedOffsets, INTERNAL_OFFSETS_TOPIC, offsetsTopicSettingsOf } from "./offsets/mod.ts";
+import { SpillHealth } from "./spill/mod.ts";
 
 /** The broker calls for groups. */
 export interface GroupFeatureCalls {
@@ -27,6 +28,7 @@ type GroupsNeeds = Pick<
   | "scratch"
   | "isUsable"
   | "isolation"
+  | "jobs"
   | "logger"
   | "metadata"
   | "random"
@@ -53,12 +55,16 @@ export function groupsFeature(context: GroupsNeeds): GroupsFeature {
     const spec = { partitions: 1, settings: offsetsTopicSettingsOf(config) };
     await broker().register(INTERNAL_OFFSETS_TOPIC, spec);
   };
+  const health = new SpillHealth(context);
   const committedOffsets = new CommittedOffsets(routes, {
     crc32c,
     scratch,
     cacheBytes: config.bounds?.groupCacheBytes,
-    onFailure: ({ message: reason }) =>
-      logger.log("warn", "reloading groups and transactional ids", { reason }),
+    mustAllowReload: () => health.mustAllowReload(),
+    onFailure: (error) => {
+      health.onFailure(error);
+      logger.log("warn", "reloading groups and transactional ids", { reason: error.message });
+    },
   });
   const deps = { ...context, committedOffsets, ensureOffsetsTopic };
   const calls: GroupCalls = new GroupCalls({ ...deps, coordinator: () => groups });
@@ -73,7 +79,10 @@ export function groupsFeature(context: GroupsNeeds): GroupsFeature {
     calls: { groups, committedOffsets, admin: calls },
     endpoints: [serveGroups(() => groups)],
     metrics: groups.metrics,
-    expire: () => groups.log.isLocal ? groups.expire() : committedOffsets.maybeFollow(),
+    expire: () => {
+      if (!committedOffsets.table.hasFailed) health.onIntact();
+      return groups.log.isLocal ? groups.expire() : committedOffsets.maybeFollow();
+    },
     stop: () => groups.stop(),
     ensureOffsetsTopic,
     members: (group) => calls.members(group),

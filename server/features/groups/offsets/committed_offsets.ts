@@ -77,6 +77,7 @@ export function inCurrentEpoch(
 /** Owns the node's offset table and keeps it in sync with the offsets topic. The coordinators and reports read it. */
 export class CommittedOffsets {
   readonly #routes: Routes;
+  readonly #mustAllowReload: () => void;
   /** The state as of the last {@link refresh}. */
   readonly table: OffsetTable;
   /** The refresh in progress. `#nextRefresh` is the one queued behind it. */
@@ -88,7 +89,14 @@ export class CommittedOffsets {
   /** The newest generation of any segment when the table was last empty. */
   #loadGeneration = 0;
 
-  constructor(routes: Routes, options: OffsetTableOptions = {}) {
+  /** @param options `mustAllowReload` throws to postpone the reload of a failed table. */
+  constructor(
+    routes: Routes,
+    { mustAllowReload = () => {}, ...options }: OffsetTableOptions & {
+      mustAllowReload?: () => void;
+    } = {},
+  ) {
+    this.#mustAllowReload = mustAllowReload;
     this.#routes = routes;
     const { memory } = routes;
     this.table = new OffsetTable({
@@ -119,7 +127,7 @@ export class CommittedOffsets {
   /** Keeps the table current if the topic is large, so that this node can become the coordinator quickly. */
   async maybeFollow(): Promise<void> {
     const bytes = this.#topic?.segments.reduce((sum, { bytes }) => sum + (bytes ?? 0), 0) ?? 0;
-    if (bytes > FOLLOWED_BYTES_MIN) await this.refresh();
+    if (bytes > FOLLOWED_BYTES_MIN || this.table.hasFailed) await this.refresh();
   }
 
   /**
@@ -155,7 +163,10 @@ export class CommittedOffsets {
     const startMs = this.#routes.clock.nowMs();
     if (this.table.end === 0) this.#startLoad();
     let end = await this.#findEnd();
-    if (this.table.hasFailed) this.#clear();
+    if (this.table.hasFailed) {
+      this.#mustAllowReload();
+      this.#clear();
+    }
     while (this.table.end < end) {
       const from = this.table.end;
       const isCompacted = await this.#readChunk(end);

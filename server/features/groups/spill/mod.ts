@@ -7,3 +7,4 @@
 
 export { type SpillDeps, SPILLED_BYTES_MAX } from "./spill_file.ts";
 export * from "./spill_map.ts";
+export * from "./spill_health.ts";
