@@ -7,7 +7,7 @@
 
 import { MalformedError } from "../../world/mod.ts";
 import { RejectedError } from "../common/mod.ts";
-import { OFFSET_BYTES, type OffsetCommit } from "../features/groups/offsets/mod.ts";
+import type { OffsetCommit } from "../features/groups/offsets/mod.ts";
 import { decodeStartState, encodeStartState } from "../features/queues/queue_record.ts";
 import type { StoredQueue } from "../features/queues/queue_state.ts";
 import type { Span } from "../features/queues/queue_types.ts";
@@ -16,6 +16,8 @@ import { type CommandOf, partitionName, TOPIC_QUEUES_MAX } from "../metadata/mod
 /** Maximum size of the queue states of one import, in bytes. They stay in metadata as long as their queues. */
 export const IMPORTED_QUEUES_BYTES_MAX: number = 1024 * 1024;
 
+/** Heap size of a group, of an offset and of non-empty commit metadata, excluding their text, in bytes. */
+const GROUP_BYTES = 400, COMMIT_BYTES = 96, METADATA_BYTES = 96;
 const NO_STATE = new Uint8Array(0);
 
 /** The consumers of one partition at the restore point. */
@@ -70,13 +72,16 @@ export class ImportedConsumers {
     const { cursor, leaderEpoch, offsets, partition: index, queues } = consumers;
     const partition = { name: partitionName(topic, index), topicEpoch };
     this.positions.set(index, { cursor: clamp(cursor, range), leaderEpoch });
-    for (const { group: groupId, metadata, offset, owner } of offsets) {
-      this.#offsetBytesLeft -= OFFSET_BYTES + groupId.length + (metadata?.length ?? 0);
-      const commitMetadata = metadata === null
-        ? null
-        : { leaderEpoch: -1, committedMs: wallMs, metadata };
-      this.groups.getOrInsert(groupId, { owner, commits: [] }).commits
-        .push({ groupId, partition, offset: clamp(offset, range), commitMetadata });
+    const empty = { leaderEpoch: -1, committedMs: wallMs, metadata: "" };
+    this.#offsetBytesLeft -= 2 * METADATA_BYTES; // `empty` and `partition`
+    for (const { group, metadata, offset, owner } of offsets) {
+      const { commits } = this.groups.getOrInsert(group, { owner, commits: [] });
+      if (commits.length === 0) this.#offsetBytesLeft -= GROUP_BYTES + group.length + owner.length;
+      this.#offsetBytesLeft -= COMMIT_BYTES + (metadata ? METADATA_BYTES + metadata.length : 0);
+      // A topic may have many idle groups, so their offsets share the id and the empty metadata.
+      const groupId = commits[0]?.groupId ?? group;
+      const commitMetadata = metadata === null ? null : metadata ? { ...empty, metadata } : empty;
+      commits.push({ groupId, partition, offset: clamp(offset, range), commitMetadata });
     }
     for (const { state, ...queue } of queues) {
       const bytes = encodeStartState(clampedQueue(state, range));
