@@ -161,12 +161,18 @@ async function deleteMatching(
 ): Promise<void> {
   const regex = new RegExp(`^${pattern.split("*").map(RegExp.escape).join(".*")}$`, "s");
   const nowMs = Date.now();
-  const isIdle = ({ committedTime, partitionCount }: Group) =>
-    idleFor === undefined || partitionCount === 0 ||
-    (committedTime && nowMs - Date.parse(committedTime) > idleFor);
-  const groups = (await listOf(client, "groups")).filter((group) =>
+  // A group without a time may have recent commits in topics that the user can't describe.
+  const isIdle = ({ committedTime }: Group) =>
+    idleFor === undefined || (committedTime && nowMs - Date.parse(committedTime) > idleFor);
+  // Each page scans all groups, so let the node filter by the longest literal part.
+  const [search] = pattern.split("*").sort((a, b) => b.length - a.length);
+  const matching = (await listOf(client, "groups", { search })).filter((group) =>
     group.memberCount === 0 && regex.test(group.name) && isIdle(group)
   );
+  const groups = matching.filter(({ name }) => name !== "." && name !== "..");
+  if (groups.length < matching.length) {
+    deps.output.error('Skipped "." or "..", which a URL can\'t name: use a Kafka client.\n');
+  }
   if (dryRun) {
     return printTable(deps, { groups }, {
       json: false,

@@ -32,10 +32,14 @@ const PAGE_MAX = 1000;
 export async function listOf<Name extends keyof Lists>(
   client: Pick<WalrusClient, "http">,
   name: Name,
+  { search = "" }: { search?: string | undefined } = {},
 ): Promise<Lists[Name][]> {
+  const filter = search && `&search=${encodeURIComponent(search)}`;
   const items: Lists[Name][] = [];
   for (let after: string | null = ""; after !== null;) {
-    const path = `/v1/${name}?limit=${PAGE_MAX}&after=${encodeURIComponent(after)}` as const;
+    const path = `/v1/${name}?limit=${PAGE_MAX}&after=${
+      encodeURIComponent(after)
+    }${filter}` as const;
     const page: Record<Name, Lists[Name][]> & { next: string | null } = await client.http(
       `GET ${path}`,
     );
