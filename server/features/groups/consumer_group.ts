@@ -338,7 +338,9 @@ export class ConsumerGroup implements Group {
   validateCommit({ generation, ...identity }: MemberOfGeneration, nowMs: number): void {
     if (generation < 0 && this.isUnused) return;
     const member = this.#members.mustFind(identity);
-    if (generation < 0 || generation > this.#epoch) throw this.#stale(member, generation);
+    if (generation < 0 || generation > this.#epoch || member.epoch === STATIC_LEAVE_EPOCH) {
+      throw this.#stale(member, generation);
+    }
     member.expiresMs = Math.max(member.expiresMs, nowMs + this.#sessionMs);
   }
 
@@ -361,7 +363,9 @@ export class ConsumerGroup implements Group {
 
   mustBeMember({ generation, ...identity }: MemberOfGeneration): void {
     const member = this.#members.mustFind(identity);
-    if (generation < member.epoch || generation > this.#epoch) {
+    if (
+      generation < member.epoch || generation > this.#epoch || member.epoch === STATIC_LEAVE_EPOCH
+    ) {
       throw this.#stale(member, generation);
     }
   }

@@ -526,6 +526,10 @@ export class GroupCoordinator implements GroupApi {
     return await this.log.serve(async () => {
       const group = this.#find(groupId)?.group;
       if (group === undefined && committed.size === 0) throw groupNotFound(groupId);
+      // The subscriptions of other protocols are opaque, so any offset may be in use.
+      if (group?.kind === "classic" && group.memberCount > 0 && group.protocolType !== "consumer") {
+        throw new GroupError("groupNotEmpty", notEmptyMessage(this.#membersOf(group)));
+      }
       const topics = group?.topics ?? new Set();
       const deletable = partitions.filter((name) =>
         !topics.has(topicOfPartition(name)) && committed.has(name)

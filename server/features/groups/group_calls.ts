@@ -123,6 +123,9 @@ export class GroupCalls {
     const subscribed = new Set(await this.#call(this.#rpc.deleteOffsets, group, partitions));
     return partitions.map((partition) => {
       const topic = topicOfPartition(partition);
+      if (this.#deps.routes.partitionNow(partition) === undefined) {
+        return new UnknownTopicError(partition);
+      }
       if (!subscribed.has(topic)) return null;
       return new GroupError("subscribed", `group ${group} is still subscribed to topic ${topic}`);
     });

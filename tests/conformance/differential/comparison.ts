@@ -19,6 +19,8 @@ export interface Difference extends Pick<RequestStep, "api" | "version"> {
   readonly kafkaItem: Body;
   /** The request as generated, with placeholders. */
   readonly request: Body;
+  /** The requests of the sequence so far, one per line. */
+  readonly history: string;
 }
 
 const IGNORED: ReadonlySet<string> = new Set([
@@ -142,7 +144,7 @@ export function* differences(
   kafka: Body,
   walrus: Body,
   at: Pick<Difference, "field" | "item" | "kafkaItem"> = { field: "", item: "", kafkaItem: kafka },
-): Generator<Omit<Difference, "api" | "request" | "version">> {
+): Generator<Omit<Difference, "api" | "history" | "request" | "version">> {
   if (kafka instanceof Map && walrus instanceof Map) {
     for (const key of new Set([...kafka.keys(), ...walrus.keys()])) {
       yield* differences(kafka.get(key), walrus.get(key), { ...at, item: `${at.item}/${key}` });

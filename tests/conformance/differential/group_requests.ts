@@ -114,7 +114,10 @@ function classicMember(n: number): Arbitrary<RequestStep> {
         sessionTimeoutMs: mostly(LONG_MS, 0, -1),
         rebalanceTimeoutMs: LONG_MS,
         protocolType: mostly("consumer", "", "connect"),
-        protocols: some({ name: mostly("range", "sticky"), metadata: SUBSCRIPTION }),
+        // A repeated protocol corrupts Kafka's group, so a unit test covers that.
+        protocols: mostly(["range"], [], ["sticky"], ["range", "sticky"]).map((names) =>
+          names.map((name: string) => ({ name, metadata: SUBSCRIPTION }))
+        ),
       }, {
         learn(known, { errorCode, generationId, memberId }) {
           if (errorCode === 0) known.set(`generation ${n}`, generationId);

@@ -42,6 +42,10 @@ function sends(pattern: RegExp): Matcher {
   return ({ request }) => pattern.test(textOf(request));
 }
 
+function after(pattern: RegExp): Matcher {
+  return ({ history }) => pattern.test(history);
+}
+
 function repeatsPartition(value: Body): boolean {
   if (!Array.isArray(value)) return isStruct(value) && Object.values(value).some(repeatsPartition);
   const indexes = value.flatMap((each) =>
@@ -122,6 +126,30 @@ export const INTENDED: readonly Intended[] = [
     matches: like(/DescribeConfigs configType: 3, 5/),
   },
   {
+    request: "DescribeTopicPartitions: a topic with an error",
+    kafka: "Doesn't count toward the page size",
+    walrus: "Counts as one partition",
+    reason: "It bounds the response.",
+    matches: like(
+      /DescribeTopicPartitions (topics|nextCursor|topicName): .*/,
+      ({ request }) => request.responsePartitionLimit <= 1 && request.topics.length > 1,
+    ),
+  },
+  {
+    request: "Metadata mixes topic ids and names",
+    kafka: "Ignores the names",
+    walrus: "Describes both",
+    reason: "Each requested topic gets a result.",
+    matches: like(/Metadata topics: absent, .*/, sends(/"topicId":"0{8}/)),
+  },
+  {
+    request: "OffsetFetch lists a topic twice",
+    kafka: "Returns two entries",
+    walrus: "Returns one entry with all partitions",
+    reason: "It bounds the response.",
+    matches: like(/OffsetFetch (topics|partitions): .*/, sends(/("name":"[^"]*")[^}]*},{\1/)),
+  },
+  {
     request: "A commit of a negative offset",
     kafka: "Stores it",
     walrus: "Deletes the committed offset",
@@ -153,12 +181,45 @@ export const INTENDED: readonly Intended[] = [
     ),
   },
   {
-    request: "A heartbeat has an empty rack, or SyncGroup omits the protocol",
+    request: "A member repeats a waiting JoinGroup or SyncGroup",
+    kafka: "Never responds to the first one",
+    walrus: "`REBALANCE_IN_PROGRESS`",
+    reason: "The request would block its connection.",
+    matches: like(/(Join|Sync)Group error: no response, REBALANCE_IN_PROGRESS/),
+    keepsState: true,
+  },
+  {
+    request: "DeleteGroups while the first member is joining",
+    kafka: "Deletes the group",
+    walrus: "`NON_EMPTY_GROUP`",
+    reason: "That member needs the offsets.",
+    matches: like(/DeleteGroups error: NONE, NON_EMPTY_GROUP/, after(/^JoinGroup/m)),
+  },
+  {
+    request: "A KIP-848 member waits for partitions",
+    kafka: "Sends a heartbeat every 5 s",
+    walrus: "Every 500 ms",
+    reason: "A rebalance ends sooner.",
+    matches: like(/ConsumerGroupHeartbeat heartbeatIntervalMs: 5000, 500/),
+    keepsState: true,
+  },
+  {
+    request: "A static KIP-848 member repeats its join",
+    kafka: "`UNRELEASED_INSTANCE_ID`",
+    walrus: "Accepts it, if the member id is the same",
+    reason: "The first response may have been lost.",
+    matches: like(/ConsumerGroupHeartbeat error: UNRELEASED_INSTANCE_ID, NONE/),
+  },
+  {
+    request:
+      "An empty rack or list of replica assignments, SyncGroup without a protocol, or half a producer id without a transactional id",
     kafka: "Rejects it",
     walrus: "Treats it as unset",
-    reason: "Neither affects the assignment.",
+    reason: "These are the zero values of some clients.",
     matches: either(
       like(/ConsumerGroupHeartbeat error: INVALID_REQUEST, .*/, sends(/"rackId":""/)),
+      like(/CreatePartitions error: INVALID_REPLICA_ASSIGNMENT, NONE/, sends(/"assignments":\[\]/)),
+      like(/InitProducerId error: INVALID_REQUEST, NONE/, sends(/"transactionalId":null/)),
       like(/SyncGroup error: INCONSISTENT_GROUP_PROTOCOL, .*/, sends(/"protocol\w+":null/)),
     ),
   },
@@ -177,6 +238,26 @@ export const INTENDED: readonly Intended[] = [
     ),
   },
   {
+    request: "An ACL that denies, names a host, or has `DescribeConfigs` or `AlterConfigs`",
+    kafka: "Stores it",
+    walrus: "`INVALID_REQUEST`",
+    reason: "See [authentication](../guides/kafka-authentication.md#differences-from-kafka).",
+    matches: like(
+      /CreateAcls (error: NONE, INVALID_REQUEST|results: .*)/,
+      sends(/"permissionType":[12]|"host":"1|"operation":1[01]?,|Type":[12],"pr|resourceType":1/),
+    ),
+  },
+  {
+    request: "An ACL for `All`, and another for the same user and resource",
+    kafka: "Stores both",
+    walrus: "Stores only `All`",
+    reason: "`All` is the set of all operations.",
+    matches: like(
+      /(Describe|Delete)Acls \w+: (?!.*operation:2).*, absent/,
+      after(/^CreateAcls.*"operation":2/m),
+    ),
+  },
+  {
     request: "A request with two faults, such as a stale member and an unknown topic",
     kafka: "Reports one",
     walrus: "May report the other",
@@ -184,10 +265,20 @@ export const INTENDED: readonly Intended[] = [
     matches: either(
       like(/(Txn)?OffsetCommit error: UNKNOWN_TOPIC_OR_PARTITION, \w+_\w+/),
       like(
+        /CreateTopics error: (TOPIC_ALREADY_EXISTS|INVALID_\w+), (TOPIC_ALREADY_EXISTS|INVALID_\w+)/,
+      ),
+      like(
         /.*AlterConfigs error: INVALID_(CONFIG|REQUEST), UNKNOWN_TOPIC_OR_PARTITION/,
         ({ item }) => !item.startsWith("/a"),
       ),
     ),
+  },
+  {
+    request: "A group with an empty id",
+    kafka: "Can have offsets",
+    walrus: "`INVALID_GROUP_ID`",
+    reason: "Kafka has deprecated it (KIP-289).",
+    matches: like(/FindCoordinator error: NONE, INVALID_GROUP_ID/, sends(/""/)),
   },
   {
     request: "An empty group id or transactional id",
@@ -205,7 +296,7 @@ export const INTENDED: readonly Intended[] = [
     walrus: "A regular response",
     reason: "The client learns what is wrong.",
     matches: like(
-      /\w+ error: (UNKNOWN_SERVER_ERROR|a closed connection), [A-Z_]+|AlterConfigs error: no response, NONE/,
+      /\w+ error: (UNKNOWN_SERVER_ERROR|a closed connection), [A-Z_]+|JoinGroup error: UNKNOWN_SERVER_ERROR, no response|AlterConfigs error: no response, NONE/,
     ),
   },
 ];

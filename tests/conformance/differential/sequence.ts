@@ -17,6 +17,7 @@ import {
   resolve,
   type Session,
   type Step,
+  textOf,
 } from "./steps.ts";
 
 const CHANGES_METADATA = /^(Create|DeleteTopics|DeleteAcls|DeleteRecords|.*AlterConfigs)/;
@@ -61,6 +62,7 @@ export async function play(
 class Sequence {
   readonly unlisted: Difference[] = [];
   hasDiverged = false;
+  #history = "";
   readonly #pair: Pair;
   readonly #clock = new RealClock();
   readonly #prefix = `${crypto.randomUUID().slice(0, 8)}-`;
@@ -84,6 +86,7 @@ class Sequence {
       responses: servers.map((each, i) => each.ask(api, requests[i], step)),
     };
     counts.requests++;
+    this.#history += `${api} ${textOf(step.body)}\n`;
     if (WAITS_FOR_MEMBERS.test(api)) this.#waiting.add(exchange);
     else await this.#compare(exchange);
     if (api.endsWith("Group")) await this.#compareAnswered();
@@ -155,7 +158,7 @@ class Sequence {
     }));
 
     for (const each of differences(kafka, walrus)) {
-      const difference = { ...each, api, version, request: body };
+      const difference = { ...each, api, version, request: body, history: this.#history };
       const intended = INTENDED.find(({ matches }) => matches(difference));
       if (intended === undefined) this.unlisted.push(difference);
       else this.#count(intended);

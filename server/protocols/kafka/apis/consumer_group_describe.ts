@@ -69,7 +69,7 @@ export const ConsumerGroupDescribe = api({
         clientId: member.clientId,
         clientHost: member.clientHost,
         subscribedTopicNames: member.topics,
-        subscribedTopicRegex: member.pattern || null,
+        subscribedTopicRegex: member.pattern,
         assignment: await assignmentOf(member.partitions, call.broker),
         targetAssignment: await assignmentOf(member.target, call.broker),
         memberType: CONSUMER_MEMBER,
