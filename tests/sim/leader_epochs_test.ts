@@ -129,3 +129,14 @@ Deno.test("The leader rejects an invalid offset or epoch before it redirects a c
   }
   cluster.finish();
 });
+
+Deno.test("Leader epoch 0 neither fences a client nor reports a truncation", async () => {
+  const { administer, ask, connectKafka, finish } = await startedCluster("epoch 0");
+  for (const line of ["REGISTER t", "PUT t a", "PUT t b"]) assert.equal(await ask(line), "OK");
+  const kafka = await connectKafka();
+  assert.deepEqual((await kafka.fetch("t", 1, { leaderEpoch: 0 })).values, ["b"]);
+  const endOf = (epoch: number) => administer((broker) => broker.offsetForLeaderEpoch("t", epoch));
+  assert.equal((await endOf(0)).endOffset, 2);
+  assert.deepEqual(await endOf(-1), { leaderEpoch: -1, endOffset: -1 });
+  finish();
+});

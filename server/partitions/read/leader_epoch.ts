@@ -60,10 +60,14 @@ export function requireLeaderEpoch(
 export async function routeEpochEnd(
   routes: Routes,
   partition: string,
-  leaderEpoch: number,
+  requested: number,
 ): Promise<EpochEnd> {
-  let info = await partitionAtLeast(routes, partition, leaderEpoch);
-  if (leaderEpoch > leaderEpochOf(info)) return { leaderEpoch: -1, endOffset: -1 };
+  let info = await partitionAtLeast(routes, partition, requested);
+  // Epochs start at 1. A client sends 0 if a program has left the field unset, which implies no truncation.
+  const leaderEpoch = requested === 0 ? leaderEpochOf(info) : requested;
+  if (leaderEpoch < 0 || leaderEpoch > leaderEpochOf(info)) {
+    return { leaderEpoch: -1, endOffset: -1 };
+  }
   if (leaderEpoch === leaderEpochOf(info)) {
     const endOffset = await findHighWatermark(routes, partition);
     // If the epoch has ended in the meantime, `endOffset` belongs to a later one.

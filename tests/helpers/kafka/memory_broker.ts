@@ -38,8 +38,8 @@ import type {
   TimedOffset,
 } from "../../../server/partitions/mod.ts";
 
-/** The leader epoch, which is the number of the only segment. */
-const EPOCH = 1;
+/** The leader epoch, which is the number of the only segment. It is 2, so that an earlier epoch exists. */
+const EPOCH = 2;
 
 interface StoredBatch {
   readonly firstOffset: number;
@@ -130,6 +130,10 @@ export class MemoryBroker implements Partial<Broker> {
       startOffset: (name) => this.#partition(name).first,
     };
     return appends;
+  }
+
+  raiseLowerBounds(): Promise<void> {
+    return Promise.resolve();
   }
 
   zoneFetch(): null {

@@ -115,13 +115,13 @@ export function api<const S extends ApiSchema>(
   return { ...schema, handle };
 }
 
-/** Rejects a leader epoch that doesn't match the partition's. -1 skips the check. */
+/** Rejects a leader epoch that doesn't match the partition's. -1 and 0, which no partition has, skip the check. */
 export function checkEpoch(
   { broker }: Call,
   partition: string,
   leaderEpoch: number,
 ): Promise<void> | undefined {
-  return leaderEpoch < 0 ? undefined : broker.checkLeaderEpoch(partition, leaderEpoch);
+  return leaderEpoch <= 0 ? undefined : broker.checkLeaderEpoch(partition, leaderEpoch);
 }
 
 /** Default concurrency within a request, so that one slow item doesn't block the others. */

@@ -88,9 +88,10 @@ export interface TopicResult {
 /** Returns the consumer's position in the partition with this internal name. */
 export function positionOf(
   partition: string,
-  { currentLeaderEpoch: leaderEpoch, fetchOffset: offset }: PartitionRequest,
+  { currentLeaderEpoch, fetchOffset: offset }: PartitionRequest,
   { isolationLevel }: FetchRequest,
 ): ConsumerPosition {
+  const leaderEpoch = currentLeaderEpoch || -1; // see `checkEpoch()`
   return { partition, offset, leaderEpoch, isUncommitted: isolationLevel !== READ_COMMITTED };
 }
 

@@ -76,7 +76,7 @@ async function findPosition(
   await checkEpoch(call, name, leaderEpoch);
   const found = await findOffset(name, requested, call);
   await checkEpoch(call, name, leaderEpoch); // it may have ended during the lookup
-  return (found.offset ?? -1) < 0 ? found : { ...found, leaderEpoch };
+  return (found.offset ?? -1) < 0 ? found : { ...found, leaderEpoch: leaderEpoch || -1 };
 }
 
 async function findOffset(
