@@ -83,6 +83,10 @@ function withAcls(check: Authorizer): Broker {
     zoneFetch: (rack) => broker.zoneFetch(rack, mayRead),
     emptyFetchFrom: (name, ...rest) => mayRead(name) ? broker.emptyFetchFrom(name, ...rest) : null,
     confirmLeadership: () => broker.confirmLeadership(),
+    raiseLowerBounds: async (bounds) => {
+      const readable = bounds.filter(({ position }) => mayRead(position.partition));
+      if (readable.length > 0) await broker.raiseLowerBounds(readable);
+    },
     isLedByPeer: (name) => canDescribeTopic(name) && broker.isLedByPeer(name),
     waitForData(waits, waitMs, options) {
       const allowed = waits.filter(({ partition }) => mayRead(partition));

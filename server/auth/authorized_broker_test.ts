@@ -135,6 +135,7 @@ const QUEUE = { queue: "billing", topic: "logs" };
 
 /** Arguments for the calls that don't accept the two default names. */
 const ARGUMENTS: Readonly<Record<string, unknown[]>> = {
+  raiseLowerBounds: [[{ position: { partition: "logs" } }]],
   commitTransaction: [{ batches: [{ partition: "logs" }], group: null }],
   isOffsetVisible: [{ groupId: "billing", partition: { name: "logs" } }],
   waitForData: [[{ partition: "logs", offset: 0 }], 1],
@@ -253,6 +254,7 @@ Deno.test("authorizedBroker() denies all protected calls to a client without ACL
             "waitForData",
             "emptyFetchFrom",
             "isLedByPeer",
+            "raiseLowerBounds",
             "queues.rejectionOf",
             "isOffsetVisible",
           ].includes(

@@ -86,6 +86,7 @@ const BROKER_COSTS: Costs<Broker> = {
   ...free(
     "fetch",
     "isLedByPeer",
+    "raiseLowerBounds",
     "zoneFetch",
     "confirmLeadership",
     "emptyFetchFrom",

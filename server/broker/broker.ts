@@ -15,6 +15,7 @@ import type {
   FetchedMessages,
   FetchSpec,
   Isolation,
+  LowerBound,
   OrderedAppends,
   TimedOffset,
   ZoneFetch,
@@ -118,6 +119,8 @@ export interface Broker {
   confirmLeadership(): LeadershipCheck;
   /** Whether another node leads the partition and is available, according to local metadata. */
   isLedByPeer(partition: string): boolean;
+  /** Replaces the locally known watermarks in a fetch response with those of the leaders. Never rejects. */
+  raiseLowerBounds(bounds: readonly LowerBound[]): Promise<void>;
   /** Waits for new data in any of the partitions (long poll). Call it after an empty fetch. */
   waitForData(
     waits: readonly DataWaitTarget[],

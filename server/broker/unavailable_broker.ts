@@ -42,6 +42,7 @@ export function unavailableBroker(reason: string): Broker {
     confirmLeadership: () => CONFIRMED, // `emptyFetchFrom` returns nothing to confirm
     emptyFetchFrom: () => null,
     zoneFetch: () => null,
+    raiseLowerBounds: () => Promise.resolve(),
     isLedByPeer: () => false,
     waitForData: () => ({ done: Promise.resolve(), cancel: () => {} }),
   });

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { batchesIn, decodeBatchHeader, readMessages } from "../../server/records/mod.ts";
 import { openSegmentOf } from "../../server/metadata/mod.ts";
 import { FOLLOWER_LAG_MS_MAX } from "../../server/partitions/read/segment_reads.ts";
-import { UNCONFIRMED_MS_MAX } from "../../server/partitions/mod.ts";
+import { UNCONFIRMED_MS_MAX, WATERMARK_WAIT_MS_MAX } from "../../server/partitions/mod.ts";
 import { ERROR_CODES } from "../../server/protocols/kafka/codec/mod.ts";
 import { metricValue } from "../helpers/metric_value.ts";
 import { directedCluster, ENTRIES_PER_SEGMENT } from "./directed_cluster.ts";
@@ -314,5 +314,59 @@ Deno.test("A fetch of many idle partitions costs one RPC per leader", async () =
     method === "partitionEndOffsets" || method === "readOpen"
   );
   assert.deepEqual(reads, ["partitionEndOffsets", "partitionEndOffsets"]);
+  finish();
+});
+
+/** Starts six nodes. `t` has one sealed segment, and two messages in the open one, which `outsider` lacks. */
+async function withSealedSegment(seed: string) {
+  const cluster = await setUp(seed, { nodes: 6, entries: ENTRIES_PER_SEGMENT });
+  const end = ENTRIES_PER_SEGMENT + 2;
+  for (let i = 0; i < end; i++) await cluster.put(`${i}`);
+  await cluster.clock.runFor(1000);
+  const { leader, replicas } = cluster.open();
+  const outsider = [1, 2, 3, 4].find((id) => !replicas.includes(id))!;
+  return { ...cluster, end, leader, outsider, follower: replicas.find((id) => id !== leader)! };
+}
+
+Deno.test("A restarted follower and a node without a replica report the leader's watermarks", async () => {
+  const { clock, end, fetch, finish, follower, machines, outsider } = await withSealedSegment(
+    "bounds",
+  );
+  machines[follower - 1]!.kill();
+  machines[follower - 1]!.start();
+  await clock.runFor(3000);
+  for (const [node, rack] of [[outsider, ""], [follower, zoneOf(follower)]] as const) {
+    const { highWatermark, lastStableOffset, values } = await fetch(node, 0, {
+      rack,
+      isolationLevel: 1,
+    });
+    assert.deepEqual([values[0], highWatermark, lastStableOffset], ["0", end, end]);
+  }
+  finish();
+});
+
+Deno.test("A replay doesn't query the leader for each fetch", async () => {
+  const { end, fetch, finish, outsider, tap } = await withSealedSegment("replay");
+  tap.calls.length = 0;
+  for (let i = 0; i < 5; i++) {
+    assert.equal((await fetch(outsider, 0, { rack: "" })).highWatermark, end);
+  }
+  assert.equal(tap.calls.filter((method) => method === "partitionEndOffsets").length, 1);
+  finish();
+});
+
+Deno.test("A sealed segment is served with lag while the leader doesn't respond", async () => {
+  const { clock, fetch, finish, leader, outsider, tap } = await withSealedSegment("silent");
+  tap.dropped.partitionEndOffsets = leader;
+  const startMs = clock.nowMs(), last = ENTRIES_PER_SEGMENT - 1;
+  for (let i = 0; i < 3; i++) {
+    const { highWatermark, lastStableOffset, values } = await fetch(outsider, last, {
+      rack: "",
+      isolationLevel: 1,
+    });
+    assert.deepEqual(values, [`${last}`]);
+    assert.ok(Math.min(highWatermark, lastStableOffset) > ENTRIES_PER_SEGMENT);
+  }
+  assert.ok(clock.nowMs() - startMs < 2 * WATERMARK_WAIT_MS_MAX, "only the first fetch waits");
   finish();
 });

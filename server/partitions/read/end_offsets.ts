@@ -96,7 +96,8 @@ export function localEndOffsets(routes: Routes, names: readonly string[]): (Part
     const info = routes.partitionNow(name);
     const open = routes.segments.leaderSegment(name);
     const isCurrent = info !== undefined && open?.number === openSegmentOf(info).number;
-    if (!isCurrent) return null;
+    // Without a lease, this node may have been replaced long ago, so its offsets are only lower bounds.
+    if (!isCurrent || !open.writer.hasLease) return null;
     const { highWatermark: next, cursorOffset: cursor, number: segment, transactions } = open;
     return {
       next,

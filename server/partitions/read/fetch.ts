@@ -156,7 +156,14 @@ async function readVisible(
     if (now?.aborted !== view.aborted || openSegmentOf(now) !== view.open) return "stale";
     throw error;
   }
-  return { ...found, segment: segment.number, lastStableOffset: lastStableOffsetOf(found) };
+  // A read at or beyond the known end has queried the leader.
+  const isLowerBound = view.isLowerBound === true && spec.offset < visibleEndOffsetOf(view, spec);
+  return {
+    ...found,
+    segment: segment.number,
+    lastStableOffset: lastStableOffsetOf(found),
+    isLowerBound,
+  };
 }
 
 /** Finds the segment in a folded range. Returns `null` if the manifest read failed and the range has since changed. */
@@ -330,6 +337,7 @@ export function emptyFetchAt(
     startOffset,
     highWatermark,
     lastStableOffset: lastStableOffsetOf(view),
+    isLowerBound: view.isLowerBound === true,
     topicId: routes.topicIds.of(partition.topic),
   };
 }

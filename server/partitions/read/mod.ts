@@ -10,7 +10,8 @@
  *
  * `leader_reads.ts` reads the leader's log directly, and uses `segment_reads.ts` only if the disk fails or lags.
  * `aborted_records.ts` then filters aborted transactions from the result. For Kafka consumers, `visible_batches.ts`
- * repeats the fetch past gaps, and `idle_partitions.ts` avoids it if there is no new data.
+ * repeats the fetch past gaps, and `idle_partitions.ts` avoids it if there is no new data. `lower_bounds.ts`
+ * obtains the leader's watermarks for the response.
  *
  * The other modules build on fetches: `GET` (`consume.ts`, `cursor_source.ts`), lookups by timestamp and by leader
  * epoch, and reads that skip data lost in a restore (`fetch_past_holes.ts`). Uses `routing/` and `cache/`.
@@ -27,6 +28,7 @@ export * from "./folded_segments.ts";
 export * from "./idle_partitions.ts";
 export * from "./leader_epoch.ts";
 export * from "./leader_reads.ts";
+export * from "./lower_bounds.ts";
 export * from "./end_offsets.ts";
 export * from "./time_router.ts";
 export * from "./visible_batches.ts";

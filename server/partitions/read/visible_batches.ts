@@ -84,7 +84,8 @@ export async function readVisibleBatches<Found extends FetchedMessages>(
     // Skip a gap, or the client would fetch the same offset forever. Skip aborted batches even if they end at the
     // local LSO, because the leader's LSO may already be past the abort marker. After a salvage, the local LSO may
     // also be inside a gap.
-    const isGap = isEmpty && offset < nextOffset && nextOffset < offsets.highWatermark;
+    const mayContinue = nextOffset < offsets.highWatermark || found.isLowerBound === true;
+    const isGap = isEmpty && offset < nextOffset && mayContinue;
     if (batches.isHidden ? skippedReads < ABORTED_READS_MAX : isGap) {
       found.release?.();
       offset = nextOffset;

@@ -142,6 +142,12 @@ export class ZoneFetch {
     return requested?.followed.number === segment && requested.isConfirmed;
   }
 
+  /** Returns the segment for which {@link isConfirmed} holds, if there is one. */
+  confirmedSegmentOf(partition: string): number | undefined {
+    const requested = this.#requested.get(partition);
+    return requested?.isConfirmed ? requested.followed.number : undefined;
+  }
+
   /** Adds the response's record bytes to the zone traffic metrics. */
   countSent(bytes: number): void {
     this.#deps.routes.zones.countSent(this.#rack, bytes);

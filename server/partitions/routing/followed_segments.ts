@@ -20,6 +20,10 @@ export class FollowedSegment {
   readonly number: number;
   /** Number of high watermark requests in flight to the leader. */
   pendingCalls = 0;
+  /** Time at which `refreshWatermarks()` last succeeded, in milliseconds. */
+  refreshedMs = -Infinity;
+  /** Start time of the refresh in flight, in milliseconds, or `null`. */
+  refreshingSinceMs: number | null = null;
   /** Times of the first and last failed request since the last confirmation, or `null`. */
   #failures: { firstMs: number; lastMs: number } | null = null;
   /** The high watermark and the transaction state must come from the same response. */

@@ -22,6 +22,8 @@ export interface PartitionView extends Watermarks, BlockingMode {
   readonly open: SegmentInfo;
   /** Aborted transactions in the sealed segments. */
   readonly aborted: readonly AbortedIn[];
+  /** Whether this node is not the leader, whose watermarks may be higher. */
+  readonly isLowerBound?: boolean;
 }
 
 /**
@@ -47,7 +49,7 @@ export function viewOf(
   const target = { partition: name, segment: open.number };
   const highWatermark = open.baseOffset + segments.replicas.committedMessageCount(target);
   const transactions = segments.replicas.transactionsOf(target) ?? inheritedTransactions(partition);
-  return { partition, open, aborted, highWatermark, transactions };
+  return { partition, open, aborted, highWatermark, transactions, isLowerBound: true };
 }
 
 /** Returns the first offset of the oldest open transaction, or the high watermark if there is none. */

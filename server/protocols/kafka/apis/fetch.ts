@@ -37,6 +37,7 @@ export const Fetch = api(FETCH, async (request, call) => {
     shouldStop: call.isFinishing,
   });
   for (const { buffer, release } of round.borrowed) call.onSent(release, buffer);
+  if (round.lowerBounds.length > 0) await broker.raiseLowerBounds(round.lowerBounds);
   if (idle.needsConfirmation) await idle.confirm(round);
   zone?.countSent(round.bytes);
   // A consumer with a rack reads from followers on purpose.

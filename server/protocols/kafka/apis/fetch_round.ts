@@ -14,6 +14,7 @@ import {
   type DataWaitTarget,
   type FetchedMessages,
   type IdlePartitions,
+  type LowerBound,
   type PollResult,
   type ReadAttempt,
   readVisibleBatches,
@@ -80,6 +81,8 @@ export class FetchRound implements PollResult {
   readonly arrivals: Set<Promise<void>> = new Set();
   /** The read buffers and large message reservations that the records need. */
   readonly borrowed: { release: () => void; buffer: ArrayBufferLike | undefined }[] = [];
+  /** The results whose watermarks the leader has not reported. */
+  readonly lowerBounds: LowerBound[] = [];
   readonly #request: FetchRequest;
   readonly #call: Call;
   /** The size limit of the response if memory is plentiful. */
@@ -130,6 +133,7 @@ export class FetchRound implements PollResult {
   release(): void {
     for (const { release } of this.borrowed.splice(0)) release();
     this.responses.length = 0;
+    this.lowerBounds.length = 0;
     this.#idle.clear();
   }
 
@@ -247,6 +251,7 @@ export class FetchRound implements PollResult {
 
   async #readRecords(partition: string, request: PartitionRequest): Promise<PartitionResult> {
     const position = positionOf(partition, request, this.#request), { isUncommitted } = position;
+    const confirmedSegment = this.#zone?.confirmedSegmentOf(partition);
     const { batches, deferral, found, hasMore, nextOffset, offsets } = await readVisibleBatches(
       position,
       (attempt) => this.#readOnce(position, attempt, request.partitionMaxBytes),
@@ -256,13 +261,19 @@ export class FetchRound implements PollResult {
     if (deferral !== "inFlight") {
       this.targets.push({ partition, offset: nextOffset, isUncommitted });
     }
-    return {
+    const reported = {
       partitionIndex: request.partition,
       errorCode: ERROR_CODES.NONE,
       ...offsets,
       records: this.#keep(found, batches.records),
       abortedTransactions: isUncommitted ? [] : batches.aborted,
     };
+    // A tailing consumer needs no second RPC: the leader has responded during its long poll.
+    if (found.isLowerBound && found.segment !== confirmedSegment) {
+      const next = { ...position, offset: nextOffset, leaderEpoch: found.leaderEpoch! };
+      this.lowerBounds.push({ position: next, reported });
+    }
+    return reported;
   }
 
   /** Reads as much as the response has room for. */
