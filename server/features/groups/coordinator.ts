@@ -68,6 +68,7 @@ import { TopicCatalog, type TopicSource } from "./topic_catalog.ts";
 import type { NodeContext } from "../contract/mod.ts";
 import type { GroupApi, ListedGroup } from "./group_api.ts";
 import { GroupExpiry } from "./group_expiry.ts";
+import type { LagProbe } from "./offsets/lag_probe.ts";
 
 /** Target size of a `reportMembers` response, in JSON characters. No more groups are added once it is reached. */
 const REPORTED_CHARS = 256 * 1024;
@@ -88,6 +89,7 @@ export interface GroupCoordinatorDeps
     Pick<NodeContext, "isolation" | "isUsable" | "logger" | "random" | "routes" | "storageQuotas"> {
   readonly committedOffsets: CommittedOffsets;
   readonly clock: Clock;
+  readonly lagProbe: Pick<LagProbe, "hasLag">;
   readonly initialDelayMs: () => number;
   /** Returns `offsets.retention.minutes`, in milliseconds. */
   readonly retentionMs: () => number;

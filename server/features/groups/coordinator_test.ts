@@ -147,6 +147,7 @@ class Pair {
       random: new SeededRandom(`${nodeId}`),
       logger: silentLogger,
       storageQuotas: noStorageQuotas(this.clock),
+      lagProbe: { hasLag: () => false },
       initialDelayMs: () => 0,
       retentionMs: () => 7 * 24 * 3600 * 1000,
       isUsable: () => true,

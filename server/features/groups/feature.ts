@@ -9,6 +9,7 @@ import type { Feature, NodeContext } from "../contract/mod.ts";
 import { GroupCoordinator } from "./coordinator.ts";
 import { GroupCalls, serveGroups } from "./group_calls.ts";
 import { CommittedOffsets, INTERNAL_OFFSETS_TOPIC, offsetsTopicSettingsOf } from "./offsets/mod.ts";
+import { LagProbe } from "./offsets/lag_probe.ts";
 
 /** The broker calls for groups. */
 export interface GroupFeatureCalls {
@@ -66,6 +67,7 @@ export function groupsFeature(context: GroupsNeeds): GroupsFeature {
     ...deps,
     clock: new GuardedClock(clock, { bugs, name: "groups", random }),
     forwardCommits: (group, commits, owner) => calls.commitGroupOffsets(group, commits, owner),
+    lagProbe: new LagProbe(deps.routes),
     initialDelayMs: () => settings.get("groupInitialDelayMs"),
     retentionMs: () => 60_000 * settings.ofCluster("offsetsRetentionMinutes"),
   });

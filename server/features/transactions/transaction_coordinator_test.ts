@@ -115,6 +115,7 @@ class World {
     this.groups = new GroupCoordinator({
       ...parts,
       random: new SeededRandom("1"),
+      lagProbe: { hasLag: () => false },
       initialDelayMs: () => 0,
       retentionMs: () => 7 * DAY_MS,
       isUsable: () => true,

@@ -27,6 +27,7 @@ import {
 } from "./offset_record.ts";
 import type { OffsetTable } from "./offset_table.ts";
 import type { StoredOffset } from "./stored_group.ts";
+import type { LagProbe } from "./lag_probe.ts";
 
 /** Target number of records per append in a bulk operation. An append can hold twice as many maximum-length keys. */
 export const APPEND_BATCH_MESSAGES = 1000;
@@ -61,6 +62,7 @@ interface AppendDeps {
 export class OffsetWriter {
   readonly #log: SegmentOwner;
   readonly #table: OffsetTable;
+  readonly #lagProbe: Pick<LagProbe, "hasLag">;
   readonly #appendDeps: AppendDeps;
   readonly #retentionMs: () => number;
   /** Appends that the log has accepted but that are not applied to the table yet, in log order. */
@@ -72,8 +74,9 @@ export class OffsetWriter {
 
   constructor(
     log: SegmentOwner,
-    { retentionMs, storageQuotas, table }: Pick<AppendDeps, "storageQuotas"> & {
+    { lagProbe, retentionMs, storageQuotas, table }: Pick<AppendDeps, "storageQuotas"> & {
       table: OffsetTable;
+      lagProbe: Pick<LagProbe, "hasLag">;
       retentionMs: () => number;
     },
   ) {
@@ -83,6 +86,7 @@ export class OffsetWriter {
       isNew: (entry) => !table.has(entry),
       storageQuotas,
     };
+    this.#lagProbe = lagProbe;
     this.#log = log;
     this.#table = table;
     log.addState({
@@ -199,6 +203,8 @@ export class OffsetWriter {
     const ageMs = commitMetadata.committedMs - current.commitMetadata.committedMs;
     if (ageMs < 0 || ageMs >= renewalMs) return false;
     if (owner !== "" && owner !== table.groups.get(groupId)?.owner) return false;
+    // Burrow detects a stalled consumer by its unchanged commits.
+    if (this.#lagProbe.hasLag(partition.name, offset)) return false;
     // The commit must supersede a pending transactional offset, which requires a later position in the log.
     const pendingAt = this.#pendingAt.get(groupId) ?? this.#pendingBefore - 1;
     if (current.storedAt <= pendingAt) return false;
