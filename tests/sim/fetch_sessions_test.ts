@@ -73,6 +73,9 @@ Deno.test("A fetch session rejects a repeated epoch, and another connection", as
   await parkAll();
   await describe(consumer.poll({ isLost: true }));
   assert.deepEqual(await describe(), ["INVALID_FETCH_SESSION_EPOCH"]);
+  await describe();
+  assert.equal(consumer.sessionId, 0, "the connection gets no further session");
+  consumer.client = await connect();
   await parkAll();
   consumer.client = await connect();
   assert.deepEqual(await describe(), ["FETCH_SESSION_ID_NOT_FOUND"]);

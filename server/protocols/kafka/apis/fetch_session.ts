@@ -199,6 +199,11 @@ export class FetchSessionSlot {
   #user = "";
   #session: FetchSession | null = null;
   #lastId = 0;
+  /**
+   * Set by a wrong epoch. After a failover, @platformatic/kafka runs two fetch loops in one session. They would
+   * collide in each new session, until one has no retries left.
+   */
+  #isDisabled = false;
 
   constructor(client: AcceptedClient) {
     this.#client = client;
@@ -214,6 +219,7 @@ export class FetchSessionSlot {
     if (user !== this.#user) this.close();
     this.#user = user;
     if (epoch <= 0) {
+      if (this.#isDisabled) return null;
       if (epoch === 0 || id === this.#session?.id) this.close();
       // Only the small frame limit bounds the cost of an unauthenticated client. A session would bypass it.
       if (epoch < 0 || call.mustLogIn) return null;
@@ -223,7 +229,11 @@ export class FetchSessionSlot {
     }
     if (id !== this.#session?.id) return ERROR_CODES.FETCH_SESSION_ID_NOT_FOUND;
     // ⛔ FS2.
-    if (epoch !== this.#session.epoch) return ERROR_CODES.INVALID_FETCH_SESSION_EPOCH;
+    if (epoch !== this.#session.epoch) {
+      this.#isDisabled = true;
+      this.close();
+      return ERROR_CODES.INVALID_FETCH_SESSION_EPOCH;
+    }
     this.#session.epoch = epoch % EPOCH_MAX + 1;
     return this.#update(this.#session, request, call) ?? ERROR_CODES.FETCH_SESSION_ID_NOT_FOUND;
   }
