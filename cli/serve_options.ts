@@ -48,6 +48,7 @@ import {
 import { type BootstrapMode, bootstrapMode } from "./bootstrap_mode.ts";
 import { PROCESS_SETTINGS } from "./process_settings.ts";
 import { VERSION } from "./version.ts";
+import { settingsInFormat } from "../server/metadata/mod.ts";
 
 const DATA_DIR_DEFAULT = "./data";
 const DEV_NODE_ID = 1;
@@ -508,7 +509,7 @@ function configuredValues(
 ): SettingValues {
   try {
     const config = parseSettings(table, Object.entries(flags.config ?? {}));
-    return Object.fromEntries(
+    const values: SettingValues = Object.fromEntries(
       Object.values(table).flatMap((setting) => {
         const flag = setting.hasFlag ? flags[optionOf(setting).attributeName()] : undefined;
         const [name, value] = typeof flag === "string" ? [flagOf(setting), flag] : [
@@ -520,6 +521,8 @@ function configuredValues(
           : [];
       }),
     );
+    // A node registers these values whatever the cluster's metadata version is.
+    return settingsInFormat(values, 1);
   } catch (error) {
     throw error instanceof InvalidSettingError ? new UsageError(`${error.message}.`) : error;
   }

@@ -39,6 +39,7 @@ import {
   type Metadata,
   SEGMENT_BYTES_MIN,
   segmentBytesOf,
+  settingsInFormat,
   TOPIC_DEFAULTS,
   TOPIC_SETTINGS,
   topicDefaultsIn,
@@ -129,10 +130,11 @@ export class NodeSettings {
     const { nodeSettings, startupSettings } = this.#metadata.state;
     const replicas = Math.min(...partitions.map(({ replicas }) => replicas.length));
     const majority = `${majorityOf(replicas)}`, flushLimits = this.#flushLimits(settings);
-    // Tools derive the fault tolerance from these settings, so report what is true instead of what was requested.
+    const quorum = majorityOf(this.#metadata.state.replicasFor(topic.replicationFactor));
+    // Omit a guarantee that the cluster doesn't provide, as after a restore to fewer nodes.
     const isTrue = ([name, value]: [string, string]) =>
       name === "min.insync.replicas"
-        ? value === majority
+        ? Number(value) <= quorum
         : !(name in flushLimits) || Number(value) >= Number(flushLimits[name]);
     return describeSettings(TOPIC_SETTINGS, {
       topic: Object.fromEntries(Object.entries(ownSettings).filter(isTrue)),
@@ -215,7 +217,8 @@ export class NodeSettings {
         `${shared.name} has one value for the whole cluster: set it with --entity-default, not for node ${node}`,
       );
     }
-    const before = await this.#dynamicValues(node), settings = withSettings(before, changes);
+    const before = await this.#dynamicValues(node);
+    const settings = settingsInFormat(withSettings(before, changes), this.#metadata.state.format);
     if (shared !== undefined) {
       const defaults = topicDefaultsIn({
         ...this.#metadata.state.startupSettings.resolved,

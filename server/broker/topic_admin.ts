@@ -45,6 +45,7 @@ import {
   MetadataState,
   openSegmentOf,
   segmentAt,
+  settingsInFormat,
   TOPIC_DEFAULTS,
   topicDefaultsOf,
   type TopicIds,
@@ -135,10 +136,11 @@ export class TopicAdmin {
       validateReadOnlySettings(existing, settings);
       const count = partitions ?? existing.partitions.length;
       if (count < existing.partitions.length) throw partitionCountError(existing, count);
-      if (count > existing.partitions.length || changesSettings(existing.ownSettings, settings)) {
+      const isChanged = changesSettings(existing.ownSettings, settings);
+      if (count > existing.partitions.length || isChanged) {
         authorize?.("alter");
       }
-      await this.#proposeSettings(existing, settings);
+      await this.#proposeSettings(existing, settings, { validateOnly: !isChanged });
       if (count > existing.partitions.length) await this.#proposePartitions(existing, count);
       const latest = this.#findLocally(topic);
       if (latest?.topicEpoch === existing.topicEpoch && latest.partitions.length >= count) return;
@@ -212,7 +214,7 @@ export class TopicAdmin {
     options?: ChangeOptions,
   ): Promise<void> {
     const existing = await this.#mustFind(topic);
-    validateReadOnlySettings(existing, settings);
+    validateReadOnlySettings(this.#asDescribed(existing), settings);
     await this.#proposeSettings(existing, settings, options);
   }
 
@@ -222,7 +224,7 @@ export class TopicAdmin {
     changes: SettingChanges,
   ): Promise<{ topic: TopicInfo; settings: SettingValues }> {
     const topic = await this.#mustFind(name);
-    validateReadOnlySettings(topic, changes);
+    validateReadOnlySettings(this.#asDescribed(topic), changes);
     await this.#proposeSettings(topic, changes, { validateOnly: true });
     const ownSettings = withSettings(topic.ownSettings, changes);
     const defaults = topicDefaultsOf(this.#deps.metadata.state);
@@ -285,6 +287,11 @@ export class TopicAdmin {
       `replication factor ${replicas} exceeds the number of nodes (${nodes}): ` +
         `use the default factor, and replicas are added as nodes join`,
     );
+  }
+
+  /** Returns the topic with the `fsync` that this node describes, so that a client can write the description back. */
+  #asDescribed(topic: TopicInfo): TopicInfo {
+    return { ...topic, durability: topic.durability ?? this.#deps.defaults.get("durability") };
   }
 
   #findLocally(topic: string): TopicInfo | undefined {
@@ -405,7 +412,7 @@ export class TopicAdmin {
       durability: settings["fsync"] ? FSYNC_POLICY.decode(settings["fsync"]) : null,
       partitions: placer.placeFirst({ assigned, name: topic, partitions, replicationFactor }),
       firstSegment: metadata.state.firstSegmentOf(topic),
-      settings: ownSettings,
+      settings: settingsInFormat(ownSettings, metadata.state.format),
       owner,
     };
   }
@@ -444,7 +451,8 @@ export class TopicAdmin {
     const { metadata } = this.#deps;
     validateMinInSyncReplicas(requested, metadata.state.replicasFor(topic.replicationFactor));
     const { topicEpoch, name, ownSettings: before } = topic;
-    const settings = withSettings(before, requested);
+    const changes = settingsInFormat(requested, metadata.state.format);
+    const settings = withSettings(before, changes);
     this.#deps.defaults.validateForTopic({
       ...requested,
       fsync: settingsOf(topic)["fsync"] ?? null,
@@ -452,7 +460,9 @@ export class TopicAdmin {
     validateSettingsConsistency(
       effectiveSettingsOf({ name, ownSettings: settings }, topicDefaultsOf(metadata.state)),
     );
-    if (validateOnly || !changesSettings(before, requested)) return;
+    if (validateOnly || JSON.stringify(settings) === JSON.stringify(withSettings(before, {}))) {
+      return;
+    }
     await metadata.propose({ kind: "changeSettings", topic: name, topicEpoch, before, settings });
   }
 }

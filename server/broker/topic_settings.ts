@@ -16,7 +16,7 @@ import {
   type SettingChanges,
   type SettingValues,
 } from "../common/mod.ts";
-import { TOPIC_SETTINGS, type TopicInfo } from "../metadata/mod.ts";
+import { settingsInFormat, TOPIC_SETTINGS, type TopicInfo } from "../metadata/mod.ts";
 import type { NewTopic, TopicDescription } from "./broker_types.ts";
 
 /** @throws {InvalidSettingError} if a request's `min.insync.replicas` is above a majority of the replicas. */
@@ -50,10 +50,10 @@ export function withSettings(settings: SettingChanges, changes: SettingChanges):
   return Object.fromEntries(kept.sort(([a], [b]) => a < b ? -1 : 1));
 }
 
-/** Whether a request would change any of the settings. */
+/** Whether a request would change the effect of any setting. The order of cleanup policies has none. */
 export function changesSettings(settings: SettingChanges, changes: SettingChanges): boolean {
   const [before, after] = [withSettings(settings, {}), withSettings(settings, changes)];
-  return JSON.stringify(before) !== JSON.stringify(after);
+  return JSON.stringify(settingsInFormat(before, 1)) !== JSON.stringify(settingsInFormat(after, 1));
 }
 
 /** Whether `register` would change an existing topic. */

@@ -734,7 +734,7 @@ function problemWith(partitions: CommandOf<"createTopic">["partitions"]): string
 /** Returns the topic's effective retention limits. */
 export function retentionOf({ settings }: Pick<TopicInfo, "settings">): Retention {
   // ⛔ With `cleanup.policy=compact`, the latest value of each key is retained regardless of the retention settings.
-  return settings["cleanup.policy"]?.endsWith("delete") === false
+  return settings["cleanup.policy"]?.includes("delete") === false
     ? KEEP_ALL
     : retentionIn(settings);
 }

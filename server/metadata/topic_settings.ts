@@ -51,7 +51,8 @@ const RATIO: SettingType<number> = {
   encode: String,
 };
 
-const sortedList = (text: string) => [...new Set(text.split(/\s*,\s*/))].sort().join();
+const elementsOf = (text: string) => [...new Set(text.split(/\s*,\s*/))];
+const sortedList = (text: string) => elementsOf(text).sort().join();
 const CLEANUP_POLICY: SettingType<string> = {
   // An empty list means infinite retention (KIP-1161).
   ...stringType(
@@ -60,7 +61,7 @@ const CLEANUP_POLICY: SettingType<string> = {
   ),
   name: "list",
   choices: ["delete", "compact", "compact,delete", ""],
-  normalize: sortedList,
+  normalize: (text) => elementsOf(text).join(),
 };
 
 /** Returns the cleanup policies that are in both lists. Each policy deletes messages that the other one retains. */
@@ -131,7 +132,7 @@ export const TOPIC_SETTINGS = defineSettings("topic", {
     kafka: {
       default: "1",
       difference:
-        "Always a majority of the replicas. A lower value is reported as the majority, and a higher one is rejected.",
+        "Always a majority of the replicas. A lower value is stored but has no effect, and a higher one is rejected.",
     },
   },
   retentionMs: {
@@ -383,9 +384,25 @@ export const TOPIC_SETTINGS = defineSettings("topic", {
 
 type Topic = { readonly settings: SettingValues };
 
-/** Whether the topic's cleanup policy is `compact` or `compact,delete`. */
+/**
+ * Returns topic or cluster settings as a metadata version stores them. ⛔ UP1: version 1 has only sorted cleanup
+ * policies. Release 0.1.0 would apply neither policy of `delete,compact`.
+ */
+export function settingsInFormat<Values extends SettingChanges>(
+  values: Values,
+  format: number,
+): Values {
+  if (format > 1) return values;
+  const { clusterDefault, name } = TOPIC_SETTINGS.cleanupPolicy;
+  const sorted = [name, clusterDefault].flatMap((key) =>
+    values[key] ? [[key, sortedList(values[key])]] : []
+  );
+  return { ...values, ...Object.fromEntries(sorted) };
+}
+
+/** Whether the topic's cleanup policy includes `compact`. */
 export function isCompacted({ settings }: Topic): boolean {
-  return valueOf(TOPIC_SETTINGS.cleanupPolicy, settings).startsWith("compact");
+  return valueOf(TOPIC_SETTINGS.cleanupPolicy, settings).includes("compact");
 }
 
 /** Whether the topic uses `LogAppendTime`, so that the leader overwrites the producer's timestamps. */

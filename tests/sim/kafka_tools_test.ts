@@ -5,7 +5,12 @@ import {
   checkProducedBatch,
   messagesOf,
 } from "../../server/records/mod.ts";
-import { decodeSnapshot, encodeSnapshot } from "../../server/metadata/mod.ts";
+import {
+  decodeSnapshot,
+  encodeSnapshot,
+  isCompacted,
+  retentionOf,
+} from "../../server/metadata/mod.ts";
 import type { SentRequest } from "../../server/protocols/kafka/client/mod.ts";
 import { ERROR_CODES } from "../../server/protocols/kafka/codec/mod.ts";
 import type { ApiName } from "../../server/protocols/kafka/frames.ts";
@@ -14,6 +19,8 @@ import { keyedBatch } from "../helpers/records/mod.ts";
 import { metricValue } from "../helpers/metric_value.ts";
 import { startedCluster } from "./directed_cluster.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
+import { LAG_REFRESH_MS } from "../../server/features/groups/offsets/lag_probe.ts";
+import { INTERNAL_OFFSETS_TOPIC } from "../../server/features/groups/offsets/committed_offsets.ts";
 
 const [TOPIC, NODE, GROUP] = [2, 4, 32];
 const { INVALID_CONFIG, INVALID_REPLICA_ASSIGNMENT } = ERROR_CODES;
@@ -307,14 +314,14 @@ Deno.test("A consumer group uses its configured heartbeat interval and session t
   finish();
 });
 
-Deno.test("min.insync.replicas reports the topic's actual write quorum", async () => {
+Deno.test("min.insync.replicas defaults to the write quorum, and cannot exceed it", async () => {
   const name = "min.insync.replicas";
   for (const [nodes, majority] of [[1, 1], [3, 2]] as const) {
     const { alter, ask, create, finish } = await setUp(nodes);
     const more = { [name]: `${majority + 1}` };
     assert.equal((await create("t", more)).errorCode, INVALID_CONFIG);
     const { configs } = await create("t", { [name]: "1" });
-    assert.equal(configs!.find((each) => each.name === name)!.value, `${majority}`);
+    assert.equal(configs!.find((each) => each.name === name)!.value, "1");
     assert.equal((await alter(TOPIC, "t", more)).errorCode, INVALID_CONFIG);
     assert.equal((await alter(TOPIC, "t", { [name]: `${majority}` })).errorCode, 0);
     const resources = [{ resourceType: NODE, resourceName: "1", configurationKeys: [name] }];
@@ -322,4 +329,77 @@ Deno.test("min.insync.replicas reports the topic's actual write quorum", async (
     assert.equal(results[0]!.configs[0]!.value, `${majority}`);
     finish();
   }
+});
+
+Deno.test("Topic settings read back as Kafka returns them", async () => {
+  const { alter, create, describe, finish, state } = await setUp();
+  await create("t", { "retention.ms": "5000" });
+  for (
+    const [name, written, read = written] of [
+      ["cleanup.policy", "compact,delete"],
+      ["cleanup.policy", "delete, compact,delete", "delete,compact"],
+      ["min.insync.replicas", "1"],
+      ["min.cleanable.dirty.ratio", "1", "1.0"],
+      ["min.cleanable.dirty.ratio", "0.00010", "1.0E-4"],
+    ] as const
+  ) {
+    assert.equal((await alter(TOPIC, "t", { [name]: written })).errorCode, 0);
+    assert.deepEqual((await describe(TOPIC, "t"))[name], [read, 1]);
+  }
+  const topic = state().topics.get("t")!;
+  assert.deepEqual([isCompacted(topic), retentionOf(topic).ms], [true, 5000]);
+  finish();
+});
+
+Deno.test("Cleanup policies are stored sorted until the upgrade from 0.1.0 is finalized", async () => {
+  const { alter, create, finish, state } = await setUp(1);
+  state().format = 1;
+  await create("created", { "cleanup.policy": "delete,compact" });
+  for (const name of ["altered", "inherited"]) await create(name);
+  await alter(TOPIC, "altered", { "cleanup.policy": "delete,compact" });
+  await alter(NODE, "", { "log.cleanup.policy": "delete,compact" });
+  for (const name of ["created", "altered", "inherited"]) {
+    assert.equal(state().topics.get(name)!.settings["cleanup.policy"], "compact,delete", name);
+  }
+  finish();
+});
+
+Deno.test("AlterConfigs accepts the description of a topic or a group", async () => {
+  const { alter, ask, create, describe, finish } = await setUp();
+  await create("t");
+  for (const resourceType of [TOPIC, GROUP]) {
+    const configs = Object.entries(await describe(resourceType, "t")).map(([name, [value]]) => ({
+      name,
+      value: `${value}`,
+    }));
+    const resources = [{ resourceType, resourceName: "t", configs }];
+    const { responses } = await ask("AlterConfigs", 2, { resources });
+    assert.equal(responses[0]!.errorMessage, null);
+  }
+  assert.equal((await alter(TOPIC, "t", { fsync: "123ms" })).errorCode, INVALID_CONFIG);
+  finish();
+});
+
+Deno.test("Unchanged commits are written only while the consumer has lag", async () => {
+  const { administer, clock, connectKafka, create, finish, text } = await setUp();
+  const kafka = await connectKafka();
+  const end = async () =>
+    (await administer((broker) => broker.listOffsets(INTERNAL_OFFSETS_TOPIC))).highWatermark;
+  const commitThrice = async (partition: string) => {
+    for (let i = 0; i < 3; i++) {
+      assert.equal(await kafka.commit("g", { partition, offset: 0 }), "NONE");
+      await clock.runFor(LAG_REFRESH_MS);
+    }
+    return await end();
+  };
+  // The coordinator has no replica of at least one topic.
+  for (const node of [1, 2]) {
+    const topic = `t${node}`;
+    await create(topic, {}, { assignments: [{ partitionIndex: 0, brokerIds: [node] }] });
+    const idle = await commitThrice(topic);
+    assert.equal(await commitThrice(topic), idle);
+    assert.equal(await text(`PUT ${topic} value`), "OK");
+    assert.ok(await commitThrice(topic) >= idle + 2);
+  }
+  finish();
 });

@@ -136,7 +136,9 @@ function changedValue(
   if (current?.setting.type.name !== "list") {
     throw new KafkaError("INVALID_CONFIG", `cannot APPEND to or SUBTRACT from ${name}: not a list`);
   }
-  const tokens = value.split(",");
-  const others = current.synonyms[0]!.value.split(",").filter((token) => !tokens.includes(token));
-  return [...others, ...configOperation === OPERATION.append ? tokens : []].filter(Boolean).join();
+  const tokens = value.split(","), elements = current.synonyms[0]!.value.split(",");
+  const changed = configOperation === OPERATION.append
+    ? [...new Set([...elements, ...tokens])]
+    : elements.filter((element) => !tokens.includes(element));
+  return changed.filter(Boolean).join();
 }

@@ -131,7 +131,14 @@ export function nodeOf(name: string): number {
 export function configEntryOf(
   { setting, synonyms }: DescribedSetting,
 ): { name: string; value: string; readOnly: boolean; configSource: number; isSensitive: boolean } {
-  const { source, value } = synonyms[0]!;
+  const { source, value: text } = synonyms[0]!;
+  const value = setting.type.name === "double" ? javaRatioOf(Number(text)) : text;
   const configSource = CONFIG_SOURCE[source], readOnly = setting.isReadOnly === true;
   return { name: setting.name, value, readOnly, configSource, isSensitive: false };
+}
+
+/** Formats a number from 0 to 1 like Java's `Double.toString()`, because Kafka describes the parsed value. */
+function javaRatioOf(ratio: number): string {
+  const text = ratio > 0 && ratio < 0.001 ? ratio.toExponential().toUpperCase() : `${ratio}`;
+  return text.replace(/^\d(?!\.)/, "$&.0");
 }
