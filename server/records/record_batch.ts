@@ -267,8 +267,9 @@ function truncatedError(expected: number, available: number): RecordBatchError {
  * @throws {RecordBatchError}
  */
 export function checkProducedBatch(records: Uint8Array, crc32c: Crc32c): BatchHeader {
-  const header = decodeBatchHeader(records);
-  if (header.lengthBytes < records.length) {
+  // An empty field is not corrupt: a retry would never succeed.
+  const header = records.length === 0 ? null : decodeBatchHeader(records);
+  if (header === null || header.lengthBytes < records.length) {
     const message = "A produce request must contain exactly one batch per partition.";
     throw new RecordBatchError("INVALID_RECORD", message);
   }

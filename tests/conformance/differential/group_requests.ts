@@ -96,8 +96,9 @@ const SUBSCRIPTION = new Placeholder("subscription to a", ({ prefix }) => {
   return concatBytes(writer.parts());
 });
 
+/** Member 1 is dynamic. Member 2 is static, which needs a new version of JoinGroup. */
 function classicMember(n: number): Arbitrary<RequestStep> {
-  const groupId = named("g"), groupInstanceId = n === 1 ? null : anyOf("static", null);
+  const groupId = named("g"), groupInstanceId = n === 1 ? null : "static";
   const memberId = mostly(returned(`memberId ${n}`, { or: "" }), "", "nobody");
   const generation = (delta: number) => returned(`generation ${n}`, { or: -1, delta });
   const generationId = mostly(generation(0), generation(-1), generation(1), 0, -1);
@@ -119,6 +120,7 @@ function classicMember(n: number): Arbitrary<RequestStep> {
           names.map((name: string) => ({ name, metadata: SUBSCRIPTION }))
         ),
       }, {
+        ...n === 2 && { version: "newest" },
         learn(known, { errorCode, generationId, memberId }) {
           if (errorCode === 0) known.set(`generation ${n}`, generationId);
           if ([0, ERROR_CODES.MEMBER_ID_REQUIRED].includes(errorCode)) {

@@ -1,6 +1,6 @@
 /**
  * The intended differences from Kafka's responses. Any other difference fails the test. `deno task reference` copies
- * the list to docs/reference/kafka-differences.md.
+ * the list to docs/reference/kafka-compatibility.md.
  *
  * @module
  */
@@ -63,8 +63,18 @@ export const UNUSED_PARTITION: Intended = {
   matches: () => false,
 };
 
+/** `sequence.ts` repeats such a fetch after that time, and then requires Kafka's value. */
+export const STALE_WATERMARK: Intended = {
+  request: "Fetch from a node other than the leader, while there is more to read",
+  kafka: "Rejects it, or reports the follower's watermark",
+  walrus: "May respond with the leader's watermark of up to 250 ms ago, but never with a lag of 0",
+  reason: "A replay would otherwise ask the leader with each fetch.",
+  matches: () => false,
+};
+
 /** All intended differences. */
 export const INTENDED: readonly Intended[] = [
+  STALE_WATERMARK,
   {
     request: "Produce, Fetch, ListOffsets or DeleteRecords lists a partition twice",
     kafka: "Ignores all but the last entry, or rejects them",
@@ -119,6 +129,17 @@ export const INTENDED: readonly Intended[] = [
     matches: like(/DescribeProducers lastTimestamp: .*, now/),
   },
   {
+    request: "The settings in the response to CreateTopics",
+    kafka: "As they were sent",
+    walrus: "As DescribeConfigs returns them",
+    reason: "A setting has one text.",
+    matches: like(
+      /CreateTopics value: .*/,
+      ({ kafka, walrus }) =>
+        kafka.replaceAll(" ", "").toLowerCase() === walrus || Number(kafka) === Number(walrus),
+    ),
+  },
+  {
     request: "DescribeConfigs: the type of a 32-bit setting",
     kafka: "`INT`",
     walrus: "`LONG`",
@@ -140,14 +161,20 @@ export const INTENDED: readonly Intended[] = [
     kafka: "Ignores the names",
     walrus: "Describes both",
     reason: "Each requested topic gets a result.",
-    matches: like(/Metadata topics: absent, .*/, sends(/"topicId":"0{8}/)),
+    matches: like(
+      /Metadata (topics: absent, .*|error: UNKNOWN_TOPIC_ID, INVALID_TOPIC_EXCEPTION)/,
+      sends(/"topicId":"0{8}/),
+    ),
   },
   {
-    request: "OffsetFetch lists a topic twice",
+    request: "OffsetFetch or DescribeConfigs lists a topic twice",
     kafka: "Returns two entries",
-    walrus: "Returns one entry with all partitions",
+    walrus: "Returns one",
     reason: "It bounds the response.",
-    matches: like(/OffsetFetch (topics|partitions): .*/, sends(/("name":"[^"]*")[^}]*},{\1/)),
+    matches: like(
+      /(OffsetFetch|DescribeConfigs) (topics|partitions|results|configs): .*/,
+      sends(/(ame":"[^"]*")[^}]*},{[^}]*\1/),
+    ),
   },
   {
     request: "A commit of a negative offset",
@@ -181,11 +208,11 @@ export const INTENDED: readonly Intended[] = [
     ),
   },
   {
-    request: "A member repeats a waiting JoinGroup or SyncGroup",
+    request: "A member leaves, or repeats a JoinGroup or SyncGroup, while one waits",
     kafka: "Never responds to the first one",
-    walrus: "`REBALANCE_IN_PROGRESS`",
+    walrus: "Responds with an error",
     reason: "The request would block its connection.",
-    matches: like(/(Join|Sync)Group error: no response, REBALANCE_IN_PROGRESS/),
+    matches: like(/(Join|Sync)Group error: no response, (REBALANCE_IN_PROGRESS|UNKNOWN_MEMBER_ID)/),
     keepsState: true,
   },
   {
@@ -211,6 +238,26 @@ export const INTENDED: readonly Intended[] = [
     matches: like(/ConsumerGroupHeartbeat error: UNRELEASED_INSTANCE_ID, NONE/),
   },
   {
+    request: "DescribeGroups during a rebalance",
+    kafka: "Has the previous assignments",
+    walrus: "Has none",
+    reason: "They are being revoked.",
+    matches: like(
+      /DescribeGroups memberAssignment: \d+, /,
+      ({ kafkaItem }) => kafkaItem.memberMetadata === "",
+    ),
+  },
+  {
+    request: "OffsetFetch with a member id and the epoch -1",
+    kafka: "Rejects it",
+    walrus: "Returns the offsets",
+    reason: "Any client may read them without a member id.",
+    matches: like(
+      /OffsetFetch error: (UNKNOWN_MEMBER_ID|STALE_MEMBER_EPOCH), NONE/,
+      sends(/"memberEpoch":-1/),
+    ),
+  },
+  {
     request:
       "An empty rack or list of replica assignments, SyncGroup without a protocol, or half a producer id without a transactional id",
     kafka: "Rejects it",
@@ -224,6 +271,26 @@ export const INTENDED: readonly Intended[] = [
     ),
   },
   UNUSED_PARTITION,
+  {
+    request: "InitProducerId during an open KIP-890 transaction",
+    kafka: "May raise the epoch by three",
+    walrus: "Raises it by two",
+    reason: "Any higher epoch fences the old producer.",
+    matches: like(
+      /InitProducerId producerEpoch: .*/,
+      ({ kafka, walrus }) => kafka === walrus + 1 && walrus > 1,
+    ),
+  },
+  {
+    request: "TxnOffsetCommit with the wrong transactional id",
+    kafka: "Accepts it, if the producer has an open transaction",
+    walrus: "`INVALID_PRODUCER_ID_MAPPING`",
+    reason: "ACLs are checked for that id.",
+    matches: like(
+      /TxnOffsetCommit error: \w+, INVALID_PRODUCER_ID_MAPPING/,
+      sends(/"transactionalId":"(<unused>)?"/),
+    ),
+  },
   {
     request: "Offsets in a transaction",
     kafka: "Requires AddOffsetsToTxn, and lists `__consumer_offsets`",
@@ -264,6 +331,10 @@ export const INTENDED: readonly Intended[] = [
     reason: "The protocol defines no order.",
     matches: either(
       like(/(Txn)?OffsetCommit error: UNKNOWN_TOPIC_OR_PARTITION, \w+_\w+/),
+      like(/JoinGroup error: INVALID_SESSION_TIMEOUT, UNKNOWN_MEMBER_ID/),
+      like(
+        /Produce error: UNKNOWN_TOPIC_OR_PARTITION, INVALID_(REQUIRED_ACKS|RECORD)|Produce error: INVALID_RECORD, INVALID_REQUIRED_ACKS/,
+      ),
       like(
         /CreateTopics error: (TOPIC_ALREADY_EXISTS|INVALID_\w+), (TOPIC_ALREADY_EXISTS|INVALID_\w+)/,
       ),
@@ -296,7 +367,7 @@ export const INTENDED: readonly Intended[] = [
     walrus: "A regular response",
     reason: "The client learns what is wrong.",
     matches: like(
-      /\w+ error: (UNKNOWN_SERVER_ERROR|a closed connection), [A-Z_]+|JoinGroup error: UNKNOWN_SERVER_ERROR, no response|AlterConfigs error: no response, NONE/,
+      /\w+ error: (UNKNOWN_SERVER_ERROR|a closed connection), [A-Z_]+|JoinGroup error: UNKNOWN_SERVER_ERROR, no response|(AlterConfigs|Produce) error: no response, NONE/,
     ),
   },
 ];

@@ -14,7 +14,16 @@ import {
 import { TOPIC_SETTINGS } from "../../../metadata/mod.ts";
 import { GROUP_SETTINGS } from "../../../features/queues/mod.ts";
 import type { Decoded } from "../codec/mod.ts";
-import { api, type Call, KafkaError, mapAll, outcomeOf, RESULT } from "./api.ts";
+import {
+  api,
+  type Call,
+  invalidRequest,
+  KafkaError,
+  mapAll,
+  outcomeOf,
+  RESULT,
+  uniqueAmong,
+} from "./api.ts";
 import { nodeOf, RESOURCE, unknownResource } from "./describe_configs.ts";
 
 /** Kafka's config operations. `append` and `subtract` add and remove elements of a list. */
@@ -60,18 +69,17 @@ export const AlterConfigs = api({
   response: RESPONSE,
 }, async ({ resources, validateOnly }, call) => {
   const all = resources.map(({ configs, ...resource }) => {
-    const values = new Map(configs.map(({ name, value }) => [name, value]));
+    const named = new Set(configs.map(({ name }) => name));
     const table = resource.resourceType === RESOURCE.group
       ? GROUP_SETTINGS
       : resource.resourceType === RESOURCE.broker
       ? SETTABLE_NODE_SETTINGS
       : TOPIC_SETTINGS;
-    for (const { name } of Object.values<Setting>(table)) {
-      values.set(name, values.get(name) ?? null);
-    }
-    const changes = Array.from(values, ([name, value]) => (
-      { name, value, configOperation: OPERATION.set }
-    ));
+    const omitted = Object.values<Setting>(table).filter(({ name }) => !named.has(name));
+    const changes = [
+      ...configs.map((each) => ({ ...each, configOperation: OPERATION.set })),
+      ...omitted.map(({ name }) => ({ name, value: null, configOperation: OPERATION.delete })),
+    ];
     return { ...resource, configs: changes };
   });
   return { responses: await changeAll(all, validateOnly, call) };
@@ -96,10 +104,17 @@ function changeAll(
   validateOnly: boolean,
   { broker, budgets }: Call,
 ) {
-  return mapAll(resources, budgets.scheduler, async ({ configs, resourceName, resourceType }) => {
+  const mustBeUnique = uniqueAmong(
+    resources,
+    (each) => `resource ${each.resourceName} of type ${each.resourceType}`,
+  );
+  return mapAll(resources, budgets.scheduler, async (resource) => {
+    const { configs, resourceName, resourceType } = resource;
     const changesTo = (current: readonly DescribedSetting[]) =>
       configs.map((change) => [change.name, changedValue(change, current)] as const);
     const outcome = await outcomeOf(async () => {
+      mustBeUnique(resource);
+      configs.forEach(uniqueAmong(configs, ({ name }) => `setting ${name}`));
       if (resourceType === RESOURCE.broker) {
         const node = nodeOf(resourceName);
         const changes = Object.fromEntries(changesTo(await broker.nodeSettings(node)));
@@ -124,7 +139,9 @@ function changedValue(
   { configOperation, name, value }: ConfigChange,
   settings: readonly DescribedSetting[],
 ): string | null {
-  if (configOperation === OPERATION.delete || value === null) return null;
+  if (configOperation === OPERATION.delete) return null;
+  // ⛔ An accidental null must not reset a retention.
+  if (value === null) throw invalidRequest(`the value of ${name} is null: omit or DELETE it`);
   if (THROTTLE.test(name) && value !== "") {
     throw new KafkaError(
       "INVALID_CONFIG",
@@ -136,7 +153,10 @@ function changedValue(
   if (current?.setting.type.name !== "list") {
     throw new KafkaError("INVALID_CONFIG", `cannot APPEND to or SUBTRACT from ${name}: not a list`);
   }
-  const tokens = value.split(",");
-  const others = current.synonyms[0]!.value.split(",").filter((token) => !tokens.includes(token));
-  return [...others, ...configOperation === OPERATION.append ? tokens : []].filter(Boolean).join();
+  const tokens = value.split(",").map((token) => token.trim()),
+    elements = current.synonyms[0]!.value.split(",");
+  const changed = configOperation === OPERATION.append
+    ? [...new Set([...elements, ...tokens])]
+    : elements.filter((element) => !tokens.includes(element));
+  return changed.filter(Boolean).join();
 }
