@@ -120,7 +120,7 @@ const APPLICATIONS: Readonly<Record<string, (name: string) => Promise<unknown>>>
 };
 
 function measure(): Record<string, number> {
-  (globalThis as unknown as { gc(): void }).gc();
+  Reflect.get(globalThis, "gc")();
   const { memory, metadata } = node.inspect(), { table } = broker.committedOffsets;
   const pools = memory.pools.filter(({ pool }) =>
     ["groups", "producers", "transactional_ids"].includes(pool)

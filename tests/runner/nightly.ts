@@ -77,11 +77,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
   month: {
     summary: "30 simulated days of applications that use a new name for each run",
     phases: () => [
-      oneByOne({
-        name: "month",
-        args: ["run", "-A", "--v8-flags=--expose-gc", "tests/month/main.ts"],
-        report: "exit code",
-      }),
+      oneByOne(taskStep("test:month", "exit code")),
     ],
   },
   features: filePart("transactions, queues, backups and tiered storage on real nodes", [

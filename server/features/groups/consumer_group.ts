@@ -420,6 +420,10 @@ export class ConsumerGroup implements Group {
 
   #leaveTemporarily(member: Member, nowMs: number): void {
     member.epoch = STATIC_LEAVE_EPOCH;
+    // It has stopped consuming, so the next owners needn't wait for its return.
+    for (const partition of member.partitions.keys()) {
+      if (!member.target.has(partition)) this.#releasePartition(member, partition);
+    }
     member.expiresMs = nowMs + this.#sessionMs;
     member.revokeByMs = Infinity;
     this.#isUnsaved = true;

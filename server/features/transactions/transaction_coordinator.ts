@@ -268,6 +268,8 @@ export class TransactionCoordinator implements TransactionApi {
     const { groupId, isOldProtocol = false, member, offsets, owner: caller = "" } = request;
     const { found, owner } = await groups.prepareCommits(groupId, offsets, caller);
     const commits = found.filter((each): each is OffsetCommit => !(each instanceof Error));
+    // A request with only invalid offsets begins no transaction.
+    if (offsets.length > 0 && commits.length === 0) return found;
     const conditions = offsets.filter(({ from }) => from !== undefined);
     const errors = await this.#change(producer.transactionalId, (id, now) => {
       if (isOldProtocol) id.requireOpen(producer, null);

@@ -86,7 +86,7 @@ const ADMIN = weighted(
 /** Groups without members. */
 export const OFFSETS: Area = { setUp: createTopic("a"), steps: ADMIN };
 
-const SUBSCRIPTION = new Placeholder("subscription to a", ({ prefix }) => {
+const SUBSCRIPTION: Readonly<Placeholder> = new Placeholder("subscription to a", ({ prefix }) => {
   const writer = new WireWriter(), topic = new TextEncoder().encode(`${prefix}a`);
   writer.int16(0);
   writer.int32(1);

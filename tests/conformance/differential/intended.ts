@@ -15,6 +15,8 @@ export interface Intended {
   readonly walrus: string;
   readonly reason: string;
   readonly matches: Matcher;
+  /** Matches "API version response", if the states diverge although both servers give that response. */
+  readonly divergesAt?: RegExp;
   /** Whether a sequence can continue, although the responses to a write differ. */
   readonly keepsState?: true;
 }
@@ -108,6 +110,16 @@ export const INTENDED: readonly Intended[] = [
     matches: like(
       /ListOffsets (timestamp|offset|leaderEpoch): .*/,
       ({ kafkaItem }) => kafkaItem.timestamp === "now",
+    ),
+  },
+  {
+    request: "ListOffsets for the largest timestamp, after DeleteRecords",
+    kafka: "May return a deleted message",
+    walrus: "Returns a retained one",
+    reason: "A consumer can't read the other.",
+    matches: like(
+      /ListOffsets (timestamp|offset|leaderEpoch): .*/,
+      after(/^DeleteRecords[^]*"timestamp":-3.*\n(?![^])/m),
     ),
   },
   {
@@ -258,6 +270,16 @@ export const INTENDED: readonly Intended[] = [
     ),
   },
   {
+    request: "A KIP-848 member commits for another member's partition",
+    kafka: "Accepts it",
+    walrus: "`STALE_MEMBER_EPOCH`",
+    reason: "A delayed commit would rewind the owner's offset.",
+    matches: like(
+      /OffsetCommit error: NONE, STALE_MEMBER_EPOCH/,
+      after(/member1[^]*member2|member2[^]*member1/),
+    ),
+  },
+  {
     request:
       "An empty rack or list of replica assignments, SyncGroup without a protocol, or half a producer id without a transactional id",
     kafka: "Rejects it",
@@ -290,6 +312,22 @@ export const INTENDED: readonly Intended[] = [
       /TxnOffsetCommit error: \w+, INVALID_PRODUCER_ID_MAPPING/,
       sends(/"transactionalId":"(<unused>)?"/),
     ),
+  },
+  {
+    request: "A rejected TxnOffsetCommit, with KIP-890",
+    kafka: "May begin a transaction",
+    walrus: "Begins none",
+    reason: "The producer can abort in either case.",
+    matches: () => false,
+    divergesAt:
+      /^TxnOffsetCommit newest .*(ILLEGAL_GENERATION|UNKNOWN_MEMBER_ID|METADATA_TOO_LARGE)/,
+  },
+  {
+    request: "Produce repeats a batch after its transaction has ended",
+    kafka: "`INVALID_TXN_STATE`",
+    walrus: "Returns the offset of the original",
+    reason: "Nothing is stored.",
+    matches: like(/Produce error: INVALID_TXN_STATE, NONE/, sends(/sequence:-/)),
   },
   {
     request: "Offsets in a transaction",
@@ -325,12 +363,25 @@ export const INTENDED: readonly Intended[] = [
     ),
   },
   {
+    request: "Two filters in DeleteAcls match the same ACL",
+    kafka: "Lists it for both",
+    walrus: "Lists it for the first",
+    reason: "It bounds the response.",
+    matches: like(
+      /DeleteAcls (matchingAcls|filterResults): .*/,
+      ({ request }) => request.filters.length > 1,
+    ),
+    keepsState: true,
+  },
+  {
     request: "A request with two faults, such as a stale member and an unknown topic",
     kafka: "Reports one",
     walrus: "May report the other",
     reason: "The protocol defines no order.",
     matches: either(
-      like(/(Txn)?OffsetCommit error: UNKNOWN_TOPIC_OR_PARTITION, \w+_\w+/),
+      like(
+        /(Txn)?OffsetCommit error: (UNKNOWN_TOPIC_OR_PARTITION, \w+_\w+|\w+_\w+, OFFSET_METADATA_TOO_LARGE)/,
+      ),
       like(/JoinGroup error: INVALID_SESSION_TIMEOUT, UNKNOWN_MEMBER_ID/),
       like(
         /Produce error: UNKNOWN_TOPIC_OR_PARTITION, INVALID_(REQUIRED_ACKS|RECORD)|Produce error: INVALID_RECORD, INVALID_REQUIRED_ACKS/,

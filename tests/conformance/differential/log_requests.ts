@@ -129,7 +129,13 @@ const STEPS = weighted(
     PRODUCE.map((step): RequestStep => ({
       ...step,
       learn: (known, { responses }) =>
-        known.set("baseOffset", Math.max(0, responses[0]?.partitionResponses[0]?.baseOffset ?? 0)),
+        known.set(
+          "baseOffset",
+          Math.max(
+            0,
+            ...responses[0]?.partitionResponses.map((each: Body) => each.baseOffset) ?? [],
+          ),
+        ),
     })),
   ],
   [10, READ],

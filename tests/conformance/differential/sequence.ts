@@ -6,7 +6,7 @@
 
 import { withLimit } from "../../../server/common/mod.ts";
 import { RealClock } from "../../../world/real/mod.ts";
-import { type Difference, differences, normalize } from "./comparison.ts";
+import { type Difference, differences, normalize, plain } from "./comparison.ts";
 import { INTENDED, type Intended, STALE_WATERMARK, UNUSED_PARTITION } from "./intended.ts";
 import { timeoutMs } from "./log_requests.ts";
 import type { Server } from "./server.ts";
@@ -165,6 +165,11 @@ class Sequence {
       await pause(WATERMARK_AGE_MS_MAX);
       const again = responses.with(1, this.#pair.servers[1].ask(api, requests[1], step));
       return await this.#compare({ requests, responses: again, step }, { mayBeStale: false });
+    }
+    const summary = `${api} ${version} ${textOf(plain(kafka))}`;
+    for (const each of INTENDED.filter(({ divergesAt }) => divergesAt?.test(summary))) {
+      this.#count(each);
+      this.hasDiverged = true;
     }
     for (const each of found) {
       const difference = { ...each, api, version, request: body, history: this.#history };

@@ -19,6 +19,7 @@ import {
   StoredGroup,
   type StoredOffset,
 } from "./stored_group.ts";
+import { wrapU32 } from "../../../../world/mod.ts";
 
 /** Fraction of the pool that resident groups may use even if the pool is full. */
 const CACHE_FRACTION_MIN = 1 / 8;
@@ -186,7 +187,9 @@ export class StoredGroups {
   }
 
   #addPartition({ name, topicEpoch }: PartitionIdentity): NumberedPartition {
-    do this.#nextNumber = this.#nextNumber + 1 >>> 0; while (this.#numbered.has(this.#nextNumber));
+    do this.#nextNumber = wrapU32(this.#nextNumber + 1); while (
+      this.#numbered.has(this.#nextNumber)
+    );
     const partition = { name, topicEpoch, number: this.#nextNumber, groupCount: 0 };
     this.#named.getOrInsert(name, []).push(partition);
     this.#numbered.set(partition.number, partition);

@@ -6,6 +6,8 @@
  * @module
  */
 
+import { asU32 } from "../../../../world/mod.ts";
+
 const BUCKET_BITS = 12;
 const TAG_MASK = 0xffff;
 
@@ -24,7 +26,7 @@ export class HashIndex {
     const bucket = this.#buckets.getOrInsertComputed(bucketOf(hash), emptyBucket);
     if (bucket.count === bucket.tags.length) resize(bucket);
     bucket.tags[bucket.count] = hash & TAG_MASK;
-    bucket.positions[bucket.count++] = position;
+    bucket.positions[bucket.count++] = asU32(position);
   }
 
   /** Whether `matches` accepts one of the candidate positions. */

@@ -17,7 +17,7 @@
 
 import type { Crc32c } from "../../../../storage/mod.ts";
 import {
-  assert,
+  assertLocal,
   ByteReader,
   ByteWriter,
   getU32,
@@ -26,6 +26,7 @@ import {
   putU32,
   type Scratch,
   type ScratchFile,
+  wrapU32,
 } from "../../../../world/mod.ts";
 import { HashIndex } from "./hash_index.ts";
 
@@ -103,7 +104,7 @@ export class SpillFile {
     const writer = this.#writer.clear();
     writeValue(writer.u32(0).u32(0).u32(this.#hashOf(name)).u64(++this.sequence).string(name));
     const entry = writer.view, chunks = this.#chunks, half = this.#chunkBytes / 2;
-    assert(entry.length <= half, "an entry fills at most half a chunk");
+    assertLocal(entry.length <= half, "an entry fills at most half a chunk");
     putU32(entry, LENGTH_AT, entry.length);
 
     const last = chunks.at(-1);
@@ -158,7 +159,7 @@ export class SpillFile {
       hash = Math.imul(hash ^ name.charCodeAt(at), 0x9e3779b1);
       hash ^= hash >>> 15;
     }
-    return hash >>> 0;
+    return wrapU32(hash);
   }
 
   #positionOf({ slot }: Chunk, at: number): number {
@@ -177,7 +178,7 @@ export class SpillFile {
   #newChunk(): Chunk {
     const free = this.#slots.indexOf(null), slot = free < 0 ? this.#slots.length : free;
     const bytes = new Uint8Array(this.#chunkBytes);
-    const salt = ++this.#chunksCreated >>> 0;
+    const salt = wrapU32(++this.#chunksCreated);
     return this.#slots[slot] = { slot, salt, bytes, end: 0, liveBytes: 0, lastSequence: 0 };
   }
 

@@ -31,5 +31,6 @@ export async function listingOf<const F extends Fields>(
       `the list exceeds ${bytesMax} bytes: use a filter, or increase --memory`,
     );
   });
+  // Unchecked cast: the encoder accepts an `EncodedArray` for any array of its rows.
   return rows as unknown as readonly Encodable<F>[];
 }
