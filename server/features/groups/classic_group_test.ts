@@ -459,3 +459,10 @@ Deno.test("ClassicGroup persists no metadata above the record size limit, and re
   const lengths = scene.joined("a").members.map(({ metadata }) => metadata.length);
   assert.deepEqual(lengths, [GROUP_BYTES_MAX / 2], "the absent static member is removed");
 });
+
+Deno.test("ClassicGroup admits others after a member that lists a protocol twice", () => {
+  const scene = new Scene(), range = { name: "range", metadata: bytesOf("a") };
+  scene.join("a", { protocols: [range, range] });
+  scene.join("b");
+  assert.equal(scene.group.memberCount, 2);
+});

@@ -122,7 +122,9 @@ function classicMember(n: number): Arbitrary<RequestStep> {
       }, {
         ...n === 2 && { version: "newest" },
         learn(known, { errorCode, generationId, memberId }) {
-          if (errorCode === 0) known.set(`generation ${n}`, generationId);
+          if (errorCode === 0) {
+            known.set(`generation ${n}`, generationId).set(`joined ${n}`, memberId);
+          }
           if ([0, ERROR_CODES.MEMBER_ID_REQUIRED].includes(errorCode)) {
             known.set(`memberId ${n}`, memberId);
           }
@@ -144,7 +146,17 @@ function classicMember(n: number): Arbitrary<RequestStep> {
     ],
     [2, request("Heartbeat", { ...member, generationId })],
     [2, offsetCommit({ memberId, groupInstanceId, generationIdOrMemberEpoch: generationId })],
-    [1, request("LeaveGroup", { ...member, members: some({ memberId, groupInstanceId }) })],
+    [
+      1,
+      request("LeaveGroup", { ...member, members: some({ memberId, groupInstanceId }) }, {
+        learn(known) {
+          const id = known.get(`memberId ${n}`);
+          if (id !== undefined && id !== known.get(`joined ${n}`)) {
+            known.set("left before joining", true);
+          }
+        },
+      }),
+    ],
   );
 }
 

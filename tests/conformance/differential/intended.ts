@@ -6,7 +6,7 @@
  */
 
 import type { Difference } from "./comparison.ts";
-import { type Body, isStruct, textOf } from "./steps.ts";
+import { type Body, isStruct, type Session, textOf } from "./steps.ts";
 
 /** An intended difference. The texts are Markdown. */
 export interface Intended {
@@ -14,9 +14,9 @@ export interface Intended {
   readonly kafka: string;
   readonly walrus: string;
   readonly reason: string;
-  readonly matches: Matcher;
-  /** Matches "API version response", if the states diverge although both servers give that response. */
-  readonly divergesAt?: RegExp;
+  readonly matches?: Matcher;
+  /** Whether the states diverge although the responses are equal. `summary` is "API version response". */
+  readonly divergesAt?: (summary: string, known: Session["known"]) => boolean;
   /** Whether a sequence can continue, although the responses to a write differ. */
   readonly keepsState?: true;
 }
@@ -62,7 +62,6 @@ export const UNUSED_PARTITION: Intended = {
   kafka: "Writes a marker there",
   walrus: "Uses no offset there",
   reason: "No consumer needs that marker.",
-  matches: () => false,
 };
 
 /** `sequence.ts` repeats such a fetch after that time, and then requires Kafka's value. */
@@ -71,7 +70,6 @@ export const STALE_WATERMARK: Intended = {
   kafka: "Rejects it, or reports the follower's watermark",
   walrus: "May respond with the leader's watermark of up to 250 ms ago, but never with a lag of 0",
   reason: "A replay would otherwise ask the leader with each fetch.",
-  matches: () => false,
 };
 
 /** All intended differences. */
@@ -152,6 +150,13 @@ export const INTENDED: readonly Intended[] = [
     ),
   },
   {
+    request: "APPEND or SUBTRACT on a list that was set with spaces",
+    kafka: "Compares elements with their spaces",
+    walrus: "Ignores the spaces",
+    reason: "Both describe the list without them.",
+    matches: like(/DescribeConfigs value: .*/, after(/delete, compact[^]*"configOperation":[23]/)),
+  },
+  {
     request: "DescribeConfigs: the type of a 32-bit setting",
     kafka: "`INT`",
     walrus: "`LONG`",
@@ -164,7 +169,7 @@ export const INTENDED: readonly Intended[] = [
     walrus: "Counts as one partition",
     reason: "It bounds the response.",
     matches: like(
-      /DescribeTopicPartitions (topics|nextCursor|topicName): .*/,
+      /DescribeTopicPartitions (topics|nextCursor|topicName|partitionIndex): .*/,
       ({ request }) => request.responsePartitionLimit <= 1 && request.topics.length > 1,
     ),
   },
@@ -280,6 +285,20 @@ export const INTENDED: readonly Intended[] = [
     ),
   },
   {
+    request: "A client leaves that has a member id, but has not joined",
+    kafka: "Starts a rebalance",
+    walrus: "Starts none",
+    reason: "It has no partitions.",
+    divergesAt: (_, known) => known.has("left before joining"),
+  },
+  {
+    request: "A classic group's leader leaves",
+    kafka: "Picks any member",
+    walrus: "Picks the oldest member",
+    reason: "The choice is free.",
+    matches: like(/JoinGroup (leader|members): .*/, after(/^LeaveGroup/m)),
+  },
+  {
     request:
       "An empty rack or list of replica assignments, SyncGroup without a protocol, or half a producer id without a transactional id",
     kafka: "Rejects it",
@@ -314,13 +333,14 @@ export const INTENDED: readonly Intended[] = [
     ),
   },
   {
-    request: "A rejected TxnOffsetCommit, with KIP-890",
+    request: "A rejected TxnOffsetCommit, or an empty AddPartitionsToTxn",
     kafka: "May begin a transaction",
     walrus: "Begins none",
-    reason: "The producer can abort in either case.",
-    matches: () => false,
-    divergesAt:
-      /^TxnOffsetCommit newest .*(ILLEGAL_GENERATION|UNKNOWN_MEMBER_ID|METADATA_TOO_LARGE)/,
+    reason: "There is nothing to commit.",
+    divergesAt: (summary) =>
+      /^TxnOffsetCommit newest .*(ILLEGAL_GENERATION|UNKNOWN_MEMBER_ID|METADATA_TOO_LARGE)/.test(
+        summary,
+      ) || /^AddPartitionsToTxn .*Below":\[\]/.test(summary),
   },
   {
     request: "Produce repeats a batch after its transaction has ended",

@@ -167,13 +167,17 @@ class Sequence {
       return await this.#compare({ requests, responses: again, step }, { mayBeStale: false });
     }
     const summary = `${api} ${version} ${textOf(plain(kafka))}`;
-    for (const each of INTENDED.filter(({ divergesAt }) => divergesAt?.test(summary))) {
+    for (
+      const each of INTENDED.filter(({ divergesAt }) =>
+        divergesAt?.(summary, this.#sessions[0]!.known)
+      )
+    ) {
       this.#count(each);
       this.hasDiverged = true;
     }
     for (const each of found) {
       const difference = { ...each, api, version, request: body, history: this.#history };
-      const intended = INTENDED.find(({ matches }) => matches(difference));
+      const intended = INTENDED.find(({ matches }) => matches?.(difference));
       if (intended === undefined) this.unlisted.push(difference);
       else this.#count(intended);
       const isRejectedByBoth = each.field === "error" &&

@@ -113,6 +113,7 @@ Deno.test("CreateAcls rejects unsupported ACLs with a reason", async () => {
     { principal: "Group:ops" },
     { resourceType: CLUSTER, resourceName: "mine" },
     { operation: 13 },
+    { resourceName: "", resourcePatternType: PREFIXED },
   );
   const reasons = [
     /Deny ACLs are not supported/,
@@ -122,7 +123,7 @@ Deno.test("CreateAcls rejects unsupported ACLs with a reason", async () => {
     /principal/,
     /kafka-cluster/,
   ];
-  reasons.push(/unsupported operation/);
+  reasons.push(/unsupported operation/, /the resource name is empty/);
   for (const [i, reason] of reasons.entries()) assert.match(errors[i]!, reason);
   assert.deepEqual(await users.list(), []);
 });
