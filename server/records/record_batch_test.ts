@@ -84,7 +84,7 @@ Deno.test("readMessages() uses the log append time if the batch has one", () => 
 });
 
 const REFUSED: readonly [string, string, () => Uint8Array][] = [
-  ["no bytes", "CORRUPT_MESSAGE", () => new Uint8Array(0)],
+  ["no bytes", "INVALID_RECORD", () => new Uint8Array(0)],
   ["a missing end", "CORRUPT_MESSAGE", () => threeMessages().subarray(0, -1)],
   ["a negative length", "CORRUPT_MESSAGE", () => changed((view) => view.setInt32(8, -5))],
   ["a wrong checksum", "CORRUPT_MESSAGE", () => {

@@ -6,7 +6,7 @@
 
 import * as APIS from "../../../server/protocols/kafka/apis/mod.ts";
 import { KafkaConnection } from "../../../server/protocols/kafka/client/mod.ts";
-import type { ApiName } from "../../../server/protocols/kafka/mod.ts";
+import type { ApiName } from "../../../server/protocols/kafka/frames.ts";
 import { RealNetwork } from "../../../world/real/mod.ts";
 import { pause } from "../../cluster/load.ts";
 import { type Body, isStruct, type RequestStep } from "./steps.ts";

@@ -6,7 +6,7 @@
 
 import fc from "fast-check";
 import type { Arbitrary } from "fast-check-library";
-import type { ApiName } from "../../../server/protocols/kafka/mod.ts";
+import type { ApiName } from "../../../server/protocols/kafka/frames.ts";
 
 /** A request or a response of any API. */
 // deno-lint-ignore no-explicit-any -- the test walks all schemas in the same way

@@ -40,7 +40,10 @@ export const DeleteTopics = api({
 }, async ({ topics, topicNames }, { broker, budgets }) => {
   const byName = topicNames.map((name) => ({ name, topicId: NO_TOPIC_ID }));
   const all = [...topics, ...byName];
-  const mustBeUnique = uniqueAmong(all, ({ name, topicId }) => `topic ${name || topicId}`);
+  const mustBeUnique = uniqueAmong(
+    all,
+    ({ name, topicId }) => `topic ${hasId({ topicId }) ? topicId : name}`,
+  );
   const responses = await mapAll(all, budgets.scheduler, async (requested) => ({
     ...requested,
     ...await outcomeOf(async () => {
