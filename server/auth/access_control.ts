@@ -190,6 +190,10 @@ export class AccessControl {
     return this.#owners.find(({ caller }) => caller.name === name);
   }
 
+  hasUser(name: string): boolean {
+    return this.#deps.users().byName.has(name);
+  }
+
   /** Returns the user's caller, or `null` if the password is incorrect. @throws {UnavailableError} */
   async verifyUser(
     name: string,

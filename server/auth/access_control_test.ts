@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
-import { silentLogger } from "../../world/mod.ts";
-import { RealRandom } from "../../world/real/mod.ts";
+import { LineLogger, RealRandom } from "../../world/real/mod.ts";
 import { SeededRandom, SimClock } from "../../tests/sim/world/mod.ts";
 import { type Broker, unavailableBroker } from "../broker/mod.ts";
 import {
@@ -14,7 +13,7 @@ import {
   UnavailableError,
 } from "../common/mod.ts";
 import { ANONYMOUS, EVERYONE, MetadataState, type UserCommand } from "../metadata/mod.ts";
-import { type Access, AccessControl, CLUSTER_OWNER, LOCAL_OWNER } from "./mod.ts";
+import { type Access, AccessControl, AuditLog, CLUSTER_OWNER, LOCAL_OWNER } from "./mod.ts";
 import { ScramClient } from "../../tests/helpers/users/mod.ts";
 
 const READ: AclBinding = { operation: "read", resource: "topic", name: "logs", isPrefix: false };
@@ -23,9 +22,17 @@ const bytes = (text: string) => new TextEncoder().encode(text);
 
 class World {
   readonly state: MetadataState;
+  /** The node's log and the audit log. */
+  log = "";
+  readonly #logger = new LineLogger({
+    clock: new SimClock(),
+    format: "json",
+    threshold: "debug",
+    sink: (line) => this.log += line,
+  });
   readonly loginThrottle = new LoginThrottle({
     clock: new SimClock(),
-    logger: silentLogger,
+    logger: this.#logger,
     random: new SeededRandom(1),
   });
   areUsersKnown = true;
@@ -51,6 +58,7 @@ class World {
       passwords: new Passwords(passwords),
       localToken,
       isProxy: (host) => host === "127.0.0.9",
+      auditLog: new AuditLog(this.#logger, new SimClock()),
       loginThrottle: this.loginThrottle,
       random: new RealRandom(),
     });
@@ -372,4 +380,21 @@ Deno.test("A node that may have missed the first user serves only its owner, and
   const guarded = new World({ passwords: ["sesame"] });
   Object.assign(guarded, { areUsersKnown: false, mayHaveUsers: null });
   assert.ok(guarded.open().mustLogIn, "the password is needed in any case");
+});
+
+Deno.test("The logs name the user of a failed login only if that user exists", async () => {
+  const logins = [
+    (access: Access, name: string) => access.logIn(name, bytes("wrong")),
+    (access: Access, name: string) => access.logInWith(bytes(`${name} wrong`)),
+  ];
+  for (const logIn of logins) {
+    for (const name of ["alice", "hunter2"]) {
+      const world = new World();
+      await world.put("alice", "hunter2");
+      await assert.rejects(logIn(world.open(), name), UnauthenticatedError);
+      assert.match(world.log, /authentication failed.*log in/s);
+      assert.doesNotMatch(world.log, /hunter2|wrong/);
+      assert.equal(/"user":"alice".*"resource":"alice"/s.test(world.log), name === "alice");
+    }
+  }
 });

@@ -212,8 +212,10 @@ export class ClientAccess {
     // A client that sends a password assumes that the cluster is secured, so reject it. Redis and Kafka do the same.
     if (caller === null && control.isOpen) throw new UnauthenticatedError(AUTHENTICATION_DISABLED);
     if (caller === null) {
-      loginThrottle.recordFailure(client, name);
-      auditLog?.recordFailedLogin(name, client);
+      // ⛔ An unknown name may be a password in the wrong field, or the first word of one. Don't log it.
+      const userExists = control.hasUser(name);
+      loginThrottle.recordFailure(client, name, { userExists });
+      auditLog?.recordFailedLogin(userExists ? name : "", client);
       throw new UnauthenticatedError("invalid username or password");
     }
     loginThrottle.recordLoginSuccess(client, name);

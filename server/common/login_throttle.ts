@@ -59,7 +59,7 @@ const LOG_EVERY_MS = 10_000;
 interface Host {
   count: number;
   lastMs: number;
-  /** The username of the last failed login, truncated. Nodes send none. */
+  /** The username of the last failed login, if that user exists. */
   user: string | undefined;
 }
 
@@ -171,8 +171,12 @@ export class LoginThrottle {
     this.#attemptsOf(networkOf(connection), user).lastLoginMs = this.#clock.nowMs();
   }
 
-  /** Records a failed login. */
-  recordFailure(connection: Pick<Connection, "remote">, user?: string): void {
+  /** Records a failed login. ⛔ The log names only an existing user, because another name may be a password. */
+  recordFailure(
+    connection: Pick<Connection, "remote">,
+    user?: string,
+    { userExists = false }: { userExists?: boolean } = {},
+  ): void {
     this.count++;
     const name = networkOf(connection);
     const nowMs = this.#clock.nowMs();
@@ -185,7 +189,7 @@ export class LoginThrottle {
     this.#hosts.renew(name, {
       count: isRecent ? previous.count + 1 : 1,
       lastMs: nowMs,
-      user: user?.slice(0, NAME_CHARS_MAX),
+      user: userExists ? user : undefined,
     });
     if (!this.#isLogPaused) this.#log();
   }

@@ -108,12 +108,3 @@ Deno.test("LoginThrottle treats an IPv6 /64 as one host", async () => {
   assert.equal(await delayMs("[2001:db8:1:2:3:4:5:6]:1"), 1000);
   assert.equal(await delayMs("[2001:db8:1:3::1]:1"), 0);
 });
-
-Deno.test("LoginThrottle logs the user of the last failed login, truncated", async () => {
-  const { clock, lines, wrong } = make();
-  for (const user of ["alice", "x".repeat(1000)]) {
-    wrong.recordFailure({ remote: "10.0.0.7:1" }, user);
-  }
-  await clock.runFor(60_000);
-  assert.match(JSON.stringify(lines), /"user":"alice".*"user":"x{128}"/);
-});
