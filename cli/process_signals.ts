@@ -5,6 +5,7 @@
  * | ------ | ------ |
  * | SIGTERM, SIGINT | Starts a graceful shutdown, or cancels startup. A second signal or a timeout forces an exit. |
  * | SIGHUP | Reloads files ({@link ProcessSignals.onReload}). |
+ * | SIGUSR1 | None: see debugger_signal.ts. |
  *
  * @module
  */

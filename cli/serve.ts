@@ -45,6 +45,7 @@ import { chooseMemoryBytes, readMemoryLimits } from "./memory_limit.ts";
 import { GarbageCollector } from "./garbage_collector.ts";
 import { watchMemory } from "./memory_watch.ts";
 import { monitorOldGeneration } from "./old_garbage.ts";
+import { raiseOpenFileLimit } from "./open_file_limit.ts";
 import { prepareDataDirectory, volumeOf } from "./data_directory.ts";
 import { firstSteps } from "./first_steps.ts";
 import { type ProcessSignals, StopRequest } from "./process_signals.ts";
@@ -84,6 +85,7 @@ export async function serve(
   signals: ProcessSignals,
   { program, ...bundled }: BundledResources & { program: string },
 ): Promise<number> {
+  raiseOpenFileLimit();
   // Prepare the directory first, because it may contain the log files.
   if (plan.dataDir !== null) {
     await prepareDataDirectory(plan.dataDir, [plan.logFile, plan.auditLog]);
@@ -147,6 +149,13 @@ async function serveFrom(
   const { disableUring } = plan;
   const { reactor, clock, tcp, shimPath, reason } = await openSockets({ isDisabled: disableUring });
   if (reactor === null) logger.log("debug", "Using the runtime's sockets", { reason });
+  else logger.log("debug", "Using native sockets");
+  // Every package sets this variable, and has a shim for Linux.
+  if (
+    reactor === null && !disableUring && Deno.build.os === "linux" && Deno.env.get("WALRUS_SHIM")
+  ) {
+    logger.log("warn", "the native shim is unavailable; the node will use more CPU", { reason });
+  }
   const network = new RealNetwork(tls?.settings, tcp, { proxies: plan.proxies });
   const disk = await openDisk({
     directory: dataDir,

@@ -5,6 +5,7 @@
  * @module
  */
 
+import { ignoreDebuggerSignal } from "./debugger_signal.ts";
 import type { ProgramOptions } from "./program.ts";
 import { VERSION } from "./version.ts";
 
@@ -13,6 +14,7 @@ export async function start(
   args: readonly string[],
   options: ProgramOptions = {},
 ): Promise<number> {
+  await ignoreDebuggerSignal();
   if (args[0] === "--version" || args[0] === "-V") {
     Deno.stdout.writeSync(new TextEncoder().encode(`walrus ${VERSION}\n`));
     return 0;

@@ -5,6 +5,7 @@
  */
 
 import { describeError, EXIT, type Output, processOutput, type Style } from "../cli/common/mod.ts";
+import { ignoreDebuggerSignal } from "../cli/debugger_signal.ts";
 import { LocalCluster, type LocalNode, mustBeFree } from "./local/mod.ts";
 
 const RAFT_PORTS = [6001, 6002, 6003];
@@ -94,4 +95,7 @@ function whatNext(output: Output): string {
   ].join("\n");
 }
 
-if (import.meta.main) Deno.exit(await main(Deno.args, processOutput()));
+if (import.meta.main) {
+  await ignoreDebuggerSignal();
+  Deno.exit(await main(Deno.args, processOutput()));
+}

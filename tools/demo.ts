@@ -24,6 +24,7 @@ import {
   systemReason,
   UsageError,
 } from "../cli/common/mod.ts";
+import { ignoreDebuggerSignal } from "../cli/debugger_signal.ts";
 import { findFreePorts, LOCAL_NODES, LocalCluster } from "./local/mod.ts";
 
 const USAGE = `Usage: deno task demo [file…]
@@ -242,4 +243,7 @@ async function main(args: readonly string[], output: Output): Promise<number> {
   }
 }
 
-if (import.meta.main) Deno.exit(await main(Deno.args, processOutput()));
+if (import.meta.main) {
+  await ignoreDebuggerSignal();
+  Deno.exit(await main(Deno.args, processOutput()));
+}

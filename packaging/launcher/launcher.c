@@ -1,5 +1,5 @@
 /*
- * The entry point of the self-extracting executable, which is built if `deno compile` is unavailable. On its first start
+ * The entry point of the self-extracting executable, the alternative to `deno compile`. On its first start
  * it extracts the runtime, the program and the shim into a cache directory. It then calls execv on the runtime, so the
  * program keeps the process id, receives signals directly, and sets the exit code.
  *
@@ -27,6 +27,15 @@ static const char *const FLAGS[] = {
 };
 #define FLAG_COUNT (sizeof(FLAGS) / sizeof(FLAGS[0]))
 
+/*
+ * The runtime reads variables that are meant for other programs. NODE_OPTIONS, for example, can load code or open a
+ * debugger. Only the host's CA and proxy settings apply to Walrus. packaging/npm/files/launcher.js has the same lists.
+ */
+static const char *const RUNTIME_PREFIXES[] = {"DENO_", "NODE_", "OTEL_", NULL};
+static const char *const NETWORK_VARIABLES[] = {
+    "DENO_CERT=", "DENO_TLS_CA_STORE=", "NODE_EXTRA_CA_CERTS=", "NODE_USE_ENV_PROXY=", "NODE_USE_SYSTEM_CA=", NULL,
+};
+
 static char *path_of(const char *folder, const char *name) {
   char *path = NULL;
   if (asprintf(&path, "%s/%s", folder, name) < 0) {
@@ -50,6 +59,29 @@ static int hold_signals(void) {
   return sigprocmask(SIG_BLOCK, &held, NULL) == 0 && setenv("WALRUS_SIGNALS_HELD", "1", 1) == 0;
 }
 
+/* The runtime opens a debugger on SIGUSR1. Blocks that signal until cli/debugger_signal.ts discards it. */
+static int block_debugger_signal(void) {
+  sigset_t blocked;
+  sigemptyset(&blocked);
+  sigaddset(&blocked, SIGUSR1);
+  return sigprocmask(SIG_BLOCK, &blocked, NULL) == 0;
+}
+
+static int has_prefix(const char *text, const char *const *prefixes) {
+  for (; *prefixes != NULL; prefixes++) {
+    if (strncmp(text, *prefixes, strlen(*prefixes)) == 0) return 1;
+  }
+  return 0;
+}
+
+static void remove_runtime_variables(void) {
+  char **kept = environ;
+  for (char **entry = environ; *entry != NULL; entry++) {
+    if (!has_prefix(*entry, RUNTIME_PREFIXES) || has_prefix(*entry, NETWORK_VARIABLES)) *kept++ = *entry;
+  }
+  *kept = NULL;
+}
+
 /* Finds or creates the directory with the members. Returns 0, or prints the error and returns -1. */
 static int find_files(struct cache *cache) {
 #ifdef WALRUS_UNPACKED
@@ -65,10 +97,12 @@ static int find_files(struct cache *cache) {
 }
 
 int main(int argc, char **argv) {
-  if (argc > 1 && strcmp(argv[1], "serve") == 0 && !hold_signals()) {
+  int is_node = argc > 1 && strcmp(argv[1], "serve") == 0;
+  if (!block_debugger_signal() || (is_node && !hold_signals())) {
     fprintf(stderr, "walrus: %s\n", strerror(errno));
     return 1;
   }
+  remove_runtime_variables();
   static struct cache cache;
   if (find_files(&cache) != 0) return 1;
   const char *folder = cache.path;

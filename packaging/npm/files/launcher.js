@@ -12,9 +12,22 @@ import { promisify } from "node:util";
 
 /** These flags make Deno ignore the configuration of the user's project. */
 const FLAGS = ["--quiet", "--allow-all", "--no-config", "--no-lock", "--no-remote", "--no-npm"];
+/** Deno must not read variables that are meant for other programs. See packaging/launcher/launcher.c. */
+const RUNTIME_PREFIXES = ["DENO_", "NODE_", "OTEL_"];
+const NETWORK_VARIABLES = [
+  "DENO_CERT",
+  "DENO_TLS_CA_STORE",
+  "NODE_EXTRA_CA_CERTS",
+  "NODE_USE_ENV_PROXY",
+  "NODE_USE_SYSTEM_CA",
+];
 /** One Ctrl-C can arrive twice, from the terminal and from npm. A second signal would force the node to exit. */
 const DUPLICATE_SIGNAL_MS = 500;
 const POLL_MS = 200;
+
+// Without a listener, Node opens a debugger on SIGUSR1. An earlier signal or NODE_OPTIONS may have opened it already.
+process.on("SIGUSR1", () => {});
+if (process.features.inspector) (await import("node:inspector")).close();
 
 const args = process.argv.slice(2);
 const isWindows = process.platform === "win32";
@@ -27,10 +40,13 @@ for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => f
 // The `deno` command of that package does not forward signals, so run its executable directly.
 const deno = createRequire(import.meta.url)("deno/install_api.cjs").runInstall();
 const entry = fileURLToPath(new URL("deno_entry.js", import.meta.url));
+const inherited = Object.fromEntries(
+  Object.entries(process.env).filter(([name]) => isInherited(name)),
+);
 const child = spawn(deno, ["run", ...FLAGS, entry, ...args], {
   stdio: "inherit",
   detached: isDetached,
-  env: { ...process.env, DENO_NO_UPDATE_CHECK: "1", WALRUS_LAUNCHER_PID: `${process.pid}` },
+  env: { ...inherited, DENO_NO_UPDATE_CHECK: "1", WALRUS_LAUNCHER_PID: `${process.pid}` },
 });
 child.on("error", (error) => {
   process.stderr.write(`walrus: Failed to start ${deno}: ${error.message}\n`);
@@ -42,6 +58,11 @@ child.on("exit", (code, signal) => {
 });
 const { npm_lifecycle_event: event, npm_lifecycle_script: script = "" } = process.env;
 if (event === "npx" && /^["']?walrus\b/.test(script) && !isWindows) stopWithNpx();
+
+function isInherited(name) {
+  return NETWORK_VARIABLES.includes(name) ||
+    !RUNTIME_PREFIXES.some((prefix) => name.startsWith(prefix));
+}
 
 function forward(signal) {
   // The console or terminal has already sent the signal to the child.
