@@ -7,6 +7,7 @@
 import { cp } from "node:fs/promises";
 import { completionsFor } from "../cli/completions.ts";
 import { buildExecutable } from "./executable.ts";
+import type { Form } from "./form.ts";
 import { manPage, programForDocuments } from "./man_page.ts";
 import { makeNotice } from "./notice.ts";
 import type { Target } from "./target.ts";
@@ -14,13 +15,23 @@ import { mustRun, ROOT } from "./tools.ts";
 import { print } from "../world/real/mod.ts";
 
 const TAR_TIMEOUT_MS = 120_000;
-/** Files and directories of the repository that the archive includes as documentation. */
-const DOCUMENTS = ["LICENSE", "README.md", "CHANGELOG.md", "docs", "spec/README.md"];
+/** Files and directories of the repository that the archive includes: the documentation, and all that it links to. */
+const DOCUMENTS = [
+  ...["LICENSE", "README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md", "docs"],
+  ...["bench", "bench/peers", "spec", "tests", "tests/conformance", "tests/sim"].map((folder) =>
+    `${folder}/README.md`
+  ),
+  ...["packaging/files/alerts.yaml", "packaging/files/grafana.json"],
+];
 
 /** Writes the contents of an archive into `folder`. @throws {BuildError} if a prerequisite is missing. */
-export async function stageArchive(target: Target, folder: string): Promise<void> {
+export async function stageArchive(
+  target: Target,
+  folder: string,
+  { form }: { form: Form },
+): Promise<void> {
   await Deno.mkdir(`${folder}/completions`, { recursive: true });
-  const { warnings } = await buildExecutable({ output: `${folder}/walrus`, target });
+  const { warnings } = await buildExecutable({ output: `${folder}/walrus`, target, form });
   for (const warning of warnings) print(warning);
   await copyDocuments(folder);
   for await (const { name: file } of Deno.readDir(`${ROOT}packaging/files`)) {

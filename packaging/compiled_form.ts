@@ -4,10 +4,9 @@
  * @module
  */
 
-import { VERSION } from "../cli/version.ts";
 import type { ProgramFile } from "./program_bundle.ts";
 import type { Arch } from "./target.ts";
-import { DENO_PINNED, DIST, firstLine, run } from "./tools.ts";
+import { BuildError, DENO_PINNED, DIST, firstLine, run } from "./tools.ts";
 
 const COMPILE_TIMEOUT_MS = 300_000;
 const PROBE_TIMEOUT_MS = 4_000;
@@ -62,12 +61,7 @@ async function isCached(file: string): Promise<boolean> {
   return false;
 }
 
-async function runsWalrus(executable: string): Promise<boolean> {
-  const started = await run(executable, { args: ["version"], timeoutMs: START_TIMEOUT_MS });
-  return started.success && started.stdout.startsWith(`walrus ${VERSION}\n`);
-}
-
-/** Writes the executable to `output`. Returns the reason on failure. */
+/** Writes the executable to `output`. @throws {BuildError} */
 export async function buildCompiledForm(
   { arch, program, shim, shimBeside }: {
     arch: Arch;
@@ -76,7 +70,7 @@ export async function buildCompiledForm(
     shimBeside: string;
   },
   output: string,
-): Promise<{ ok: true } | { ok: false; reason: string }> {
+): Promise<void> {
   const folder = `${DIST}/build/program`;
   await Deno.remove(folder, { recursive: true }).catch(() => {});
   await Deno.mkdir(folder, { recursive: true });
@@ -84,37 +78,26 @@ export async function buildCompiledForm(
   for (const { name, text } of program) await Deno.writeTextFile(`${folder}/${name}`, text);
   // The executable stores modification times.
   for await (const { name } of Deno.readDir(folder)) await Deno.utime(`${folder}/${name}`, 0, 0);
-  const temporary = `${output}.tmp`;
-  try {
-    const compiled = await run(Deno.execPath(), {
-      args: [
-        "compile",
-        "-q",
-        "-A",
-        "--no-check",
-        // The runtime may keep its code cache in /tmp, where another user could plant one.
-        "--no-code-cache",
-        "--no-config",
-        "--no-lock",
-        "--no-remote",
-        "--target",
-        tripleOf(arch),
-        "--include",
-        `${folder}/${shimBeside}`,
-        "-o",
-        temporary,
-        `${folder}/${program[0]!.name}`,
-      ],
-      timeoutMs: COMPILE_TIMEOUT_MS,
-    });
-    if (!compiled.success) return { ok: false, reason: firstLine(compiled.stderr) };
-    // Smoke test: with an invalid runtime, such as plain `deno`, the output would not run Walrus.
-    if (arch === Deno.build.arch && !await runsWalrus(temporary)) {
-      return { ok: false, reason: "invalid runtime (DENORT_BIN must point to denort)" };
-    }
-    await Deno.rename(temporary, output);
-    return { ok: true };
-  } finally {
-    await Deno.remove(temporary).catch(() => {});
-  }
+  const compiled = await run(Deno.execPath(), {
+    args: [
+      "compile",
+      "-q",
+      "-A",
+      "--no-check",
+      // The runtime may keep its code cache in /tmp, where another user could plant one.
+      "--no-code-cache",
+      "--no-config",
+      "--no-lock",
+      "--no-remote",
+      "--target",
+      tripleOf(arch),
+      "--include",
+      `${folder}/${shimBeside}`,
+      "-o",
+      output,
+      `${folder}/${program[0]!.name}`,
+    ],
+    timeoutMs: COMPILE_TIMEOUT_MS,
+  });
+  if (!compiled.success) throw new BuildError(`deno compile failed: ${firstLine(compiled.stderr)}`);
 }

@@ -4,12 +4,15 @@
  * @module
  */
 
+import { rm } from "node:fs/promises";
 import { commitOfSource, VERSION } from "../cli/version.ts";
 import { buildCompiledForm, findRuntime } from "./compiled_form.ts";
+import type { Form } from "./form.ts";
 import { buildLauncherForm, buildUnpackedForm } from "./launcher_form.ts";
 import { makeNotice } from "./notice.ts";
 import type { Codec } from "./payload.ts";
 import { bundleProgram } from "./program_bundle.ts";
+import { mustPassSmokeCheck } from "./smoke_check.ts";
 import { hostTarget, type Target } from "./target.ts";
 import { BuildError, DENO_PINNED, DIST } from "./tools.ts";
 
@@ -18,8 +21,8 @@ const SHIM_BESIDE = "walrus_shim.so";
 /** The result of a build. */
 export interface BuiltExecutable {
   path: string;
-  form: "deno compile" | "launcher";
-  /** Messages for the user about fallbacks that the build used. */
+  form: Form;
+  /** Messages for the user about fallbacks and skipped checks. */
   warnings: string[];
 }
 
@@ -27,14 +30,14 @@ export interface BuiltExecutable {
 export interface BuildOptions {
   /** Default: `dist/walrus`. */
   output?: string;
-  /** Default: `deno compile` if it is possible, otherwise `launcher`. */
-  form?: "launcher";
+  /** Default: `compiled` if its runtime is available, otherwise `launcher`. */
+  form?: Form | undefined;
   codec?: Codec;
   /** Default: this host. */
   target?: Target;
 }
 
-/** Builds the executable. @throws {BuildError} if a prerequisite is missing. */
+/** Builds and checks the executable. @throws {BuildError} if a prerequisite is missing, or the check fails. */
 export async function buildExecutable(options: BuildOptions = {}): Promise<BuiltExecutable> {
   return await exclusively(() => build(options));
 }
@@ -63,33 +66,53 @@ export async function exclusively<T>(work: () => Promise<T>): Promise<T> {
 async function build(options: BuildOptions): Promise<BuiltExecutable> {
   const path = options.output ?? `${DIST}/walrus`;
   const target = options.target ?? await hostTarget();
-  const commit = await commitOfSource();
-  const warnings: string[] = [];
-
-  if (options.form !== "launcher") {
-    const compiled = await maybeCompile({ path, target, commit });
-    if (compiled === null) return { path, form: "deno compile", warnings };
-    warnings.push(`deno compile is unavailable: ${compiled}. Building with the launcher instead.`);
+  const { form, warnings } = await chooseForm(options.form, target);
+  // A rename can replace a running executable, and a failed build keeps the previous one.
+  const candidate = `${path}.tmp`;
+  try {
+    if (form === "compiled") await writeCompiled(candidate, target);
+    else warnings.push(...await writeLauncher(candidate, { ...options, target }));
+    if (target.arch === Deno.build.arch) await mustPassSmokeCheck(candidate);
+    else warnings.push(`The executable was not checked: this host can't run ${target.arch}.`);
+    await Deno.rename(candidate, path);
+  } finally {
+    await rm(candidate, { force: true });
   }
-  const program = await bundleProgram({ form: "launcher", commit });
-  const input = { program, target, notice: await makeNotice(), version: VERSION };
-  const codec = options.codec === undefined ? {} : { codec: options.codec };
-  const { reason } = await buildLauncherForm({ ...input, ...codec }, path);
-  if (reason !== null) warnings.push(`The executable is not compressed: ${reason}.`);
-  return { path, form: "launcher", warnings };
+  return { path, form, warnings };
 }
 
-/** Builds with `deno compile`. Returns `null` on success, or the reason for the failure. */
-async function maybeCompile(
-  { path, target: { arch, shim }, commit }: { path: string; target: Target; commit: string },
-): Promise<string | null> {
+/** Falls back to the launcher only if no form is requested. */
+async function chooseForm(
+  requested: Form | undefined,
+  { arch }: Target,
+): Promise<{ form: Form; warnings: string[] }> {
+  if (requested === "launcher") return { form: requested, warnings: [] };
   const runtime = await findRuntime(arch);
-  if (!runtime.ok) return runtime.reason;
+  if (runtime.ok) return { form: "compiled", warnings: [] };
+  const problem = `deno compile is unavailable: ${runtime.reason}.`;
+  if (requested === "compiled") {
+    throw new BuildError(`${problem} For a self-extracting executable, pass --form launcher.`);
+  }
+  return { form: "launcher", warnings: [`${problem} Building with the launcher instead.`] };
+}
+
+async function writeCompiled(path: string, { arch, shim }: Target): Promise<void> {
+  const commit = await commitOfSource();
   const program = await bundleProgram({ form: "deno compile", commit }, {
     shimBeside: SHIM_BESIDE,
   });
-  const compiled = await buildCompiledForm({ arch, program, shim, shimBeside: SHIM_BESIDE }, path);
-  return compiled.ok ? null : compiled.reason;
+  await buildCompiledForm({ arch, program, shim, shimBeside: SHIM_BESIDE }, path);
+}
+
+/** Returns the warnings. */
+async function writeLauncher(
+  path: string,
+  options: { target: Target; codec?: Codec },
+): Promise<string[]> {
+  const program = await bundleProgram({ form: "launcher", commit: await commitOfSource() });
+  const input = { ...options, program, notice: await makeNotice(), version: VERSION };
+  const { reason } = await buildLauncherForm(input, path);
+  return reason === null ? [] : [`The executable is not compressed: ${reason}.`];
 }
 
 function mustBeBuildable(): void {

@@ -4,8 +4,9 @@ import { readLines } from "../world/mod.ts";
 import { VERSION } from "../cli/version.ts";
 import { buildShim } from "../ffi/build.ts";
 import { buildExecutable } from "./mod.ts";
+import { mustPassSmokeCheck } from "./smoke_check.ts";
 import { inFolder, whyNotInstalled } from "../tests/helpers/world/mod.ts";
-import { existsSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 
 const START_TIMEOUT_MS = 60_000;
 const STOP_TIMEOUT_MS = 30_000;
@@ -427,6 +428,61 @@ launcherTest("The launcher defers a signal until the node installs its handlers"
 function isRuntime(pid: number): boolean {
   return Deno.readTextFileSync(`/proc/${pid}/cmdline`).includes("--cached-only");
 }
+
+launcherTest(
+  "The launcher makes a command ignore SIGUSR1 from its start",
+  async ({ executable, env }) => {
+    const child = new Deno.Command(executable, { args: ["version"], env, stdout: "null" }).spawn();
+    while (!isRuntime(child.pid)) await new Promise((resolve) => setTimeout(resolve, 1));
+    child.kill("SIGUSR1");
+    assert.equal((await child.status).code, 0);
+  },
+);
+
+launcherTest(
+  "The launcher hides the variables of other programs from the runtime",
+  async (place) => {
+    await mustSayVersion(place.executable, {
+      ...place.env,
+      NODE_OPTIONS: "--inspect-brk --require dotenv/config",
+      NODE_CHANNEL_FD: "9",
+      DENO_V8_FLAGS: "--unknown",
+      OTEL_SDK_DISABLED: "unknown",
+    });
+  },
+);
+
+/** Each defect replaces text in the uncompressed executable with text of the same length. */
+const PLANTED_DEFECTS = [
+  { from: "walrus_abi\0", to: "walrus_xyz\0", error: /"shim".*the native shim is unavailable/s },
+  { from: '"main.js":', to: '"gone.js":', error: /"console"/ },
+  { from: "new Worker(", to: "new Wxrker(", error: /"worker"/ },
+  { from: "sigusr1: 10", to: "sigusr1: 12", error: /"SIGUSR1"/ },
+];
+
+for (const { from, to, error } of PLANTED_DEFECTS) {
+  executableTest(`The smoke check rejects a planted defect with ${error}`, async ({ folder }) => {
+    const bytes = readFileSync((await uncompressed!).path);
+    for (let at = 0; (at = bytes.indexOf(from, at)) >= 0;) bytes.write(to, at);
+    await Deno.writeFile(`${folder}/walrus`, bytes, { mode: 0o755 });
+    await assert.rejects(mustPassSmokeCheck(`${folder}/walrus`), error);
+  });
+}
+
+executableTest(
+  "A build of the compiled form neither falls back nor keeps a defective file",
+  async (place) => {
+    const output = `${place.cache}/walrus`;
+    const program = `import { buildExecutable } from "${import.meta.resolve("./mod.ts")}";
+    await buildExecutable({ output: ${JSON.stringify(output)}, form: "compiled" });`;
+    const { stderr } = await new Deno.Command(Deno.execPath(), {
+      args: ["eval", program],
+      env: { DENORT_BIN: "/bin/true" },
+    }).output();
+    assert.match(new TextDecoder().decode(stderr), /failed the check "start"/);
+    assert.deepEqual(names(place.cache), []);
+  },
+);
 
 launcherTest("The launcher reports a truncated executable", async ({ executable, env }) => {
   const { size } = await Deno.stat(executable);

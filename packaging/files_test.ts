@@ -1,4 +1,6 @@
 import assert from "node:assert/strict";
+import { existsSync, globSync } from "node:fs";
+import { resolve } from "node:path";
 import { parse } from "yaml";
 import {
   makeServeCommand,
@@ -11,6 +13,7 @@ import { formatAddress } from "../world/mod.ts";
 import { manPage, programForDocuments } from "./man_page.ts";
 import { makeNotice } from "./notice.ts";
 import { copyDocuments } from "./archive.ts";
+import { DENO_PINNED } from "./tools.ts";
 
 async function textOf(file: string): Promise<string> {
   return await Deno.readTextFile(new URL(`files/${file}`, import.meta.url));
@@ -63,6 +66,21 @@ Deno.test("Containerfile exposes the ports that its node uses", async () => {
   assert.match(text, new RegExp(`^VOLUME ${dataDir}$`, "m"));
 });
 
+Deno.test("Dockerfile has the pinned Deno, and the configuration of the release's image", async () => {
+  const text = await textOf("../../Dockerfile"), release = await textOf("../release/Containerfile");
+  assert.ok(text.includes(`deno:bin-${DENO_PINNED} `));
+  assert.equal(text.slice(text.indexOf("LABEL")), release.slice(release.indexOf("LABEL")));
+});
+
+Deno.test("Both launchers pass the same variables to the runtime", async () => {
+  const namesIn = async (file: string) =>
+    /RUNTIME_PREFIXES[^;]*;[^;]*;/.exec(await textOf(file))![0].match(/"\w+/g);
+  assert.deepEqual(
+    await namesIn("../npm/files/launcher.js"),
+    await namesIn("../launcher/launcher.c"),
+  );
+});
+
 Deno.test("walrus.service has a valid command line", async () => {
   const text = await textOf("walrus.service");
   const value = (pattern: RegExp) => pattern.exec(text)![1]!;
@@ -88,13 +106,18 @@ Deno.test("manPage() has every command and flag, and escapes lines that look lik
   for (const line of requests) assert.match(line, /^\.(TH|SH|SS|B|I|TP|nf|fi)\b/);
 });
 
-Deno.test("copyDocuments() copies docs/ recursively, and only the README of spec/", async () => {
+Deno.test("copyDocuments() leaves no dead link, and copies only the README of spec/", async () => {
   const folder = await Deno.makeTempDir({ prefix: "walrus-package-" });
   try {
     await copyDocuments(folder);
     for (const path of ["LICENSE", "README.md", "docs/operating/install.md"]) {
       assert.ok((await Deno.stat(`${folder}/${path}`)).isFile, path);
     }
+    const deadLinks = globSync(`${folder}/**/*.md`).flatMap((page) =>
+      [...Deno.readTextFileSync(page).matchAll(/\]\(([\w./-]+)[#)]/g)]
+        .map(([, link]) => resolve(page, "..", link!)).filter((path) => !existsSync(path))
+    );
+    assert.deepEqual(deadLinks, []);
     const spec = await Array.fromAsync(Deno.readDir(`${folder}/spec`), ({ name }) => name);
     assert.deepEqual(spec, ["README.md"]);
   } finally {

@@ -41,12 +41,9 @@ export async function buildLauncherForm(
   const members = await membersOf(input);
   const { version } = input;
   const payload = encodePayload(members, { codec, launcherLength: launcher.length, version });
-  // Write a new file and rename it: a running executable can be replaced, but not written to.
-  const temporary = `${output}.tmp`;
-  await Deno.writeFile(temporary, launcher, { mode: 0o755 });
-  await Deno.writeFile(temporary, payload, { append: true });
-  await Deno.chmod(temporary, 0o755);
-  await Deno.rename(temporary, output);
+  await Deno.writeFile(output, launcher);
+  await Deno.writeFile(output, payload, { append: true });
+  await Deno.chmod(output, 0o755);
   return { codec, reason };
 }
 

@@ -1,6 +1,6 @@
 # A three-node cluster on one host. Clients on the host use localhost:9091 to localhost:9093. Clients in containers on
 # this network use walrus-1:8080 to walrus-3:8080.
-# Load the release's image as localhost/walrus (see docs/operating/install.md), then run:
+# Build or load the image as localhost/walrus (see docs/operating/install.md), then run:
 #   openssl rand -hex 32 > password
 #   docker compose up
 #   walrus cli --password-file password --addr 127.0.0.1:9091,127.0.0.1:9092,127.0.0.1:9093

@@ -8,6 +8,7 @@ import { rm } from "node:fs/promises";
 import { VERSION } from "../../cli/version.ts";
 import { print } from "../../world/real/mod.ts";
 import { stageArchive, writeTar } from "../archive.ts";
+import { type Form, requestedForm } from "../form.ts";
 import { billOfMaterials } from "./bill_of_materials.ts";
 import { packChart } from "./chart.ts";
 import { buildImage, mustHaveBuildah } from "./image.ts";
@@ -19,7 +20,7 @@ const TIMEOUT_MS = 120_000;
 const OUTPUT = `${DIST}/release`;
 const STAGING = `${DIST}/staging`;
 
-async function buildRelease(): Promise<void> {
+async function buildRelease(form: Form): Promise<void> {
   Deno.umask(0o022);
   await mustHaveBuildah();
   for (const folder of [OUTPUT, STAGING]) {
@@ -32,7 +33,7 @@ async function buildRelease(): Promise<void> {
   );
   print("Preparing the pinned tools. The first build downloads them.");
   const targets = await releaseTargets();
-  for (const target of targets) await buildPackages(target, epochSeconds);
+  for (const target of targets) await buildPackages(target, { epochSeconds, form });
   // nfpm writes a prerelease as `1.0.0~rc.1`. GitHub would rename such a file, and SHA256SUMS would not cover it.
   for (const name of outputNames()) {
     await Deno.rename(`${OUTPUT}/${name}`, `${OUTPUT}/${name.replaceAll("~", ".")}`);
@@ -58,10 +59,13 @@ async function buildRelease(): Promise<void> {
 }
 
 /** Builds the archive, the .deb and the .rpm from the same files. */
-async function buildPackages(target: Target, epochSeconds: number): Promise<void> {
+async function buildPackages(
+  target: Target,
+  { epochSeconds, form }: { epochSeconds: number; form: Form },
+): Promise<void> {
   print(`Building the archive and the packages for ${target.arch}.`);
   const name = `walrus-${VERSION}-linux-${target.arch}`, cwd = `${STAGING}/${name}`;
-  await stageArchive(target, cwd);
+  await stageArchive(target, cwd, { form });
   await writeTar(`${OUTPUT}/${name}.tar.gz`, { from: STAGING, names: [name], epochSeconds });
   await mustRun("gzip", { args: ["-9n", "walrus.1"], cwd, timeoutMs: TIMEOUT_MS });
   // nfpm resolves all paths against its working directory.
@@ -82,7 +86,8 @@ function outputNames(): string[] {
 
 async function main(): Promise<number> {
   try {
-    await buildRelease();
+    // ⛔ Always request a form. Otherwise a network failure would change what is released.
+    await buildRelease(requestedForm("release") ?? "compiled");
     for (const name of outputNames()) {
       print(`Built dist/release/${name} (${megabytes(Deno.statSync(`${OUTPUT}/${name}`).size)}).`);
     }

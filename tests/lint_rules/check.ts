@@ -102,11 +102,11 @@ function checkUnusedFiles(files: readonly SourceFile[]): Violation[] {
     }));
 }
 
-/** Returns the programs that documents run, as in `deno run -A x/main.ts`. */
+/** Returns the programs that documents or the Dockerfile run, as in `deno run -A x/main.ts`. */
 function documentedPrograms(files: readonly SourceFile[]): string[] {
-  return files.filter(({ path }) => path.endsWith(".md")).flatMap(({ text }) =>
-    [...text.matchAll(/\bdeno run -A ([\w/.-]+\.ts)\b/g)].map((match) => match[1]!)
-  );
+  return files.filter(({ path }) => path.endsWith(".md") || path === "Dockerfile").flatMap((
+    { text },
+  ) => [...text.matchAll(/\bdeno run -A ([\w/.-]+\.ts)\b/g)].map((match) => match[1]!));
 }
 
 /** Returns the relative specifiers in imports, exports, `import()` and `new URL(…, import.meta.url)`. */

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { cpSync, existsSync } from "node:fs";
+import ts from "typescript";
 import { buildShim } from "../../ffi/mod.ts";
 import { buildNpmPackages, LIBRARY_PACKAGE } from "../../packaging/npm/mod.ts";
 import { ROOT } from "../../packaging/tools.ts";
@@ -65,6 +66,14 @@ Deno.test("tsc rejects arguments of the wrong type", async () => {
     Walrus.open({ dataDir: 1 });
     WalrusClient.connect(true);`;
   await assert.rejects(compile(source), /example\.ts\(3,.*example\.ts\(4,/s);
+});
+
+Deno.test("TypeScript 5 finds the declarations from a CommonJS project", () => {
+  for (const name of [LIBRARY_PACKAGE, `${LIBRARY_PACKAGE}/client`]) {
+    const options = { module: ts.ModuleKind.CommonJS };
+    const found = ts.resolveModuleName(name, `${project.folder}/example.ts`, options, ts.sys);
+    assert.equal(found.resolvedModule?.extension, ".d.ts", name);
+  }
 });
 
 Deno.test("The polyfills cover the functions that the storage engine uses and Node 20 lacks", async () => {
@@ -165,6 +174,19 @@ Deno.test("npx starts nodes on free ports, and the README's commands work", asyn
 
 Deno.test("npx returns the program's exit code", async () => {
   assert.equal(await project.run("npx --no walrus serve --unknown || echo $?"), "2");
+});
+
+Deno.test("The launcher hides the variables of other programs from Deno", async () => {
+  const variables = 'NODE_OPTIONS="--require koffi" DENO_V8_FLAGS=--unknown';
+  assert.match(await project.run(`${variables} npx --no walrus version`), /^walrus /);
+});
+
+Deno.test("SIGUSR1 opens no debugger in the launcher or in the node", async () => {
+  await using node = project.start(SERVE);
+  const address = await node.waitFor(READY);
+  await project.run(`sleep 1; kill -USR1 ${node.pid} $(pgrep -P ${node.pid}); sleep 1`);
+  await assert.rejects(fetch("http://127.0.0.1:9229/json"));
+  await project.run(`walrus cli --addr ${address} nodes`);
 });
 
 // Bash replaces itself with the launcher. Debian's sh does not.

@@ -141,6 +141,10 @@ export const PARTS: Readonly<Record<string, Part>> = {
       ),
     )],
   },
+  dockerfile: {
+    summary: "the Dockerfile and compose.yaml, with buildah and stand-ins for the base images",
+    phases: () => [oneByOne(fileStep("tests/release/dockerfile_test.ts"))],
+  },
   systemd: {
     summary: "the emergency procedures, on three hosts with systemd and the .deb",
     phases:

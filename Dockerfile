@@ -1,0 +1,34 @@
+# Builds the container image from source: docker build -t localhost/walrus .
+# The reproducible image of a release has the same configuration, in packaging/release/Containerfile.
+FROM denoland/deno:bin-2.9.6 AS deno
+
+FROM debian:12-slim AS base
+# Health checks use wget.
+RUN apt-get update \
+  && apt-get install -y --no-install-recommends ca-certificates wget \
+  && rm -r /var/lib/apt/lists/*
+
+FROM base AS build
+RUN apt-get update && apt-get install -y --no-install-recommends gcc libc6-dev liburing-dev openssl
+COPY --from=deno /deno /usr/local/bin/deno
+WORKDIR /source
+COPY . .
+RUN deno run -A packaging/docker_stage.ts
+
+FROM base
+RUN groupadd --gid 65532 walrus \
+  && useradd --uid 65532 --gid walrus --no-log-init --home-dir /var/lib/walrus walrus \
+  && install -d -o walrus -g 0 -m 0770 /var/lib/walrus
+COPY --from=build /usr/lib/walrus /usr/lib/walrus
+COPY --from=build /usr/bin/walrus /usr/bin/walrus
+LABEL org.opencontainers.image.title=Walrus
+# A published port can't reach a listener on the container's loopback address.
+ENV WALRUS_CLIENT_HOST=0.0.0.0
+# Trust /etc/ssl/certs, which an operator can replace, instead of the runtime's built-in certificates.
+ENV DENO_TLS_CA_STORE=system
+USER 65532:65532
+VOLUME /var/lib/walrus
+EXPOSE 8080 6000
+STOPSIGNAL SIGTERM
+ENTRYPOINT ["walrus"]
+CMD ["serve", "--node-id", "1", "--data-dir", "/var/lib/walrus"]
