@@ -8,6 +8,8 @@ import { pathOf, withSubcommands } from "../../cli/common/mod.ts";
 import { EXIT_STATUS, helpOf, programForDocuments } from "../../packaging/man_page.ts";
 import { fillSections, renderSections } from "../../tools/reference/mod.ts";
 import { allMetrics } from "../helpers/all_metrics.ts";
+import { table } from "../../tools/reference/markdown.ts";
+import { INTENDED } from "../conformance/differential/intended.ts";
 
 const ROOT = new URL("../../", import.meta.url);
 const DIRECTORY = "docs/reference/";
@@ -17,7 +19,13 @@ export async function stalePages(): Promise<Map<string, string>> {
   const commands = withSubcommands(await programForDocuments())
     .filter((command) => command.name() !== "help")
     .map((command) => ({ path: pathOf(command), help: helpOf(command) }));
-  const sections = renderSections({ ...await allMetrics(), commands, exitStatuses: EXIT_STATUS });
+  const sections = {
+    ...renderSections({ ...await allMetrics(), commands, exitStatuses: EXIT_STATUS }),
+    "kafka-responses": table(
+      ["Case", "Kafka", "Walrus", "Reason"],
+      INTENDED.map(({ kafka, reason, request, walrus }) => [request, kafka, walrus, reason]),
+    ),
+  };
   const unused = new Set(Object.keys(sections));
   const stale = new Map<string, string>();
   for await (const { name } of Deno.readDir(new URL(DIRECTORY, ROOT))) {

@@ -17,11 +17,11 @@ import { SimKafkaClient } from "../sim/kafka_client.ts";
 import { SmallNode } from "../sim/small_node.ts";
 
 const MINUTE_MS = 60_000, DAY_MS = 24 * 60 * MINUTE_MS, MIB = 1024 * 1024;
-const DAYS = 30, PARTITIONS = 12, FLINK_PARALLELISM = 8;
+const DAYS = 30, PARTITIONS = 3, FLINK_PARALLELISM = 16;
 /** Tests per run, each with a topic. Metadata remembers the last 10,000 deleted names, which takes them a week. */
-const TESTS = 5;
+const TESTS = 10;
 /** Interval between the runs of each application. */
-const RUN_MS = 5 * MINUTE_MS;
+const RUN_MS = 10 * MINUTE_MS;
 /** Tolerated growth of a peak. Without expiry, a size would grow by two thirds. */
 const GROWTH_MAX = 1.2;
 
@@ -120,7 +120,7 @@ const APPLICATIONS: Readonly<Record<string, (name: string) => Promise<unknown>>>
 };
 
 function measure(): Record<string, number> {
-  (globalThis as unknown as { gc(): void }).gc();
+  Reflect.get(globalThis, "gc")();
   const { memory, metadata } = node.inspect(), { table } = broker.committedOffsets;
   const pools = memory.pools.filter(({ pool }) =>
     ["groups", "producers", "transactional_ids"].includes(pool)

@@ -99,7 +99,7 @@ export class IdlePartitions {
       const current = isConfirmed ? this.#confirmedEnd(unconfirmed) : null;
       if (current === null) {
         reported.highWatermark++;
-        reported.lastStableOffset = position.offset + 1;
+        if (!position.isUncommitted) reported.lastStableOffset = position.offset + 1;
       } else {
         // An open transaction holds the last stable offset, but the high watermark may have advanced.
         reported.highWatermark = current.highWatermark ?? reported.highWatermark;

@@ -66,6 +66,8 @@ export const UNTAGGED_PRODUCERS_MAX = 1000;
 const UNSAVED_TAGS_RATIO = 1 / 8;
 /** A table is written when a third of its producers, and at least this number, have expired early. */
 const UNSAVED_EXPIRIES_MIN = 16;
+/** Maximum age of the snapshot of a table that is in use, in milliseconds. */
+const TABLE_AGE_MS_MAX = 3600 * 1000;
 /** Minimum time between a snapshot and a following one that only saves the producers' tags, in milliseconds. */
 export const TAGS_SAVE_MS_MIN = 60_000;
 
@@ -480,7 +482,9 @@ export class BatchAppender {
     // Without a new snapshot, the next leader would load all expired producers again.
     const expiries = this.#table?.unsavedExpiries ?? 0;
     if (expiries >= UNSAVED_EXPIRIES_MIN && 2 * expiries >= this.#table!.size) return true;
-    return control.tableAt === null ||
+    // The next leader takes the producers' ages from the snapshot. With one per segment, they would never advance.
+    const ageMs = this.#usedMs - (this.#writtenMs ?? this.#usedMs);
+    return control.tableAt === null || ageMs > TABLE_AGE_MS_MAX ||
       log.payloadBytes - this.#writtenAtBytes >= this.#intervalBytes;
   }
 

@@ -15,8 +15,9 @@ export interface Difference extends Pick<RequestStep, "api" | "version"> {
   readonly item: string;
   readonly kafka: Body;
   readonly walrus: Body;
-  /** The struct in Kafka's response that has the field. */
+  /** The structs that have the field. */
   readonly kafkaItem: Body;
+  readonly walrusItem: Body;
   /** The request as generated, with placeholders. */
   readonly request: Body;
   /** The requests of the sequence so far, one per line. */
@@ -143,7 +144,12 @@ function withMessages(value: Body, request: Body): Body {
 export function* differences(
   kafka: Body,
   walrus: Body,
-  at: Pick<Difference, "field" | "item" | "kafkaItem"> = { field: "", item: "", kafkaItem: kafka },
+  at: Pick<Difference, "field" | "item" | "kafkaItem" | "walrusItem"> = {
+    field: "",
+    item: "",
+    kafkaItem: kafka,
+    walrusItem: walrus,
+  },
 ): Generator<Omit<Difference, "api" | "history" | "request" | "version">> {
   if (kafka instanceof Map && walrus instanceof Map) {
     for (const key of new Set([...kafka.keys(), ...walrus.keys()])) {
@@ -157,7 +163,12 @@ export function* differences(
     ) {
       // The settings table of the compatibility page covers defaults, and `defaults.sh` checks it.
       if (isDefault(kafka) && isDefault(walrus)) return;
-      yield* differences(kafka[field], walrus[field], { ...at, field, kafkaItem: kafka });
+      yield* differences(kafka[field], walrus[field], {
+        ...at,
+        field,
+        kafkaItem: kafka,
+        walrusItem: walrus,
+      });
     }
   } else if (
     kafka !== walrus && !isDefault(kafka ?? walrus) &&

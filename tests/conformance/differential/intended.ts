@@ -1,6 +1,6 @@
 /**
  * The intended differences from Kafka's responses. Any other difference fails the test. `deno task reference` copies
- * the list to docs/reference/kafka-differences.md.
+ * the list to docs/reference/kafka-compatibility.md.
  *
  * @module
  */
@@ -15,6 +15,8 @@ export interface Intended {
   readonly walrus: string;
   readonly reason: string;
   readonly matches: Matcher;
+  /** Matches "API version response", if the states diverge although both servers give that response. */
+  readonly divergesAt?: RegExp;
   /** Whether a sequence can continue, although the responses to a write differ. */
   readonly keepsState?: true;
 }
@@ -63,8 +65,18 @@ export const UNUSED_PARTITION: Intended = {
   matches: () => false,
 };
 
+/** `sequence.ts` repeats such a fetch after that time, and then requires Kafka's value. */
+export const STALE_WATERMARK: Intended = {
+  request: "Fetch from a node other than the leader, while there is more to read",
+  kafka: "Rejects it, or reports the follower's watermark",
+  walrus: "May respond with the leader's watermark of up to 250 ms ago, but never with a lag of 0",
+  reason: "A replay would otherwise ask the leader with each fetch.",
+  matches: () => false,
+};
+
 /** All intended differences. */
 export const INTENDED: readonly Intended[] = [
+  STALE_WATERMARK,
   {
     request: "Produce, Fetch, ListOffsets or DeleteRecords lists a partition twice",
     kafka: "Ignores all but the last entry, or rejects them",
@@ -101,6 +113,16 @@ export const INTENDED: readonly Intended[] = [
     ),
   },
   {
+    request: "ListOffsets for the largest timestamp, after DeleteRecords",
+    kafka: "May return a deleted message",
+    walrus: "Returns a retained one",
+    reason: "A consumer can't read the other.",
+    matches: like(
+      /ListOffsets (timestamp|offset|leaderEpoch): .*/,
+      after(/^DeleteRecords[^]*"timestamp":-3.*\n(?![^])/m),
+    ),
+  },
+  {
     request:
       "An old version uses a newer feature: a special timestamp, or a commit in a KIP-848 group",
     kafka: "`UNSUPPORTED_VERSION`",
@@ -117,6 +139,17 @@ export const INTENDED: readonly Intended[] = [
     walrus: "The time of the last append",
     reason: "Producers expire by the node's clock.",
     matches: like(/DescribeProducers lastTimestamp: .*, now/),
+  },
+  {
+    request: "The settings in the response to CreateTopics",
+    kafka: "As they were sent",
+    walrus: "As DescribeConfigs returns them",
+    reason: "A setting has one text.",
+    matches: like(
+      /CreateTopics value: .*/,
+      ({ kafka, walrus }) =>
+        kafka.replaceAll(" ", "").toLowerCase() === walrus || Number(kafka) === Number(walrus),
+    ),
   },
   {
     request: "DescribeConfigs: the type of a 32-bit setting",
@@ -140,14 +173,20 @@ export const INTENDED: readonly Intended[] = [
     kafka: "Ignores the names",
     walrus: "Describes both",
     reason: "Each requested topic gets a result.",
-    matches: like(/Metadata topics: absent, .*/, sends(/"topicId":"0{8}/)),
+    matches: like(
+      /Metadata (topics: absent, .*|error: UNKNOWN_TOPIC_ID, INVALID_TOPIC_EXCEPTION)/,
+      sends(/"topicId":"0{8}/),
+    ),
   },
   {
-    request: "OffsetFetch lists a topic twice",
+    request: "OffsetFetch or DescribeConfigs lists a topic twice",
     kafka: "Returns two entries",
-    walrus: "Returns one entry with all partitions",
+    walrus: "Returns one",
     reason: "It bounds the response.",
-    matches: like(/OffsetFetch (topics|partitions): .*/, sends(/("name":"[^"]*")[^}]*},{\1/)),
+    matches: like(
+      /(OffsetFetch|DescribeConfigs) (topics|partitions|results|configs): .*/,
+      sends(/(ame":"[^"]*")[^}]*},{[^}]*\1/),
+    ),
   },
   {
     request: "A commit of a negative offset",
@@ -181,11 +220,11 @@ export const INTENDED: readonly Intended[] = [
     ),
   },
   {
-    request: "A member repeats a waiting JoinGroup or SyncGroup",
+    request: "A member leaves, or repeats a JoinGroup or SyncGroup, while one waits",
     kafka: "Never responds to the first one",
-    walrus: "`REBALANCE_IN_PROGRESS`",
+    walrus: "Responds with an error",
     reason: "The request would block its connection.",
-    matches: like(/(Join|Sync)Group error: no response, REBALANCE_IN_PROGRESS/),
+    matches: like(/(Join|Sync)Group error: no response, (REBALANCE_IN_PROGRESS|UNKNOWN_MEMBER_ID)/),
     keepsState: true,
   },
   {
@@ -211,6 +250,36 @@ export const INTENDED: readonly Intended[] = [
     matches: like(/ConsumerGroupHeartbeat error: UNRELEASED_INSTANCE_ID, NONE/),
   },
   {
+    request: "DescribeGroups during a rebalance",
+    kafka: "Has the previous assignments",
+    walrus: "Has none",
+    reason: "They are being revoked.",
+    matches: like(
+      /DescribeGroups memberAssignment: \d+, /,
+      ({ kafkaItem }) => kafkaItem.memberMetadata === "",
+    ),
+  },
+  {
+    request: "OffsetFetch with a member id and the epoch -1",
+    kafka: "Rejects it",
+    walrus: "Returns the offsets",
+    reason: "Any client may read them without a member id.",
+    matches: like(
+      /OffsetFetch error: (UNKNOWN_MEMBER_ID|STALE_MEMBER_EPOCH), NONE/,
+      sends(/"memberEpoch":-1/),
+    ),
+  },
+  {
+    request: "A KIP-848 member commits for another member's partition",
+    kafka: "Accepts it",
+    walrus: "`STALE_MEMBER_EPOCH`",
+    reason: "A delayed commit would rewind the owner's offset.",
+    matches: like(
+      /OffsetCommit error: NONE, STALE_MEMBER_EPOCH/,
+      after(/member1[^]*member2|member2[^]*member1/),
+    ),
+  },
+  {
     request:
       "An empty rack or list of replica assignments, SyncGroup without a protocol, or half a producer id without a transactional id",
     kafka: "Rejects it",
@@ -224,6 +293,42 @@ export const INTENDED: readonly Intended[] = [
     ),
   },
   UNUSED_PARTITION,
+  {
+    request: "InitProducerId during an open KIP-890 transaction",
+    kafka: "May raise the epoch by three",
+    walrus: "Raises it by two",
+    reason: "Any higher epoch fences the old producer.",
+    matches: like(
+      /InitProducerId producerEpoch: .*/,
+      ({ kafka, walrus }) => kafka === walrus + 1 && walrus > 1,
+    ),
+  },
+  {
+    request: "TxnOffsetCommit with the wrong transactional id",
+    kafka: "Accepts it, if the producer has an open transaction",
+    walrus: "`INVALID_PRODUCER_ID_MAPPING`",
+    reason: "ACLs are checked for that id.",
+    matches: like(
+      /TxnOffsetCommit error: \w+, INVALID_PRODUCER_ID_MAPPING/,
+      sends(/"transactionalId":"(<unused>)?"/),
+    ),
+  },
+  {
+    request: "A rejected TxnOffsetCommit, with KIP-890",
+    kafka: "May begin a transaction",
+    walrus: "Begins none",
+    reason: "The producer can abort in either case.",
+    matches: () => false,
+    divergesAt:
+      /^TxnOffsetCommit newest .*(ILLEGAL_GENERATION|UNKNOWN_MEMBER_ID|METADATA_TOO_LARGE)/,
+  },
+  {
+    request: "Produce repeats a batch after its transaction has ended",
+    kafka: "`INVALID_TXN_STATE`",
+    walrus: "Returns the offset of the original",
+    reason: "Nothing is stored.",
+    matches: like(/Produce error: INVALID_TXN_STATE, NONE/, sends(/sequence:-/)),
+  },
   {
     request: "Offsets in a transaction",
     kafka: "Requires AddOffsetsToTxn, and lists `__consumer_offsets`",
@@ -258,12 +363,29 @@ export const INTENDED: readonly Intended[] = [
     ),
   },
   {
+    request: "Two filters in DeleteAcls match the same ACL",
+    kafka: "Lists it for both",
+    walrus: "Lists it for the first",
+    reason: "It bounds the response.",
+    matches: like(
+      /DeleteAcls (matchingAcls|filterResults): .*/,
+      ({ request }) => request.filters.length > 1,
+    ),
+    keepsState: true,
+  },
+  {
     request: "A request with two faults, such as a stale member and an unknown topic",
     kafka: "Reports one",
     walrus: "May report the other",
     reason: "The protocol defines no order.",
     matches: either(
-      like(/(Txn)?OffsetCommit error: UNKNOWN_TOPIC_OR_PARTITION, \w+_\w+/),
+      like(
+        /(Txn)?OffsetCommit error: (UNKNOWN_TOPIC_OR_PARTITION, \w+_\w+|\w+_\w+, OFFSET_METADATA_TOO_LARGE)/,
+      ),
+      like(/JoinGroup error: INVALID_SESSION_TIMEOUT, UNKNOWN_MEMBER_ID/),
+      like(
+        /Produce error: UNKNOWN_TOPIC_OR_PARTITION, INVALID_(REQUIRED_ACKS|RECORD)|Produce error: INVALID_RECORD, INVALID_REQUIRED_ACKS/,
+      ),
       like(
         /CreateTopics error: (TOPIC_ALREADY_EXISTS|INVALID_\w+), (TOPIC_ALREADY_EXISTS|INVALID_\w+)/,
       ),
@@ -296,7 +418,7 @@ export const INTENDED: readonly Intended[] = [
     walrus: "A regular response",
     reason: "The client learns what is wrong.",
     matches: like(
-      /\w+ error: (UNKNOWN_SERVER_ERROR|a closed connection), [A-Z_]+|JoinGroup error: UNKNOWN_SERVER_ERROR, no response|AlterConfigs error: no response, NONE/,
+      /\w+ error: (UNKNOWN_SERVER_ERROR|a closed connection), [A-Z_]+|JoinGroup error: UNKNOWN_SERVER_ERROR, no response|(AlterConfigs|Produce) error: no response, NONE/,
     ),
   },
 ];

@@ -6,8 +6,8 @@
 
 import { withLimit } from "../../../server/common/mod.ts";
 import { RealClock } from "../../../world/real/mod.ts";
-import { type Difference, differences, normalize } from "./comparison.ts";
-import { INTENDED, type Intended, UNUSED_PARTITION } from "./intended.ts";
+import { type Difference, differences, normalize, plain } from "./comparison.ts";
+import { INTENDED, type Intended, STALE_WATERMARK, UNUSED_PARTITION } from "./intended.ts";
 import { timeoutMs } from "./log_requests.ts";
 import type { Server } from "./server.ts";
 import {
@@ -19,6 +19,7 @@ import {
   type Step,
   textOf,
 } from "./steps.ts";
+import { pause } from "../../cluster/load.ts";
 
 const CHANGES_METADATA = /^(Create|DeleteTopics|DeleteAcls|DeleteRecords|.*AlterConfigs)/;
 const READS = /Describe|^List|Fetch$|^Metadata|^Find|^OffsetFor/;
@@ -26,6 +27,7 @@ const WAITS_FOR_MEMBERS = /^(Join|Sync)Group$/;
 /** A request waits for other members if neither server responds within this time, in milliseconds. */
 const WAITING_MS = 200;
 const RESPONSE_MS_MAX = 20_000;
+const WATERMARK_AGE_MS_MAX = 260;
 
 /** Both servers, and the counts of a run. */
 export interface Pair {
@@ -142,12 +144,12 @@ class Sequence {
   }
 
   async #compare(
-    { requests, responses, step: { api, body, learn, version } }: Exchange,
+    { requests, responses, step, step: { api, body, learn, version } }: Exchange,
+    { mayBeStale } = { mayBeStale: true },
   ): Promise<void> {
-    // Kafka never responds to some invalid AlterConfigs requests.
-    const limitMs = WAITS_FOR_MEMBERS.test(api) || api === "AlterConfigs"
-      ? 10 * WAITING_MS
-      : RESPONSE_MS_MAX;
+    // Kafka never responds to some invalid requests.
+    const mayHang = api === "AlterConfigs" || textOf(body).includes('"records":null');
+    const limitMs = WAITS_FOR_MEMBERS.test(api) || mayHang ? 10 * WAITING_MS : RESPONSE_MS_MAX;
     const [kafka, walrus] = await Promise.all(responses.map(async (promise, i) => {
       const response = await withLimit(this.#clock, limitMs, promise)
         ? await promise
@@ -157,7 +159,19 @@ class Sequence {
       return normalize(response, { request, session });
     }));
 
-    for (const each of differences(kafka, walrus)) {
+    const found = [...differences(kafka, walrus)];
+    if (mayBeStale && found.length > 0 && found.every((each) => isStaleWatermark(each, body))) {
+      this.#count(STALE_WATERMARK);
+      await pause(WATERMARK_AGE_MS_MAX);
+      const again = responses.with(1, this.#pair.servers[1].ask(api, requests[1], step));
+      return await this.#compare({ requests, responses: again, step }, { mayBeStale: false });
+    }
+    const summary = `${api} ${version} ${textOf(plain(kafka))}`;
+    for (const each of INTENDED.filter(({ divergesAt }) => divergesAt?.test(summary))) {
+      this.#count(each);
+      this.hasDiverged = true;
+    }
+    for (const each of found) {
       const difference = { ...each, api, version, request: body, history: this.#history };
       const intended = INTENDED.find(({ matches }) => matches(difference));
       if (intended === undefined) this.unlisted.push(difference);
@@ -167,4 +181,16 @@ class Sequence {
       if (!READS.test(api) && !isRejectedByBoth && !intended?.keepsState) this.hasDiverged = true;
     }
   }
+}
+
+/** Whether a fetch has another watermark than Kafka's, but still tells its consumer that there is more to read. */
+function isStaleWatermark(
+  { field, walrusItem }: Pick<Difference, "field" | "walrusItem">,
+  { isolationLevel }: Body,
+): boolean {
+  if (!["fetched", "highWatermark", "lastStableOffset"].includes(field)) return false;
+  const { fetchOffset, nextOffset } = JSON.parse(walrusItem.fetched);
+  if (field === "fetched" && nextOffset > fetchOffset) return false;
+  const end = isolationLevel === 1 ? walrusItem.lastStableOffset : walrusItem.highWatermark;
+  return end > nextOffset;
 }
