@@ -356,8 +356,9 @@ Deno.test("ClassicGroup issues an id to a new member, and waits for it to rejoin
   };
   const a = idOf("a"), b = idOf("b");
   scene.join("a", { memberId: a });
-  assert.equal(scene.responses.size, 0, "b is coming");
+  assert.equal(scene.joined("a").members.length, 1, "the first rebalance waits only for its delay");
   scene.join("b", { memberId: b });
+  scene.join("a", { memberId: a });
   assert.deepEqual([scene.joined("a").memberId, scene.joined("a").members.length], [a, 2]);
   scene.join("c", { memberId: "unknown" });
   assert.equal(scene.responses.get("c"), "unknownMember");
