@@ -44,7 +44,11 @@ async function setUp(nodes = 3) {
     return await clock.settle(client.ask(api, version, body)).finally(() => client.close());
   };
   const configsOf = (settings: Settings) =>
-    Object.entries(settings).map(([name, value]) => ({ name, value, configOperation: 0 }));
+    Object.entries(settings).map(([name, value]) => ({
+      name,
+      value,
+      configOperation: Number(value === null),
+    }));
   const create = async (name: string, settings: Settings = {}, fields = {}, host = "n1") => {
     const topic = { name, numPartitions: -1, replicationFactor: -1, configs: configsOf(settings) };
     return (await ask("CreateTopics", 7, { topics: [{ ...topic, ...fields }] }, host)).topics[0]!;

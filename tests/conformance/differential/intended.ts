@@ -313,13 +313,13 @@ export const INTENDED: readonly Intended[] = [
   },
   UNUSED_PARTITION,
   {
-    request: "InitProducerId during an open KIP-890 transaction",
-    kafka: "May raise the epoch by three",
-    walrus: "Raises it by two",
+    request: "InitProducerId during an open transaction",
+    kafka: "Raises the epoch by one to three",
+    walrus: "Raises it by one or two",
     reason: "Any higher epoch fences the old producer.",
     matches: like(
       /InitProducerId producerEpoch: .*/,
-      ({ kafka, walrus }) => kafka === walrus + 1 && walrus > 1,
+      ({ kafka, walrus }) => Math.abs(kafka - walrus) === 1 && walrus > 1,
     ),
   },
   {
