@@ -41,7 +41,8 @@ export const DeleteTopics = api({
   const byName = topicNames.map((name) => ({ name, topicId: NO_TOPIC_ID }));
   const all = [...topics, ...byName];
   const mustBeUnique = uniqueAmong(
-    all,
+    // An entry with both a name and an id is invalid, and doesn't count as a duplicate.
+    all.filter((each) => !(each.name && hasId(each))),
     ({ name, topicId }) => `topic ${hasId({ topicId }) ? topicId : name}`,
   );
   const responses = await mapAll(all, budgets.scheduler, async (requested) => ({
