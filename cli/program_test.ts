@@ -38,7 +38,7 @@ Deno.test("a usage error doesn't quote the password of a URL", async () => {
   for (const args of commands) {
     const { code, error } = await run(...args);
     strictEqual(code, 2, error);
-    match(error, /\*\*\*@backups/);
+    match(error, /\*\*\*@backups|'--buckett'/);
     doesNotMatch(error, /hunter2/);
   }
 });
@@ -207,6 +207,7 @@ Deno.test("walrus reports a usage error in one line, and returns 2", async () =>
     [["restore", "--bucket", "s3://backups", "--json"], /requires --dry-run/],
     [["cli", "users", "create", "bob"], /Unknown command "create"\. Did you mean add\?/],
     [["cli", "--adr", "x"], /unknown option '--adr'.*Did you mean --addr/],
+    [["serve", "--password=it's=secret"], /unknown option '--password' \(/],
     [["cli", "--addr", "x", "metrics"], /HOST:PORT/],
     [["cli", "put", "t"], /Missing message/],
     [["cli", "put", "t", "x", "--file", "y"], /not both/],

@@ -38,7 +38,8 @@ export function prepare(command: Command, { output, printError }: ParserOutput):
       writeOut: (text) => output.out(text),
       writeErr: (text) => output.error(text),
       getOutHelpWidth: () => Math.max(output.columns ?? HELP_COLUMNS, HELP_COLUMNS),
-      outputError: (text) => printError(withoutUrlSecrets(oneLine(text)), command),
+      outputError: (text) =>
+        printError(withoutUrlSecrets(withoutUnknownValue(oneLine(text))), command),
     })
     // For `help` with an unknown command, the parser prints the full help without an explanation.
     .addHelpText("before", ({ error }) => {
@@ -66,6 +67,11 @@ export function addExamples(
 ): Command {
   const lines = examples.map((example) => `  ${prefix}${example}`).join("\n");
   return command.addHelpText("after", `\nExamples:\n${lines}`);
+}
+
+/** The value of an unknown option may be a password, and a service manager logs the error. */
+function withoutUnknownValue(line: string): string {
+  return line.replace(/^(unknown option '[^=]*)=.*'/s, "$1'");
 }
 
 function oneLine(text: string): string {
