@@ -205,7 +205,7 @@ Deno.test("A lagging follower reports neither the end of the partition nor OFFSE
   assert.equal((await fetch(follower, 1)).highWatermark, 1);
   tap.dropped = { partitionEndOffsets: leader, replicate: follower };
   await put("second");
-  const atOldEnd = await fetch(follower, 1);
+  const atOldEnd = await fetch(follower, 1, { isolationLevel: 1 });
   assert.ok(atOldEnd.highWatermark > 1 && atOldEnd.lastStableOffset > 1);
   tap.dropped = {};
   stall(leader, follower);
@@ -368,5 +368,23 @@ Deno.test("A sealed segment is served with lag while the leader doesn't respond"
     assert.ok(Math.min(highWatermark, lastStableOffset) > ENTRIES_PER_SEGMENT);
   }
   assert.ok(clock.nowMs() - startMs < 2 * WATERMARK_WAIT_MS_MAX, "only the first fetch waits");
+  finish();
+});
+
+Deno.test("A replaced leader and the nodes that are cut off with it never report a lag of 0", async () => {
+  const cluster = await withSealedSegment("replaced");
+  const { clock, connect, end, fetch, finish, leader, machines, network, outsider } = cluster;
+  const minority = [`n${leader}`, `n${outsider}`];
+  const majority = machines.map(({ nodeId }) => `n${nodeId}`).filter((n) => !minority.includes(n));
+  network.partition(minority, majority);
+  await clock.runFor(20_000);
+  assert.equal(await (await connect(majority[0]!))("PUT t new"), "OK");
+  const lags = [];
+  for (const node of [leader, outsider]) {
+    const found = await fetch(node, end - 1, { rack: "", isolationLevel: 1 });
+    assert.deepEqual(found.values, [`${end - 1}`]);
+    lags.push(Math.min(found.highWatermark, found.lastStableOffset) - end);
+  }
+  assert.deepEqual(lags, [1, 1]);
   finish();
 });

@@ -83,6 +83,7 @@ function tryFastPath(
   if (offset >= led.readableEndOffset || offset >= leaderEndOffsetOf(led, spec)) return null;
   if (!isUncommitted && led.transactions.abortsAt !== null) return null;
   if (routes.mayMissTombstones(info)) return null;
+  if (!routes.segments.hasLease) return null;
   const request = { partition, segment, offset, count, maxBytes, isUncommitted, waitMs: 0 };
   const leaderEpoch = leaderEpochOf(info);
   return readLeaderSegment(routes, led, request).then((entries) => ({
@@ -130,6 +131,7 @@ async function readVisible(
   info: PartitionInfo,
   spec: FetchSpec,
 ): Promise<FetchedMessages | "stale"> {
+  const { hasLease } = routes.segments;
   const own = viewOf(routes, info);
   const view = isInZone(routes, own.open, spec) ? routes.followed.of(info).extend(own) : own;
   const entry = segmentAt(info, spec.offset);
@@ -156,8 +158,10 @@ async function readVisible(
     if (now?.aborted !== view.aborted || openSegmentOf(now) !== view.open) return "stale";
     throw error;
   }
-  // A read at or beyond the known end has queried the leader.
-  const isLowerBound = view.isLowerBound === true && spec.offset < visibleEndOffsetOf(view, spec);
+  // A read at or beyond the known end has queried the leader. Without a lease, that leader may have been replaced. It
+  // still returns records, and confirms its watermarks only for an empty result.
+  const isLowerBound = (!hasLease && found.count > 0) ||
+    (view.isLowerBound === true && spec.offset < visibleEndOffsetOf(view, spec));
   return {
     ...found,
     segment: segment.number,

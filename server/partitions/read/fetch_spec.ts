@@ -35,7 +35,7 @@ export interface FetchedMessages extends Entries {
   highWatermark?: number;
   /** The first offset of the oldest open transaction, or `highWatermark` if there is none. */
   lastStableOffset?: number;
-  /** Whether the leader was not queried for the watermarks. ⛔ Report them only after `raiseLowerBounds()`. */
+  /** Whether the current leader may have higher watermarks. ⛔ Report them only after `raiseLowerBounds()`. */
   isLowerBound?: boolean;
   /** The log start offset. */
   startOffset?: number;

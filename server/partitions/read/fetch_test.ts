@@ -37,7 +37,7 @@ function leader(
   const waits: number[] = [];
   const routes = fake<Routes>({
     ...newReadMemory(),
-    segments: { leaderSegment: () => led, emitterOf: () => undefined },
+    segments: { hasLease: lease.isValid, leaderSegment: () => led, emitterOf: () => undefined },
     partitionNow: () => fake<PartitionInfo>({ segments: [{ number: 1, count: null }] }),
   });
   const watermarkWatcher = fake<WatermarkWatcher>({
@@ -141,7 +141,7 @@ Deno.test("emptyFetchFrom() responds only at the end of an open segment that thi
 });
 
 Deno.test("fetchPartition() reads locally as the leader, and falls back if that fails", async () => {
-  const { routes } = leader({ isValid: false });
+  const { routes } = leader({ isValid: true });
   const segment = { number: 1, baseOffset: 0, count: null, replicas: [] };
   const known = { name: "t", topicEpoch: 1, segments: [segment], deleteRecordsOffset: 0 };
   let asked = 0;

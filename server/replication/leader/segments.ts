@@ -185,6 +185,11 @@ export class Segments {
     this.#context.warnings.flush();
   }
 
+  /** Whether this node has recent quorum contact. Otherwise any leader in its metadata may have been replaced. */
+  get hasLease(): boolean {
+    return this.#context.leases.isValid;
+  }
+
   /** The partition's open segment, if this node leads it and has opened it. */
   leaderSegment(partition: string): OpenSegment | undefined {
     return this.#leaderSegments.get(partition);
