@@ -100,8 +100,9 @@ function withAcls(check: Authorizer): Broker {
       broker.isOffsetVisible(key),
 
     listOffsets: async (name, id) => await topic("describe", name).listOffsets(name, id),
-    logStartOffset: async (name) => await topic("describe", name).logStartOffset(name),
-    tierOffsets: async (name) => await topic("describe", name).tierOffsets(name),
+    logStartOffset: async (name, ...rest) =>
+      await topic("describe", name).logStartOffset(name, ...rest),
+    tierOffsets: async (name, ...rest) => await topic("describe", name).tierOffsets(name, ...rest),
     offsetForTime: async (name, time) => await topic("describe", name).offsetForTime(name, time),
     offsetForLeaderEpoch: async (name, epoch) =>
       await topic("describe", name).offsetForLeaderEpoch(name, epoch),

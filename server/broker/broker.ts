@@ -142,10 +142,13 @@ export interface Broker {
 
   /** Returns the partition's log start offset, high watermark and last stable offset. */
   listOffsets(partition: string, topicId?: string | null): Promise<TopicOffsets>;
-  /** Returns the log start offset from local metadata. */
-  logStartOffset(partition: string): Promise<number>;
+  /** Returns the log start offset from local metadata, after a short wait for `check`. Default: a new check. */
+  logStartOffset(partition: string, check?: LeadershipCheck): Promise<number>;
   /** Returns the local log start offset, and the last offset of the uploaded segments, or −1 if there are none. */
-  tierOffsets(partition: string): Promise<{ firstLocal: number; lastUploaded: number }>;
+  tierOffsets(
+    partition: string,
+    check?: LeadershipCheck,
+  ): Promise<{ firstLocal: number; lastUploaded: number }>;
   /** Finds the first message at or after a timestamp, or the first with the largest timestamp. `null` if none. */
   offsetForTime(partition: string, time: number | "largest"): Promise<TimedOffset | null>;
   /** Returns the end offset of a leader epoch. For the current epoch, the end offset is still advancing. */

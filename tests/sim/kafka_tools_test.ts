@@ -23,6 +23,7 @@ import { LAG_REFRESH_MS } from "../../server/features/groups/offsets/lag_probe.t
 import { INTERNAL_OFFSETS_TOPIC } from "../../server/features/groups/offsets/committed_offsets.ts";
 
 const [TOPIC, NODE, GROUP] = [2, 4, 32];
+const [SET, DELETE] = [0, 1];
 const { INVALID_CONFIG, INVALID_REPLICA_ASSIGNMENT } = ERROR_CODES;
 
 type Settings = Record<string, string | null>;
@@ -44,7 +45,11 @@ async function setUp(nodes = 3) {
     return await clock.settle(client.ask(api, version, body)).finally(() => client.close());
   };
   const configsOf = (settings: Settings) =>
-    Object.entries(settings).map(([name, value]) => ({ name, value, configOperation: 0 }));
+    Object.entries(settings).map(([name, value]) => ({
+      name,
+      value,
+      configOperation: value === null ? DELETE : SET,
+    }));
   const create = async (name: string, settings: Settings = {}, fields = {}, host = "n1") => {
     const topic = { name, numPartitions: -1, replicationFactor: -1, configs: configsOf(settings) };
     return (await ask("CreateTopics", 7, { topics: [{ ...topic, ...fields }] }, host)).topics[0]!;
@@ -400,6 +405,21 @@ Deno.test("Unchanged commits are written only while the consumer has lag", async
     assert.equal(await commitThrice(topic), idle);
     assert.equal(await text(`PUT ${topic} value`), "OK");
     assert.ok(await commitThrice(topic) >= idle + 2);
+  }
+  finish();
+});
+
+Deno.test("ListOffsets waits only once for the earliest offsets while there is no quorum", async () => {
+  const { ask, clock, create, finish, network } = await setUp();
+  await create("t");
+  network.partition(["n1"], ["n2", "n3"]);
+  await clock.runFor(5000);
+  for (const timestamp of [-2, -4]) {
+    const partitions = Array.from({ length: 2000 }, () => ({ partitionIndex: 0, timestamp }));
+    const startMs = clock.nowMs();
+    const { topics } = await ask("ListOffsets", 8, { topics: [{ name: "t", partitions }] });
+    assert.ok(topics[0]!.partitions.every(({ offset }) => offset === 0));
+    assert.ok(clock.nowMs() - startMs < 1000, `took ${clock.nowMs() - startMs} ms`);
   }
   finish();
 });

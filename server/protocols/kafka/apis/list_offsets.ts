@@ -4,6 +4,7 @@
  * @module
  */
 
+import type { LeadershipCheck } from "../../../replication/mod.ts";
 import { api, type Call, checkEpoch, KafkaError, mapPartitions, outcomeOf } from "./api.ts";
 import { READ_COMMITTED } from "./fetch_schema.ts";
 import { readablePartitionOf } from "./names.ts";
@@ -48,18 +49,27 @@ export const ListOffsets = api({
       }],
     }],
   },
-}, async ({ isolationLevel, topics }, call) => ({
-  topics: await mapPartitions(topics, call, async ({ name }, partition) => ({
-    partitionIndex: partition.partitionIndex,
-    ...await outcomeOf(() => findPosition(name, { ...partition, isolationLevel }, call), "read"),
-  })),
-}));
+}, async ({ isolationLevel, topics }, call) => {
+  let shared: LeadershipCheck | undefined;
+  const check = () => shared ??= call.broker.confirmLeadership();
+  return {
+    topics: await mapPartitions(topics, call, async ({ name }, partition) => ({
+      partitionIndex: partition.partitionIndex,
+      ...await outcomeOf(
+        () => findPosition(name, { ...partition, check, isolationLevel }, call),
+        "read",
+      ),
+    })),
+  };
+});
 
 interface RequestedPartition {
   readonly partitionIndex: number;
   readonly currentLeaderEpoch: number;
   readonly timestamp: number;
   readonly isolationLevel: number;
+  /** Returns the check that all partitions share. Without a quorum, each further check would add a wait. */
+  readonly check: () => LeadershipCheck;
 }
 
 /**
@@ -81,7 +91,7 @@ async function findPosition(
 
 async function findOffset(
   name: string,
-  { isolationLevel, timestamp }: RequestedPartition,
+  { check, isolationLevel, timestamp }: RequestedPartition,
   { broker }: Call,
 ): Promise<{ offset?: number; timestamp?: number }> {
   const isCommitted = isolationLevel === READ_COMMITTED;
@@ -90,9 +100,13 @@ async function findOffset(
     return { offset: isCommitted ? lastStableOffset : highWatermark };
   }
   // This needs no leader, so a consumer can read existing data while a majority of the nodes is down.
-  if (timestamp === EARLIEST) return { offset: await broker.logStartOffset(name) };
-  if (timestamp === EARLIEST_LOCAL) return { offset: (await broker.tierOffsets(name)).firstLocal };
-  if (timestamp === LATEST_TIERED) return { offset: (await broker.tierOffsets(name)).lastUploaded };
+  if (timestamp === EARLIEST) return { offset: await broker.logStartOffset(name, check()) };
+  if (timestamp === EARLIEST_LOCAL) {
+    return { offset: (await broker.tierOffsets(name, check())).firstLocal };
+  }
+  if (timestamp === LATEST_TIERED) {
+    return { offset: (await broker.tierOffsets(name, check())).lastUploaded };
+  }
   if (timestamp < LATEST_TIERED) {
     throw new KafkaError("UNSUPPORTED_VERSION", `unsupported sentinel timestamp ${timestamp}`);
   }
