@@ -2,6 +2,9 @@
 
 # Default: <release>-walrus, or the release's name if it contains "walrus".
 fullnameOverride: ""
+# For all objects and pods, except the volume claims.
+commonLabels: {}
+commonAnnotations: {}
 
 image:
   repository: localhost/walrus
@@ -10,10 +13,14 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# Remove a node from the cluster before you decrease this.
+# 1, or at least 3. 0 stops all pods. Remove a node from the cluster before you decrease this.
 replicas: 3
 # The minimum number of zones that the pods are spread over. 0 ignores zones, as does a single replica.
 zones: 3
+
+# "::" accepts IPv4 and IPv6. Use 0.0.0.0 if the hosts' kernel has no IPv6 support.
+listenHost: "::"
+clusterDomain: cluster.local
 
 auth:
   # If false, every client has full access.
@@ -26,13 +33,19 @@ auth:
 #     existingSecret: billing
 #     acls: ["read,write topic orders*", "read group billing"]
 users: {}
+# The Job that creates the users. These are merged over podLabels and podAnnotations.
+usersJob:
+  podLabels: {}
+  podAnnotations: {}
 
-# Set one of the two to enable TLS.
+# Set existingSecret or issuerRef to enable TLS.
 tls:
   # A Secret with the keys tls.crt, tls.key and ca.crt.
   existingSecret: ""
   # A cert-manager issuer that provides ca.crt, such as { name: internal-ca, kind: ClusterIssuer }.
   issuerRef: {}
+  # More names for the certificate that the issuer creates.
+  extraDnsNames: []
 
 bucket:
   # s3://bucket/prefix. Each installation needs its own prefix.
@@ -56,8 +69,10 @@ external:
   # The advertised host, such as "kafka-{id}.example.com".
   host: ""
   port: 9094
-  # Use ClusterIP behind your own TCP gateway.
+  # LoadBalancer, NodePort, or ClusterIP behind your own TCP gateway.
   type: LoadBalancer
+  # The port that a pod advertises with the type NodePort.
+  nodePort: "3009{id}"
   annotations: {}
   loadBalancerSourceRanges: []
 
@@ -72,10 +87,33 @@ monitoring:
   # The labels by which Prometheus selects the PodMonitor and the rule.
   labels: {}
 
-serviceAccount:
+# The Service that clients inside Kubernetes connect to.
+service:
   annotations: {}
 
-# Kubernetes doesn't allow changes to these after the installation.
+serviceAccount:
+  # If false, the account must exist.
+  create: true
+  # Default: the full name, or "default" if create is false.
+  name: ""
+  annotations: {}
+
+networkPolicy:
+  # Lets only the nodes reach the Raft port. The client ports stay open.
+  enabled: false
+
+podDisruptionBudget:
+  # Limits drains to one pod at a time.
+  enabled: true
+
+updateStrategy: { type: RollingUpdate }
+
+# Allows ten minutes for crash recovery. A restore has no limit, because the node is live meanwhile.
+startupProbe: { periodSeconds: 5, timeoutSeconds: 5, failureThreshold: 120 }
+livenessProbe: { periodSeconds: 10, timeoutSeconds: 10, failureThreshold: 6 }
+readinessProbe: { periodSeconds: 5, timeoutSeconds: 5 }
+
+# Kubernetes doesn't allow changes to these after the installation. See "Grow the volumes".
 persistence:
   size: 100Gi
   storageClass: ""
@@ -97,6 +135,7 @@ podSecurityContext:
 
 # Each setting has a variable, as in { name: WALRUS_NUM_PARTITIONS, value: "6" }.
 extraEnv: []
+extraContainers: []
 extraVolumes: []
 extraVolumeMounts: []
 podAnnotations: {}

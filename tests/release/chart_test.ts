@@ -7,6 +7,7 @@ import {
   CHART,
   helm,
   makeParentChart,
+  type Manifest,
   objectOf,
   PAGE,
   PARENT_VALUES,
@@ -30,7 +31,10 @@ const OTHER = {
   persistence: { size: "1Ti", storageClass: "fast" },
   podSecurityContext: { runAsUser: null, runAsGroup: null, fsGroup: null },
   imagePullSecrets: [{ name: "registry" }],
-  extraEnv: [{ name: "AWS_CA_BUNDLE", value: "/ca/ca.crt" }],
+  extraEnv: [{ name: "AWS_CA_BUNDLE", value: "/ca/ca.crt" }, {
+    name: "WALRUS_RAFT_HOST",
+    value: "0.0.0.0",
+  }],
   extraVolumes: [{ name: "ca", configMap: { name: "ca" } }],
   extraVolumeMounts: [{ name: "ca", mountPath: "/ca" }],
   podLabels: { team: "a" },
@@ -38,6 +42,13 @@ const OTHER = {
   nodeSelector: { disk: "ssd" },
   tolerations: [{ operator: "Exists" }],
   affinity: { podAntiAffinity: {} },
+  commonLabels: { team: "b", unit: "c" },
+  commonAnnotations: { unit: "c" },
+  usersJob: { podAnnotations: { team: "job" } },
+  serviceAccount: { create: false, name: "default" },
+  networkPolicy: { enabled: true },
+  updateStrategy: { type: "OnDelete" },
+  startupProbe: { failureThreshold: 500 },
 };
 const CUSTOM_KINDS = {
   Certificate: "cert-manager.io",
@@ -50,6 +61,8 @@ Deno.test("The chart rejects invalid values, and names them", () =>
     const cases: [object, RegExp][] = [
       [{ auth: {} }, /auth.existingSecret is empty/],
       [{ replica: 1 }, /'replica' not allowed/],
+      [{ replicas: 2 }, /loses its quorum/],
+      [{ commonLabels: { "app.kubernetes.io/name": "a" } }, /app.kubernetes.io\/name/],
       [{ bucket: { url: "backups" } }, /bucket\/url/],
       [{ restore: { cluster: "ab" } }, /bucket.url is empty/],
       [{ restore: { acceptLoss: true } }, /restore.cluster is empty/],
@@ -83,6 +96,36 @@ Deno.test("The chart renders the same objects each time, and a restore or scalin
       objectOf(changed, "StatefulSet").spec.template,
       objectOf(first, "StatefulSet").spec.template,
     );
+  }));
+
+Deno.test("The chart applies labels, annotations, probes and listen hosts", () =>
+  inFolder(async (folder) => {
+    const objects = await render(folder, { values: OTHER });
+    const node = objectOf(objects, "StatefulSet").spec.template,
+      job = objectOf(objects, "Job").spec.template;
+    for (const { metadata } of [...objects, node]) {
+      assert.deepEqual([metadata.labels.unit, metadata.annotations.unit], ["c", "c"]);
+    }
+    assert.deepEqual(job.metadata, {
+      labels: { team: "a", unit: "c" },
+      annotations: { team: "job", unit: "c" },
+    });
+    assert.equal(objectOf(objects, "ServiceAccount"), undefined);
+    const [{ env, startupProbe }] = node.spec.containers;
+    assert.deepEqual([startupProbe.failureThreshold, startupProbe.periodSeconds], [500, 5]);
+    assert.deepEqual(env.filter(({ name }: Manifest) => /(CLIENT|RAFT)_HOST/.test(name)), [
+      { name: "WALRUS_CLIENT_HOST", value: "::" },
+      { name: "WALRUS_RAFT_HOST", value: "0.0.0.0" },
+    ]);
+  }));
+
+Deno.test("The chart's certificate covers the full cluster name and the extra names", () =>
+  inFolder(async (folder) => {
+    const values = { ...MINIMAL, tls: { issuerRef: { name: "ca" }, extraDnsNames: ["*.a.test"] } };
+    const { dnsNames } = objectOf(await render(folder, { values }), "Certificate").spec;
+    for (const name of ["walrus.logs.svc.cluster.local", "*.a.test"]) {
+      assert.ok(dnsNames.includes(name), name);
+    }
   }));
 
 Deno.test("The chart contains the alerts and the dashboard", () =>
@@ -151,6 +194,33 @@ Deno.test("An API server accepts the chart under the restricted pod security lev
       async () =>
         await install("shop", { chart: await makeParentChart(folder), values: PARENT_VALUES }),
     );
+    await t.step("node ports", async () => {
+      await install("ports", {
+        values: { ...MINIMAL, external: { type: "NodePort", host: "a.test" } },
+      });
+      assert.match(await kubectl("get service ports-walrus-external-2"), /9094:30092/);
+      assert.match(
+        await kubectl("get statefulset ports-walrus -o json"),
+        /9094=a.test:3009\$\(WALRUS_NODE_ID\)/,
+      );
+    });
+    await t.step("but not a decrease that loses the quorum", async () => {
+      const args = ["upgrade", "minimal", CHART, "--kubeconfig=config"];
+      const scale = (replicas: number) => helm(folder, { args, values: { ...MINIMAL, replicas } });
+      await scale(5);
+      await scale(3);
+      await assert.rejects(scale(1), /no quorum/);
+      await kubectl("scale statefulset minimal-walrus --replicas=1");
+      await scale(1);
+      await scale(0);
+      await create({
+        apiVersion: "v1",
+        kind: "PersistentVolumeClaim",
+        metadata: { name: "data-minimal-walrus-2" },
+        spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } },
+      });
+      await assert.rejects(scale(1), /no quorum/);
+    });
     await t.step("but not without a seccomp profile", async () => {
       const values = { ...MINIMAL, podSecurityContext: { seccompProfile: { type: "Unconfined" } } };
       await assert.rejects(install("unconfined", { values }), /violates PodSecurity/);

@@ -14,13 +14,23 @@ app.kubernetes.io/name: {{ .Chart.Name }}
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 
-{{/* The namespace and the labels of an object. More labels can follow. */}}
+{{/* An object's metadata, except its name. Takes a dict of `root`, and optionally `labels` and `annotations`. */}}
+{{- define "walrus.metadataWith" -}}
+{{- $standard := dict "app.kubernetes.io/version" .root.Chart.AppVersion "app.kubernetes.io/managed-by" .root.Release.Service }}
+{{- $selector := include "walrus.selectorLabels" .root | fromYaml -}}
+namespace: {{ .root.Release.Namespace | quote }}
+labels: {{ merge (dict) (.labels | default dict) $selector $standard .root.Values.commonLabels | toJson }}
+{{- with merge (dict) (.annotations | default dict) .root.Values.commonAnnotations }}
+annotations: {{ toJson . }}
+{{- end }}
+{{- end }}
+
 {{- define "walrus.metadata" -}}
-namespace: {{ .Release.Namespace | quote }}
-labels:
-  {{- include "walrus.selectorLabels" . | nindent 2 }}
-  app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
-  app.kubernetes.io/managed-by: {{ .Release.Service }}
+{{ include "walrus.metadataWith" (dict "root" .) }}
+{{- end }}
+
+{{- define "walrus.serviceAccount" -}}
+{{ .Values.serviceAccount.name | default (.Values.serviceAccount.create | ternary (include "walrus.fullname" .) "default") | quote }}
 {{- end }}
 
 {{/* Empty without TLS. */}}

@@ -13,8 +13,12 @@ spec:
   usages: [digital signature, server auth]
   dnsNames:
     - {{ $name }}
+    - {{ $name }}.{{ .Release.Namespace }}
     - {{ $name }}.{{ .Release.Namespace }}.svc
+    - {{ $name }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
     - "*.{{ include "walrus.domain" . }}"
+    - "*.{{ include "walrus.domain" . }}.{{ .Values.clusterDomain }}"
+    {{- with .Values.tls.extraDnsNames }}{{ toYaml . | nindent 4 }}{{ end }}
     {{- if .Values.external.host }}
     {{- range until (int .Values.replicas) }}
     - {{ $.Values.external.host | replace "{id}" (add1 . | toString) }}

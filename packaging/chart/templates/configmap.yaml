@@ -11,7 +11,7 @@ data:
   {{- range until (int .Values.replicas) }}
   {{- $nodes = append $nodes (printf "%s-%d.%s:6000" $name (add1 .) (include "walrus.domain" $)) }}
   {{- end }}
-  WALRUS_JOIN: {{ join "," $nodes }}
+  WALRUS_JOIN: {{ join "," $nodes | quote }}
   {{- if .Values.restore.cluster }}
   WALRUS_BOOTSTRAP: restore={{ .Values.restore.cluster }}
     {{- with .Values.restore.at }},at={{ . }}{{ end }}

@@ -4,8 +4,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
   name: {{ $name }}
-  {{- include "walrus.metadata" . | nindent 2 }}
-    {{- with .Values.monitoring.labels }}{{ toYaml . | nindent 4 }}{{ end }}
+  {{- include "walrus.metadataWith" (dict "root" . "labels" .Values.monitoring.labels) | nindent 2 }}
 spec:
   selector:
     matchLabels:
@@ -44,8 +43,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   name: {{ $name }}
-  {{- include "walrus.metadata" . | nindent 2 }}
-    {{- with .Values.monitoring.labels }}{{ toYaml . | nindent 4 }}{{ end }}
+  {{- include "walrus.metadataWith" (dict "root" . "labels" .Values.monitoring.labels) | nindent 2 }}
 spec:
   {{- .Files.Get "files/alerts.yaml" | replace `job="walrus"` `job=~"walrus/.+"` | fromYaml | toYaml | nindent 2 }}
 {{- end }}
@@ -55,8 +53,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ $name }}-dashboard
-  {{- include "walrus.metadata" . | nindent 2 }}
-    grafana_dashboard: "1"
+  {{- include "walrus.metadataWith" (dict "root" . "labels" (dict "grafana_dashboard" "1")) | nindent 2 }}
 data:
   walrus.json: {{ .Files.Get "files/grafana.json" | toJson }}
 {{- end }}

@@ -1,6 +1,7 @@
+{{- if .Values.serviceAccount.create }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  name: {{ include "walrus.fullname" . }}
-  {{- include "walrus.metadata" . | nindent 2 }}
-  annotations: {{ toJson .Values.serviceAccount.annotations }}
+  name: {{ include "walrus.serviceAccount" . }}
+  {{- include "walrus.metadataWith" (dict "root" . "annotations" .Values.serviceAccount.annotations) | nindent 2 }}
+{{- end }}

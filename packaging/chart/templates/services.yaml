@@ -3,7 +3,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}
-  {{- include "walrus.metadata" . | nindent 2 }}
+  {{- include "walrus.metadataWith" (dict "root" . "annotations" .Values.service.annotations) | nindent 2 }}
 spec:
   selector:
     {{- include "walrus.selectorLabels" . | nindent 4 }}
@@ -32,8 +32,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}-external-{{ $id }}
-  {{- include "walrus.metadata" $ | nindent 2 }}
-  annotations: {{ toJson $.Values.external.annotations | replace "{id}" $id }}
+  {{- include "walrus.metadataWith" (dict "root" $ "annotations" $.Values.external.annotations) | replace "{id}" $id | nindent 2 }}
 spec:
   type: {{ $.Values.external.type }}
   {{- if eq $.Values.external.type "LoadBalancer" }}
@@ -48,6 +47,11 @@ spec:
   selector:
     statefulset.kubernetes.io/pod-name: {{ $name }}-{{ $id }}
   ports:
-    - { name: external, port: {{ $.Values.external.port }}, targetPort: external }
+    - name: external
+      port: {{ $.Values.external.port }}
+      targetPort: external
+      {{- if eq $.Values.external.type "NodePort" }}
+      nodePort: {{ replace "{id}" $id $.Values.external.nodePort }}
+      {{- end }}
 {{- end }}
 {{- end }}

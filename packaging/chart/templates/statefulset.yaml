@@ -14,6 +14,7 @@ spec:
   ordinals: { start: 1 }
   # No node is ready until a majority is running.
   podManagementPolicy: Parallel
+  updateStrategy: {{ toJson .Values.updateStrategy }}
   {{- if $isCluster }}
   # A ready node has caught up. This margin lets clients reconnect before the next node stops.
   minReadySeconds: 30
@@ -25,11 +26,11 @@ spec:
     metadata:
       labels:
         {{- include "walrus.selectorLabels" . | nindent 8 }}
-        {{- with .Values.podLabels }}{{ toYaml . | nindent 8 }}{{ end }}
-      annotations: {{ toJson .Values.podAnnotations }}
+        {{- with merge (dict) .Values.podLabels .Values.commonLabels }}{{ toYaml . | nindent 8 }}{{ end }}
+      annotations: {{ merge (dict) .Values.podAnnotations .Values.commonAnnotations | toJson }}
     spec:
       {{- include "walrus.pod" . | nindent 6 }}
-      serviceAccountName: {{ $name }}
+      serviceAccountName: {{ include "walrus.serviceAccount" . }}
       # Time for a controlled shutdown.
       terminationGracePeriodSeconds: 60
       {{- if .Values.affinity }}
@@ -56,7 +57,7 @@ spec:
       containers:
         - name: walrus
           {{- include "walrus.container" . | nindent 10 }}
-          args: [serve, --data-dir, /var/lib/walrus, --raft-host, 0.0.0.0]
+          args: [serve, --data-dir, /var/lib/walrus]
           terminationMessagePolicy: FallbackToLogsOnError
           envFrom:
             - configMapRef: { name: {{ $name }}-bootstrap }
@@ -71,6 +72,12 @@ spec:
             # Pods have this label since Kubernetes 1.35. An empty variable counts as unset.
             - name: WALRUS_ZONE
               valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
+            {{- /* Server-side apply rejects a variable that extraEnv repeats. */}}
+            {{- $hosts := list "WALRUS_CLIENT_HOST" "WALRUS_RAFT_HOST" }}
+            {{- range .Values.extraEnv }}{{ $hosts = without $hosts .name }}{{ end }}
+            {{- range $hosts }}
+            - { name: {{ . }}, value: {{ quote $.Values.listenHost }} }
+            {{- end }}
             - name: WALRUS_RAFT_ADVERTISE_HOST
               value: {{ $name }}-$(WALRUS_NODE_ID).{{ include "walrus.domain" . }}
             # WALRUS_ADDR and WALRUS_PASSWORD_FILE are for `walrus cli` in the pod.
@@ -88,8 +95,9 @@ spec:
             - { name: WALRUS_BUCKET, value: {{ quote . }} }
             {{- end }}
             {{- with .Values.external.host }}
+            {{- $port := eq $.Values.external.type "NodePort" | ternary $.Values.external.nodePort $.Values.external.port }}
             - name: WALRUS_CLIENT_LISTENER
-              value: 9094={{ replace "{id}" "$(WALRUS_NODE_ID)" . }}:{{ $.Values.external.port }}
+              value: 9094={{ printf "%s:%v" . $port | replace "{id}" "$(WALRUS_NODE_ID)" }}
             {{- end }}
             {{- with .Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
           ports:
@@ -98,21 +106,15 @@ spec:
             {{- if .Values.external.host }}
             - { name: external, containerPort: 9094 }
             {{- end }}
-          # Allows ten minutes for crash recovery. A restore has no limit, because the node is live meanwhile.
           startupProbe:
             httpGet: { path: /live, port: clients, scheme: {{ $scheme }} }
-            periodSeconds: 5
-            timeoutSeconds: 5
-            failureThreshold: 120
+            {{- with .Values.startupProbe }}{{ toYaml . | nindent 12 }}{{ end }}
           livenessProbe:
             httpGet: { path: /live, port: clients, scheme: {{ $scheme }} }
-            periodSeconds: 10
-            timeoutSeconds: 10
-            failureThreshold: 6
+            {{- with .Values.livenessProbe }}{{ toYaml . | nindent 12 }}{{ end }}
           readinessProbe:
             httpGet: { path: /ready, port: clients, scheme: {{ $scheme }} }
-            periodSeconds: 5
-            timeoutSeconds: 5
+            {{- with .Values.readinessProbe }}{{ toYaml . | nindent 12 }}{{ end }}
           resources: {{ toJson .Values.resources }}
           volumeMounts:
             - { name: data, mountPath: /var/lib/walrus }
@@ -124,6 +126,7 @@ spec:
             - { name: tls, mountPath: /etc/walrus/tls, readOnly: true }
             {{- end }}
             {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
+        {{- with .Values.extraContainers }}{{ toYaml . | nindent 8 }}{{ end }}
       volumes:
         # For the output of commands such as `walrus cli bug-report`.
         - { name: tmp, emptyDir: {} }

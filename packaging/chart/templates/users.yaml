@@ -5,7 +5,7 @@
 {{- $acls := list "describe cluster" "describe topic *" "describe group *" }}
 {{- $_ := set $users "prometheus" (dict "existingSecret" . "acls" $acls) }}
 {{- end }}
-{{- if $users }}
+{{- if and $users .Values.replicas }}
 # Not a hook: a hook would wait for the pods of a parent chart, which may need their users to become ready.
 apiVersion: batch/v1
 kind: Job
@@ -15,6 +15,10 @@ metadata:
   {{- include "walrus.metadata" . | nindent 2 }}
 spec:
   template:
+    metadata:
+      # Without the selector labels, so that the Services send no traffic to this pod.
+      labels: {{ merge (dict) .Values.usersJob.podLabels .Values.podLabels .Values.commonLabels | toJson }}
+      annotations: {{ merge (dict) .Values.usersJob.podAnnotations .Values.podAnnotations .Values.commonAnnotations | toJson }}
     spec:
       {{- include "walrus.pod" . | nindent 6 }}
       restartPolicy: Never

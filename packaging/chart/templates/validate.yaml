@@ -1,5 +1,23 @@
 {{- /* Rules that span several values. The schema's errors can't give advice. */}}
 {{- with .Values }}
+{{- $replicas := int .replicas }}
+{{- if eq $replicas 2 }}
+{{- fail "replicas is 2, so the cluster loses its quorum if either pod stops: use 1, or at least 3" }}
+{{- end }}
+{{- /* N pods are no majority if node 2N exists. Its claim reveals it even after a stop or an uninstallation. */}}
+{{- $name := include "walrus.fullname" $ }}
+{{- $id := mul 2 $replicas }}
+{{- $current := lookup "apps/v1" "StatefulSet" $.Release.Namespace $name | dig "spec" "replicas" 0 | int }}
+{{- $claim := lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-%d" $name $id) }}
+{{- if and $replicas (or (ge $current $id) $claim) }}
+{{- fail (printf "replicas is %d, which is no quorum while node %d exists: first remove the surplus nodes with `walrus cli nodes remove`, stop them with `kubectl scale`, and delete their claims" $replicas $id) }}
+{{- end }}
+{{- if and .tls.extraDnsNames (not .tls.issuerRef) }}
+{{- fail "tls.issuerRef is empty: set it, or remove tls.extraDnsNames" }}
+{{- end }}
+{{- if and (eq .external.type "NodePort") (gt $replicas 9) }}
+{{- fail "external.type is NodePort, which supports at most 9 replicas: use LoadBalancer or ClusterIP" }}
+{{- end }}
 {{- if and .auth.enabled (not .auth.existingSecret) }}
 {{- fail "auth.existingSecret is empty: name a Secret with the key `password`, or set auth.enabled=false to give every client full access" }}
 {{- end }}
@@ -15,7 +33,7 @@
 {{- if and (or .restore.at .restore.ignoreNewer .restore.acceptLoss) (not .restore.cluster) }}
 {{- fail "restore.cluster is empty: set it, or remove the other restore values" }}
 {{- end }}
-{{- if and .external.host (gt (int .replicas) 1) (not (contains "{id}" .external.host)) }}
+{{- if and .external.host (gt $replicas 1) (ne .external.type "NodePort") (not (contains "{id}" .external.host)) }}
 {{- fail (printf "external.host is %s for all pods: include {id}, as in kafka-{id}.example.com" .external.host) }}
 {{- end }}
 {{- if and .monitoring.podMonitor .auth.enabled (not .monitoring.existingSecret) }}
