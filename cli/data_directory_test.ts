@@ -3,7 +3,7 @@ import { openDisk } from "../storage/disk/mod.ts";
 import { openLogStore } from "../storage/mod.ts";
 import { RealClock, RealRandom } from "../world/real/mod.ts";
 import { chownToDirectoryOwner, prepareDataDirectory } from "./data_directory.ts";
-import { inFolder } from "../tests/helpers/world/mod.ts";
+import { inFolder, skippable } from "../tests/helpers/world/mod.ts";
 
 const inDataDirectory = (test: (dataDir: string) => Promise<void>) =>
   inFolder((folder) => test(`${folder}/data`));
@@ -109,8 +109,10 @@ Deno.test("prepareDataDirectory() recognizes a mounted Btrfs subvolume that is n
   }));
 
 Deno.test(
-  "chownToDirectoryOwner() changes only the node's files",
-  { ignore: Deno.uid() !== 0 },
+  skippable(
+    "chownToDirectoryOwner() changes only the node's files",
+    Deno.uid() === 0 ? null : "it needs root",
+  ),
   () =>
     inDataDirectory(async (dataDir) => {
       const disk = await openDisk({ directory: dataDir });

@@ -57,6 +57,7 @@ const encoder = new TextEncoder();
 export async function buildShim(
   options: { defines?: string[]; isRecording?: boolean; force?: boolean; compiler?: Compiler } = {},
 ): Promise<BuildResult> {
+  if (Deno.build.os !== "linux") return { ok: false, reason: "the shim requires Linux" };
   const { arch = Deno.build.arch, command = "cc", flags: targetFlags = [] } = options.compiler ??
     {};
   const flags = [

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { checkImportCycles } from "./lint_rules/import_cycles.ts";
 import {
   checkTree,
@@ -11,7 +12,7 @@ import {
 } from "./lint_rules/mod.ts";
 
 Deno.test("The repository passes its lint rules", async () => {
-  const files = await readSourceTree(new URL("..", import.meta.url).pathname);
+  const files = await readSourceTree(fileURLToPath(new URL("..", import.meta.url)));
   assert.ok(files.length > 50, "the files were found");
   const violations = checkTree(files);
   const lines = violations.map(({ rule, path, line, message }) =>
@@ -373,7 +374,7 @@ for (const code of IN_A_SESSION) {
 }
 
 Deno.test("Each periodic loop of a node reports to a background job, or has a listed exemption", async () => {
-  const files = await readSourceTree(new URL("..", import.meta.url).pathname);
+  const files = await readSourceTree(fileURLToPath(new URL("..", import.meta.url)));
   const loops = files.flatMap(unreportedLoops);
   assert.ok(loops.length > 10, "the loops were found");
   assert.deepEqual(

@@ -17,6 +17,7 @@
 // deno-lint-ignore-file no-console
 
 import { parseArgs } from "node:util";
+import { whyUnsupportedDeno, whyUnsupportedSystem } from "../cli/prerequisites.ts";
 import { SUITES } from "./runner/gate.ts";
 import { PARTS } from "./runner/nightly.ts";
 import type { Phase } from "./runner/phases.ts";
@@ -33,13 +34,19 @@ import { TestRun } from "./runner/test_run.ts";
 /** The gate aborts after this time, so that it can print its results before CI kills it at 90 minutes. */
 const GATE_MINUTES_MAX = 80;
 
+const unsupported = whyUnsupportedDeno(Deno.version.deno) ?? whyUnsupportedSystem(Deno.build.os);
+if (unsupported !== null) {
+  console.error(unsupported);
+  Deno.exit(1);
+}
+
 const { positionals: [suite = "", ...parts], values } = parseArgs({
   allowPositionals: true,
   options: { list: { type: "boolean" }, results: { type: "string" } },
 });
 const stop: Readonly<AbortController> = new AbortController();
 Deno.addSignalListener("SIGINT", () => stop.abort("SIGINT"));
-if (Deno.build.os !== "windows") Deno.addSignalListener("SIGTERM", () => stop.abort("SIGTERM"));
+Deno.addSignalListener("SIGTERM", () => stop.abort("SIGTERM"));
 
 if (suite === "nightly") {
   const unknown = parts.find((part) => !Object.hasOwn(PARTS, part));

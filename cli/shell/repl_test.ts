@@ -9,6 +9,7 @@ const test = testThatNeeds("script");
 
 const MAIN = fileURLToPath(new URL("../../main.ts", import.meta.url));
 const CONFIG = fileURLToPath(new URL("../../deno.json", import.meta.url));
+const WALRUS = `"${Deno.execPath()}" run -q -A --config "${CONFIG}" "${MAIN}"`;
 const RESPONSE_TIMEOUT_MS = 60_000;
 /** On a busy host, the fake node may be slow to accept a connection. */
 const WAITING = "--wait 60s";
@@ -28,8 +29,7 @@ class Terminal {
 
   constructor(words: string, environment: Record<string, string>) {
     // Without `exec`, some shells keep running, and exit with their own error after Ctrl-C.
-    const command =
-      `exec ${Deno.execPath()} run -q -A --config ${CONFIG} ${MAIN} cli ${WAITING} ${words}`;
+    const command = `exec ${WALRUS} cli ${WAITING} ${words}`;
     this.#child = new Deno.Command("script", {
       args: ["-qfec", command, "/dev/null"],
       env: { SHELL, TERM: "xterm", DENO_NO_UPDATE_CHECK: "1", ...environment },
@@ -161,8 +161,7 @@ test("walrus cli watch exits on q and on Ctrl-C", async () => {
 
 test("walrus cli watch keeps running in the background if its output is a file", async () => {
   await using standIn = await startTestNode();
-  const watch =
-    `${Deno.execPath()} run -q -A --config ${CONFIG} ${MAIN} cli ${WAITING} watch --json --count 1`;
+  const watch = `${WALRUS} cli ${WAITING} watch --json --count 1`;
   // `set -m` gives the job its own process group, as an interactive shell does. `wait` also returns if the job stops.
   const script = `bash -c 'set -m; ${watch} > /dev/null & wait $!'`;
   const { code } = await new Deno.Command("script", {

@@ -4,7 +4,7 @@ import { statfs } from "node:fs/promises";
 import { setTimeout as delay } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { type Disk, DiskError, type DiskFile } from "../../world/mod.ts";
-import { FaultyVolume, skippable } from "../../tests/helpers/world/mod.ts";
+import { FaultyVolume, skippable, WHY_NOT_LINUX } from "../../tests/helpers/world/mod.ts";
 import { buildShim } from "../../ffi/build.ts";
 import { openDisk } from "./mod.ts";
 
@@ -123,7 +123,7 @@ const FAILING = [
 
 testBackends(
   "reports which write of a commit failed, and works afterwards",
-  null,
+  WHY_NOT_LINUX,
   (backend) =>
     inTemporaryDirectory(async (directory) => {
       for (const { name, target } of FAILING) await Deno.symlink(target, `${directory}/${name}`);
@@ -155,7 +155,7 @@ testBackends(
 
 testBackends(
   "reports which sync of a commit failed",
-  null,
+  WHY_NOT_LINUX,
   (backend) =>
     inTemporaryDirectory(async (directory) => {
       await Deno.symlink("/dev/full", `${directory}/full`);
@@ -182,7 +182,7 @@ testBackends(
 
 testBackends(
   "rejects all changes after any failed sync",
-  null,
+  WHY_NOT_LINUX,
   (backend) =>
     inTemporaryDirectory(async (directory) => {
       await Deno.symlink("/dev/full", `${directory}/full`);
@@ -212,7 +212,7 @@ testBackends(
 
 testBackends(
   "fails only the read call with the bad block",
-  null,
+  WHY_NOT_LINUX,
   (backend) =>
     inTemporaryDirectory(async (directory) => {
       await Deno.symlink("/proc/self/mem", `${directory}/bad`);

@@ -1,9 +1,10 @@
 // `walrus check-bucket` as a process. On a directory it makes thousands of fsync calls, so it is not a unit test.
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { FakeS3, s3ErrorResponse } from "../helpers/world/fake_s3.ts";
 import { inFolder } from "../helpers/world/mod.ts";
 
-const MAIN = new URL("../../main.ts", import.meta.url).pathname;
+const MAIN = fileURLToPath(new URL("../../main.ts", import.meta.url));
 
 async function walrus(args: string[], env: Record<string, string> = {}) {
   const command = new Deno.Command(Deno.execPath(), { args: ["run", "-A", MAIN, ...args], env });

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { allMetrics } from "../helpers/all_metrics.ts";
 import { readSourceTree } from "../lint_rules/mod.ts";
 import { stalePages } from "./reference_pages.ts";
@@ -9,7 +10,7 @@ Deno.test("The generated sections of docs/reference match the code", async () =>
 });
 
 Deno.test("A node registers every metric that the code declares", async () => {
-  const files = await readSourceTree(new URL("../..", import.meta.url).pathname);
+  const files = await readSourceTree(fileURLToPath(new URL("../..", import.meta.url)));
   const declared = files
     .filter(({ path }) => /^(server|cli)\/.*(?<!_test)\.ts$/.test(path))
     .flatMap(({ text }) => [...text.matchAll(/^ +(walrus_\w+): \w+\(/gm)].map(([, name]) => name!));

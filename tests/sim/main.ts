@@ -7,6 +7,7 @@
 
 // deno-lint-ignore-file no-console
 import { parseArgs } from "node:util";
+import { fileURLToPath } from "node:url";
 import { describePlantedBug } from "./planted_bug_list.ts";
 import { PLANTED_BUGS } from "./planted_bugs.ts";
 import {
@@ -190,7 +191,7 @@ async function findPlantedBugs(which: string): Promise<number> {
   const names = which === "all" ? Object.keys(PLANTED_BUGS) : which.split(",");
   const unknown = names.find((name) => !(name in PLANTED_BUGS));
   if (unknown !== undefined) exitWith(`unknown bug ${unknown}; --list-bugs shows all names`);
-  await using copy = await RepositoryCopy.of(new URL("../..", import.meta.url).pathname);
+  await using copy = await RepositoryCopy.of(fileURLToPath(new URL("../..", import.meta.url)));
   const findings: PlantedBugFinding[] = [];
   for (const name of names) {
     const seedsMax = Number(values["bug-seeds"]);

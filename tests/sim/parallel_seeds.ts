@@ -5,6 +5,7 @@
  * @module
  */
 
+import { fileURLToPath } from "node:url";
 import type { ScenarioName, SimResult } from "./simulation.ts";
 
 /** Limits a process's memory, in case a simulation never stops allocating. */
@@ -13,7 +14,7 @@ export const V8_FLAGS = "--v8-flags=--max-old-space-size=3000";
 const BATCH_SEEDS = { min: 50, max: 400 };
 /** Timeout of one seed. A seed usually takes less than a second. */
 const SEED_SECONDS_MAX = 300;
-const ROOT = new URL("../..", import.meta.url).pathname;
+const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 
 /** Seeds of one scenario. */
 export interface SeedRange {

@@ -1,4 +1,5 @@
 // Searches for all planted bugs, or for those that are named after `--`.
+import { fileURLToPath } from "node:url";
 import { print } from "../../world/real/mod.ts";
 import assert from "node:assert/strict";
 import {
@@ -14,7 +15,7 @@ const findings: PlantedBugFinding[] = [];
 
 for (const name of Deno.args.length > 0 ? Deno.args : Object.keys(PLANTED_BUGS)) {
   Deno.test(`The simulation detects a planted bug: ${name}`, async () => {
-    copy ??= await RepositoryCopy.of(new URL("../..", import.meta.url).pathname);
+    copy ??= await RepositoryCopy.of(fileURLToPath(new URL("../..", import.meta.url)));
     const finding = await copy.find(name), { isFound, report } = finding;
     findings.push(finding);
     print(describeFinding(finding));

@@ -1,3 +1,4 @@
+import { fileURLToPath } from "node:url";
 import { ASSERT_EDITS } from "./planted_bug_run.ts";
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
@@ -5,7 +6,7 @@ import { NEXT_BUILD_EDITS } from "../compatibility/next_build.ts";
 import { describePlantedBug } from "./planted_bug_list.ts";
 import { PLANTED_BUGS } from "./planted_bugs.ts";
 
-const ROOT = new URL("../..", import.meta.url).pathname;
+const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 const EDITED = {
   ...PLANTED_BUGS,
   "the next build": { edits: NEXT_BUILD_EDITS },

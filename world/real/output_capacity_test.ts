@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { skippable, WHY_NOT_LINUX } from "../../tests/helpers/world/mod.ts";
 import { withBlockingBudget } from "./output_capacity.ts";
 
 const PROGRAM = `
@@ -11,8 +12,10 @@ const PROGRAM = `
 `;
 
 Deno.test({
-  name: "unblockedStderrSink() drops lines instead of blocking when the reader stalls",
-  ignore: Deno.build.os !== "linux",
+  ...skippable(
+    "unblockedStderrSink() drops lines instead of blocking when the reader stalls",
+    WHY_NOT_LINUX,
+  ),
   async fn() {
     const child = new Deno.Command(Deno.execPath(), {
       args: ["eval", "--no-check", PROGRAM],

@@ -6,11 +6,12 @@
 
 import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
 import { RealClock, RealRandom } from "../../../world/real/mod.ts";
 import { openDisk } from "../../../storage/disk/mod.ts";
 import { openLogStore, RecordReader } from "../../../storage/mod.ts";
 
-const WRITER = new URL("./kill_writer.ts", import.meta.url).pathname;
+const WRITER = fileURLToPath(new URL("./kill_writer.ts", import.meta.url));
 
 /** The acknowledged end of each log. */
 export type AcknowledgedEnds = Map<string, number>;

@@ -1,9 +1,10 @@
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import type { ApiSchema, Fields, FieldType } from "../codec/mod.ts";
 import { type ApiName, APIS } from "../frames.ts";
 
 const KAFKA_VERSION = "4.4.0";
-const CACHE = new URL("../../../../.cache/", import.meta.url).pathname;
+const CACHE = fileURLToPath(new URL("../../../../.cache/", import.meta.url));
 const DEFINITIONS = `${CACHE}kafka-definitions-${KAFKA_VERSION}`;
 
 /** Downloads and caches the message definitions from Kafka's Maven artifact. Returns the failure reason, or null. */
