@@ -106,7 +106,8 @@ podDisruptionBudget:
   # Limits drains to one pod at a time.
   enabled: true
 
-updateStrategy: { type: RollingUpdate }
+# Default: a rolling update. If you set that type, also set rollingUpdate.partition, or deleted pods can keep old values.
+updateStrategy: {}
 
 # Allows ten minutes for crash recovery. A restore has no limit, because the node is live meanwhile.
 startupProbe: { periodSeconds: 5, timeoutSeconds: 5, failureThreshold: 120 }

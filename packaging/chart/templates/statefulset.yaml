@@ -14,7 +14,9 @@ spec:
   ordinals: { start: 1 }
   # No node is ready until a majority is running.
   podManagementPolicy: Parallel
-  updateStrategy: {{ toJson .Values.updateStrategy }}
+  {{- with .Values.updateStrategy }}
+  updateStrategy: {{ toJson . }}
+  {{- end }}
   {{- if $isCluster }}
   # A ready node has caught up. This margin lets clients reconnect before the next node stops.
   minReadySeconds: 30
