@@ -21,12 +21,18 @@ export async function ignoreDebuggerSignal(): Promise<void> {
   if (system === undefined) return;
   // ⛔ Deno installs a signal's handler once, for the first listener. Trigger that now. Otherwise the debugger's
   // listener would be the first, and its handler would replace SIG_IGN.
-  const listener = () => {};
+  const listener = () => void closeDebugger();
   Deno.addSignalListener("SIGUSR1", listener);
-  const libc = Deno.dlopen(system.libc, { signal: { parameters: ["i32", "i64"], result: "i64" } });
-  libc.symbols.signal(system.sigusr1, SIG_IGN);
-  libc.close();
-  Deno.removeSignalListener("SIGUSR1", listener);
+  try {
+    const libc = Deno.dlopen(system.libc, {
+      signal: { parameters: ["i32", "i64"], result: "i64" },
+    });
+    libc.symbols.signal(system.sigusr1, SIG_IGN);
+    libc.close();
+    Deno.removeSignalListener("SIGUSR1", listener);
+  } catch {
+    // Without FFI, the listener stays, and closes the debugger after each signal.
+  }
   // Only a slow start needs the inspector module, which takes longer to load than the runtime.
   if (performance.now() >= LISTENING_AFTER_MS) await closeDebugger();
 }

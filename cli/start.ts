@@ -6,6 +6,7 @@
  */
 
 import { ignoreDebuggerSignal } from "./debugger_signal.ts";
+import { whyUnsupportedDeno, whyUnsupportedSystem } from "./prerequisites.ts";
 import type { ProgramOptions } from "./program.ts";
 import { VERSION } from "./version.ts";
 
@@ -18,6 +19,12 @@ export async function start(
   if (args[0] === "--version" || args[0] === "-V") {
     Deno.stdout.writeSync(new TextEncoder().encode(`walrus ${VERSION}\n`));
     return 0;
+  }
+  const unsupported = whyUnsupportedDeno(Deno.version.deno) ??
+    (args[0] === "serve" ? whyUnsupportedSystem(Deno.build.os) : null);
+  if (unsupported !== null) {
+    Deno.stderr.writeSync(new TextEncoder().encode(`walrus: ${unsupported}\n`));
+    return 1;
   }
   const { runProgram } = await import("./program.ts");
   return await runProgram(args, options);

@@ -39,11 +39,13 @@ export interface BuildOptions {
 
 /** Builds and checks the executable. @throws {BuildError} if a prerequisite is missing, or the check fails. */
 export async function buildExecutable(options: BuildOptions = {}): Promise<BuiltExecutable> {
+  mustBeLinux();
   return await exclusively(() => build(options));
 }
 
 /** Installs Walrus under `root` as separate files, so that it starts without a writable directory. */
 export async function buildUnpacked(target: Target, root: string): Promise<void> {
+  mustBeLinux();
   await exclusively(async () => {
     const program = await bundleProgram({ form: "image", commit: await commitOfSource() });
     await buildUnpackedForm(
@@ -55,7 +57,7 @@ export async function buildUnpacked(target: Target, root: string): Promise<void>
 
 /** Runs a build that uses `dist/build`. Calls must not be nested. */
 export async function exclusively<T>(work: () => Promise<T>): Promise<T> {
-  mustBeBuildable();
+  mustBePinnedDeno();
   await Deno.mkdir(DIST, { recursive: true });
   // Builds share `dist/build`, so a lock serializes them. Tests may build while CI runs `deno task compile`.
   using turn = await Deno.open(`${DIST}/build.lock`, { create: true, write: true });
@@ -115,16 +117,19 @@ async function writeLauncher(
   return reason === null ? [] : [`The executable is not compressed: ${reason}.`];
 }
 
-function mustBeBuildable(): void {
+function mustBeLinux(): void {
   if (Deno.build.os !== "linux") {
     throw new BuildError(
-      "The executable can only be built on and for Linux. On this system, run Walrus from source.",
+      "The executable can only be built on and for Linux. On macOS, run Walrus from source. On Windows, use WSL.",
     );
   }
+}
+
+function mustBePinnedDeno(): void {
   if (Deno.version.deno !== DENO_PINNED) {
     throw new BuildError(
       `The build requires Deno ${DENO_PINNED}, but found ${Deno.version.deno}. ` +
-        `Run: npx -y deno@${DENO_PINNED} task compile`,
+        `Run the task with: npx -y deno@${DENO_PINNED} task`,
     );
   }
 }

@@ -6,8 +6,7 @@
 
 import { fileURLToPath } from "node:url";
 
-/** The Deno version that builds the executable and is embedded in it. */
-export const DENO_PINNED = "2.9.6";
+export { DENO_PINNED } from "../cli/prerequisites.ts";
 
 /** Path of the repository, with a trailing slash. */
 export const ROOT: string = fileURLToPath(new URL("..", import.meta.url));

@@ -18,7 +18,8 @@ jobs:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0 # upgrade tests export the last release
-      - run: .ci/run
+      # The gate fails if it must skip a test that needs root.
+      - run: sudo -E env "PATH=$PATH" .ci/run
 
   # The README's commands and the npm packages, in a shallow clone and without root. This job has never run.
   macos:

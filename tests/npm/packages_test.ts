@@ -164,7 +164,8 @@ Deno.test("npx starts nodes on free ports, and the README's commands work", asyn
   assert.notEqual(await other.waitFor(READY), address);
   assert.doesNotMatch(node.output, /failed to load the shim/);
   const blocks = blocksIn("README.md"), index = blocks.findIndex(({ kind }) => kind === "output");
-  const output = await project.run(`export WALRUS_ADDR=${address}\n${blocks[index - 1]!.text}`);
+  const commands = blocks[index - 1]!.text.replaceAll(/^npx .* task -q/gm, "walrus");
+  const output = await project.run(`export WALRUS_ADDR=${address}\n${commands}`);
   assert.equal(output, blocks[index]!.text.trim());
   assert.match(
     await (await fetch(`http://${address}`, { headers: { accept: "text/html" } })).text(),
