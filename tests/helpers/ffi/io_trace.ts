@@ -6,6 +6,7 @@
  */
 
 import { closeSync, openSync, readSync, statSync } from "node:fs";
+import { basename, dirname } from "node:path";
 import { assert } from "../../../world/mod.ts";
 
 const EVENT_DOUBLES = 8;
@@ -44,7 +45,13 @@ export interface CompletedSync {
 export function recordedEnvironment(
   { shim, record }: { shim: string; record: string },
 ): Record<string, string> {
-  return { WALRUS_SHIM: shim, LD_PRELOAD: shim, WALRUS_RECORD: record };
+  // LD_PRELOAD can't contain a path with a space.
+  return {
+    WALRUS_SHIM: shim,
+    LD_LIBRARY_PATH: dirname(shim),
+    LD_PRELOAD: basename(shim),
+    WALRUS_RECORD: record,
+  };
 }
 
 /** Returns the current length of the trace. Events after that position happened after this call. */
