@@ -210,8 +210,6 @@ Deno.test("An API server accepts the chart under the restricted pod security lev
       await scale(5);
       await scale(3);
       await assert.rejects(scale(1), /no quorum/);
-      await kubectl("scale statefulset minimal-walrus --replicas=1");
-      await scale(1);
       await scale(0);
       await create({
         apiVersion: "v1",
@@ -220,6 +218,9 @@ Deno.test("An API server accepts the chart under the restricted pod security lev
         spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } },
       });
       await assert.rejects(scale(1), /no quorum/);
+      await scale(3);
+      await kubectl("delete pvc data-minimal-walrus-2 --wait=false");
+      await scale(1);
     });
     await t.step("but not without a seccomp profile", async () => {
       const values = { ...MINIMAL, podSecurityContext: { seccompProfile: { type: "Unconfined" } } };

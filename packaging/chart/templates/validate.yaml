@@ -9,8 +9,9 @@
 {{- $id := mul 2 $replicas }}
 {{- $current := lookup "apps/v1" "StatefulSet" $.Release.Namespace $name | dig "spec" "replicas" 0 | int }}
 {{- $claim := lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-%d" $name $id) }}
-{{- if and $replicas (or (ge $current $id) $claim) }}
-{{- fail (printf "replicas is %d, which is no quorum while node %d exists: first remove the surplus nodes with `walrus cli nodes remove`, stop them with `kubectl scale`, and delete their claims" $replicas $id) }}
+{{- $isRemoved := dig "metadata" "deletionTimestamp" "" $claim }}
+{{- if and $replicas (or (ge $current $id) $claim) (not $isRemoved) }}
+{{- fail (printf "replicas is %d, which is no quorum while node %d exists: first remove the surplus nodes with `walrus cli nodes remove`, and their claims with `kubectl delete pvc --wait=false`" $replicas $id) }}
 {{- end }}
 {{- if and .tls.extraDnsNames (not .tls.issuerRef) }}
 {{- fail "tls.issuerRef is empty: set it, or remove tls.extraDnsNames" }}
