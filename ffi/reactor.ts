@@ -94,7 +94,8 @@ export class Reactor {
   readonly #library: Library;
   readonly #pointer: Deno.PointerValue;
   readonly #bell: Socket;
-  readonly #knowsRuntime: boolean;
+  /** Whether the reactor watches the runtime's epoll set. */
+  readonly knowsRuntime: boolean;
   /** Handlers by slot. `null` marks a free slot. */
   readonly #handlers: (ReadyHandler | null)[] = [];
   readonly #freeSlots: number[] = [];
@@ -146,7 +147,7 @@ export class Reactor {
     this.#bell = new Socket({ fd: bell, readable: true, writable: true, onread });
     this.#bell.resume();
     const runtime = epollWith(bell);
-    this.#knowsRuntime = runtime !== null &&
+    this.knowsRuntime = runtime !== null &&
       library.symbols.walrus_reactor_watch_runtime(pointer, runtime.set, runtime.threads) === 0;
     library.symbols.walrus_reactor_sleep(pointer);
   }
@@ -264,7 +265,7 @@ export class Reactor {
       return this.#library.symbols.walrus_reactor_sleep(this.#pointer);
     }
     // If the runtime's epoll set was not found, make the runtime poll it periodically.
-    if (!this.#knowsRuntime && nowMs - this.#wakeupMs > WAIT_MS) this.#mustPoll = true;
+    if (!this.knowsRuntime && nowMs - this.#wakeupMs > WAIT_MS) this.#mustPoll = true;
     if (this.#mustPoll && !isWakeupPending) {
       this.#next = "bell";
       this.#mustPoll = false;

@@ -7,7 +7,7 @@ const built = await buildShim();
 const clock = new RealClock();
 const pauseMs = (ms: number) => new Promise<void>((resolve) => setTimeout(resolve, ms));
 
-function testReactor(name: string, run: (reactor: Reactor) => Promise<void>): void {
+function testReactor(name: string, run: (reactor: Reactor) => void | Promise<void>): void {
   Deno.test({
     ...skippable(`Reactor ${name}`, built.ok ? null : built.reason),
     fn: async () => {
@@ -67,6 +67,8 @@ testReactor("reports each signal of an eventfd that is never read", async (react
   assert.equal(seen, before);
   event.close();
 });
+
+testReactor("finds the runtime's epoll set", (reactor) => assert(reactor.knowsRuntime));
 
 testReactor("runs tasks, and lets the runtime handle its own events", async (reactor) => {
   const event = openEvent();

@@ -134,22 +134,25 @@ test("RealNetwork with TLS can close a connection whose client does not read", a
   });
 });
 
-test("RealNetwork with TLS applies backpressure to the sender", async () => {
-  await withTls(async (network) => {
-    const listener = await network.listen(LOCAL);
-    const accepting = listener.accept();
-    const client = await network.connect(listener.address, SOON);
-    const server = (await accepting)!;
-    let isWritten = false;
-    const writing = client.write(new Uint8Array(LARGE_BYTES)).then(() => isWritten = true);
-    await server.read(new Uint8Array(1));
-    await new Promise((resolve) => setTimeout(resolve, 300));
-    assert.ok(!isWritten, "it is not read into memory");
-    await Promise.all([readAll(server), writing.then(() => client.close())]);
-    server.close();
-    listener.close();
+for (const side of ["client", "server"]) {
+  test(`RealNetwork with TLS applies backpressure to the ${side}`, async () => {
+    await withTls(async (network) => {
+      const listener = await network.listen(LOCAL);
+      const accepting = listener.accept();
+      const client = await network.connect(listener.address, SOON);
+      const server = (await accepting)!;
+      const [sender, receiver] = side === "client" ? [client, server] : [server, client];
+      let isWritten = false;
+      const writing = sender.write(new Uint8Array(LARGE_BYTES)).then(() => isWritten = true);
+      await receiver.read(new Uint8Array(1));
+      await new Promise((resolve) => setTimeout(resolve, 300));
+      assert.ok(!isWritten, "it is not read into memory");
+      await Promise.all([readAll(receiver), writing.then(() => sender.close())]);
+      receiver.close();
+      listener.close();
+    });
   });
-});
+}
 
 test("SecuredConnection closes the connection after the handshake timeout", async () => {
   await withTls(async (_network, identity) => {
