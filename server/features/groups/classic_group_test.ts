@@ -356,8 +356,9 @@ Deno.test("ClassicGroup issues an id to a new member, and waits for it to rejoin
   };
   const a = idOf("a"), b = idOf("b");
   scene.join("a", { memberId: a });
-  assert.equal(scene.responses.size, 0, "b is coming");
+  assert.equal(scene.joined("a").members.length, 1, "the first rebalance waits only for its delay");
   scene.join("b", { memberId: b });
+  scene.join("a", { memberId: a });
   assert.deepEqual([scene.joined("a").memberId, scene.joined("a").members.length], [a, 2]);
   scene.join("c", { memberId: "unknown" });
   assert.equal(scene.responses.get("c"), "unknownMember");
@@ -458,4 +459,11 @@ Deno.test("ClassicGroup persists no metadata above the record size limit, and re
   scene.pass(REBALANCE_MS);
   const lengths = scene.joined("a").members.map(({ metadata }) => metadata.length);
   assert.deepEqual(lengths, [GROUP_BYTES_MAX / 2], "the absent static member is removed");
+});
+
+Deno.test("ClassicGroup admits others after a member that lists a protocol twice", () => {
+  const scene = new Scene(), range = { name: "range", metadata: bytesOf("a") };
+  scene.join("a", { protocols: [range, range] });
+  scene.join("b");
+  assert.equal(scene.group.memberCount, 2);
 });
