@@ -150,8 +150,9 @@ function classicMember(n: number): Arbitrary<RequestStep> {
       1,
       request("LeaveGroup", { ...member, members: some({ memberId, groupInstanceId }) }, {
         learn(known) {
-          const id = known.get(`memberId ${n}`);
-          if (id !== undefined && id !== known.get(`joined ${n}`)) {
+          // A static member gets no id before it joins.
+          const id = known.get("memberId 1");
+          if (id !== undefined && id !== known.get("joined 1")) {
             known.set("left before joining", true);
           }
         },

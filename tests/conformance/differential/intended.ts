@@ -157,6 +157,13 @@ export const INTENDED: readonly Intended[] = [
     matches: like(/DescribeConfigs value: .*/, after(/delete, compact[^]*"configOperation":[23]/)),
   },
   {
+    request: "`max.message.bytes=0`",
+    kafka: "Accepts it",
+    walrus: "`INVALID_CONFIG`",
+    reason: "No batch would fit.",
+    matches: like(/\w+ error: NONE, INVALID_CONFIG/, sends(/"max.message.bytes","value":"0"/)),
+  },
+  {
     request: "DescribeConfigs: the type of a 32-bit setting",
     kafka: "`INT`",
     walrus: "`LONG`",
@@ -285,9 +292,9 @@ export const INTENDED: readonly Intended[] = [
     ),
   },
   {
-    request: "A client leaves that has a member id, but has not joined",
-    kafka: "Starts a rebalance",
-    walrus: "Starts none",
+    request: "LeaveGroup while a client has a member id, but has not joined",
+    kafka: "Counts that client as a member",
+    walrus: "Neither rebalances for it, nor keeps an empty group open",
     reason: "It has no partitions.",
     divergesAt: (_, known) => known.has("left before joining"),
   },
@@ -296,7 +303,7 @@ export const INTENDED: readonly Intended[] = [
     kafka: "Picks any member",
     walrus: "Picks the oldest member",
     reason: "The choice is free.",
-    matches: like(/JoinGroup (leader|members): .*/, after(/^LeaveGroup/m)),
+    matches: like(/JoinGroup (leader|memberId|members): .*/, after(/^LeaveGroup/m)),
   },
   {
     request:
@@ -348,6 +355,16 @@ export const INTENDED: readonly Intended[] = [
     walrus: "Returns the offset of the original",
     reason: "Nothing is stored.",
     matches: like(/Produce error: INVALID_TXN_STATE, NONE/, sends(/sequence:-/)),
+  },
+  {
+    request: "A valid batch follows a rejected one with a future epoch",
+    kafka: "`OUT_OF_ORDER_SEQUENCE_NUMBER`",
+    walrus: "Appends it",
+    reason: "A rejected batch has no effect.",
+    matches: like(
+      /Produce error: OUT_OF_ORDER_SEQUENCE_NUMBER, NONE/,
+      after(/^Produce .*<id>.*epoch:1,[^]*^Produce/m),
+    ),
   },
   {
     request: "Offsets in a transaction",
