@@ -12,7 +12,8 @@ Deno.test("openBucket() returns an ObjectStore that works until it is closed", (
   inFolder(async (folder) => {
     const bucket = openBucket(`file://${folder}`);
     await checkObjectStore(t, bucket, { hasManyObjects: false });
-    const waiting = bucket.nowMs();
+    // A read, because a write could outlive the removal of the folder.
+    const waiting = bucket.get("missing");
     bucket.close();
     await assert.rejects(waiting, { kind: "unavailable" });
     await assert.rejects(bucket.nowMs(), { kind: "unavailable" });

@@ -164,6 +164,16 @@ export const INTENDED: readonly Intended[] = [
     matches: like(/\w+ error: NONE, INVALID_CONFIG/, sends(/"max.message.bytes","value":"0"/)),
   },
   {
+    request: "A segment limit or a duration of 0 or -1",
+    kafka: "`INVALID_CONFIG`",
+    walrus: "May accept it",
+    reason: "0.1.0 did. See the ranges in [Configuration](configuration.md).",
+    matches: like(
+      /\w+ error: INVALID_CONFIG, NONE/,
+      sends(/"(segment.bytes|[\w.]+\.ms)","value":"(0|-1)"/),
+    ),
+  },
+  {
     request: "DescribeConfigs: the type of a 32-bit setting",
     kafka: "`INT`",
     walrus: "`LONG`",
@@ -306,6 +316,16 @@ export const INTENDED: readonly Intended[] = [
     matches: like(/JoinGroup (leader|memberId|members): .*/, after(/^LeaveGroup/m)),
   },
   {
+    request: "ConsumerGroupDescribe after a member has left",
+    kafka: "`Assigning`, until the next heartbeat",
+    walrus: "Has the new target assignment",
+    reason: "It is computed at once.",
+    matches: like(
+      /ConsumerGroupDescribe .*/,
+      ({ kafkaResponse }) => kafkaResponse.includes("Assigning"),
+    ),
+  },
+  {
     request:
       "An empty rack or list of replica assignments, SyncGroup without a protocol, or half a producer id without a transactional id",
     kafka: "Rejects it",
@@ -357,13 +377,20 @@ export const INTENDED: readonly Intended[] = [
     matches: like(/Produce error: INVALID_TXN_STATE, NONE/, sends(/sequence:-/)),
   },
   {
-    request: "A valid batch follows a rejected one with a future epoch",
+    request:
+      "A transactional batch follows one that was rejected for its epoch or its transaction's state",
     kafka: "`OUT_OF_ORDER_SEQUENCE_NUMBER`",
-    walrus: "Appends it",
+    walrus:
+      "Appends it, if it is the next one or the producer's [first](../internals/producers.md#the-first-batch)",
     reason: "A rejected batch has no effect.",
     matches: like(
       /Produce error: OUT_OF_ORDER_SEQUENCE_NUMBER, NONE/,
-      after(/^Produce .*<id>.*epoch:1,[^]*^Produce/m),
+      either(
+        after(/^Produce .*<id>.*epoch:1,[^]*^Produce/m),
+        after(
+          /^Produce .*<id>[^]*^AddPartitionsToTxn(?:(?!^Produce)[^])*^Produce .*sequence:1.*\n(?![^])/m,
+        ),
+      ),
     ),
   },
   {

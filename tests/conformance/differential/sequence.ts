@@ -176,7 +176,14 @@ class Sequence {
       this.hasDiverged = true;
     }
     for (const each of found) {
-      const difference = { ...each, api, version, request: body, history: this.#history };
+      const difference = {
+        ...each,
+        api,
+        version,
+        request: body,
+        history: this.#history,
+        kafkaResponse: summary,
+      };
       const intended = INTENDED.find(({ matches }) => matches?.(difference));
       if (intended === undefined) this.unlisted.push(difference);
       else this.#count(intended);
