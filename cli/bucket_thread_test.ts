@@ -13,7 +13,7 @@ Deno.test("openBucket() returns an ObjectStore that works until it is closed", (
     const bucket = openBucket(`file://${folder}`);
     await checkObjectStore(t, bucket, { hasManyObjects: false });
     // A read, because a write could outlive the removal of the folder.
-    const waiting = bucket.get("missing");
+    const waiting = bucket.head("missing");
     bucket.close();
     await assert.rejects(waiting, { kind: "unavailable" });
     await assert.rejects(bucket.nowMs(), { kind: "unavailable" });
