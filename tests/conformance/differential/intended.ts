@@ -174,6 +174,26 @@ export const INTENDED: readonly Intended[] = [
     ),
   },
   {
+    request: "DeleteTopics lists a topic by name and by id",
+    kafka: "`INVALID_REQUEST`",
+    walrus: "Deletes it",
+    reason: "The meaning is clear.",
+    matches: like(
+      /DeleteTopics (error: INVALID_REQUEST, \w+|responses: .*)/,
+      ({ request }) => new Set(request.topics?.map(({ name }: Body) => name === null)).size > 1,
+    ),
+  },
+  {
+    request: "APPEND of an empty value to a list",
+    kafka: "`INVALID_CONFIG`",
+    walrus: "Changes nothing",
+    reason: "An empty value is an empty list.",
+    matches: like(
+      /IncrementalAlterConfigs error: INVALID_CONFIG, NONE/,
+      sends(/"value":"","configOperation":2/),
+    ),
+  },
+  {
     request: "DescribeConfigs: the type of a 32-bit setting",
     kafka: "`INT`",
     walrus: "`LONG`",
@@ -348,6 +368,13 @@ export const INTENDED: readonly Intended[] = [
       /InitProducerId producerEpoch: .*/,
       ({ kafka, walrus }) => Math.abs(kafka - walrus) === 1 && walrus > 1,
     ),
+  },
+  {
+    request: "EndTxn commits with the epoch before an abort",
+    kafka: "`INVALID_TXN_STATE`",
+    walrus: "`PRODUCER_FENCED`",
+    reason: "That epoch has ended. Both errors are fatal.",
+    matches: like(/EndTxn error: INVALID_TXN_STATE, PRODUCER_FENCED/, sends(/"committed":true/)),
   },
   {
     request: "TxnOffsetCommit with the wrong transactional id",
