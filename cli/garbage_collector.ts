@@ -30,7 +30,7 @@ const TRIM_THRESHOLD_BYTES = 8 * MIB;
 /** Time after which a requested collection is considered finished. V8 may never have started it. */
 const COLLECTION_MS_MAX = 2000;
 
-/** Triggers collections and detects their end. `serve` creates it for `watchMemory` and `monitorOldGeneration`. */
+/** Triggers collections and detects their end. `serve` creates it for `watchMemory`. */
 export class GarbageCollector {
   #collectAll: (() => void) | undefined;
   /** Objects whose finalization signals the end of a collection. This array retains them until V8 has tenured them. */

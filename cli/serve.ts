@@ -44,7 +44,6 @@ import { logCrashes } from "./crash_log.ts";
 import { chooseMemoryBytes, readMemoryLimits } from "./memory_limit.ts";
 import { GarbageCollector } from "./garbage_collector.ts";
 import { watchMemory } from "./memory_watch.ts";
-import { monitorOldGeneration } from "./old_garbage.ts";
 import { raiseOpenFileLimit } from "./open_file_limit.ts";
 import { prepareDataDirectory, volumeOf } from "./data_directory.ts";
 import { firstSteps } from "./first_steps.ts";
@@ -225,7 +224,7 @@ async function serveFrom(
     const identity = await readIdentity(disk);
     const memoryBytes = chooseMemoryBytes(plan.memoryBytes, { ...readMemoryLimits(), logger });
     const collector = new GarbageCollector();
-    monitorOldGeneration(collector);
+
     watchMemory(memoryBytes, { collector, logger, scheduler: clock.scheduler });
     const config = {
       ...plan.config,

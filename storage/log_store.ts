@@ -68,6 +68,7 @@ import {
   type RecordBatch,
   type RecoveryReport,
   type StoreStats,
+  type TailLimits,
   TooLargeError,
 } from "./common/mod.ts";
 import { ColdLogs } from "./cold/mod.ts";
@@ -727,6 +728,9 @@ class WalLog extends LogState implements Log {
   }
   readFromOffset(offset: number, limits: ReadLimits): Promise<ReadResult> {
     return this.#store.reader.readFromOffset(this, offset, limits);
+  }
+  readTail(offset: number, limits: TailLimits): ReadResult | null {
+    return this.#store.reader.readTail(this, offset, limits);
   }
   locate(from: number, to: number): Promise<LocatedFrames | null> {
     return this.#store.reader.locate(this, from, to);

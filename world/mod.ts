@@ -20,6 +20,7 @@ export * from "./disk.ts";
 export * from "./exact_json.ts";
 export * from "./json_path.ts";
 export * from "./lines.ts";
+export * from "./linked_list.ts";
 export * from "./log_limiter.ts";
 export * from "./logger.ts";
 export * from "./network.ts";

@@ -6,6 +6,7 @@
 
 import type { Clock } from "./clock.ts";
 import type { Timer } from "./event_loop.ts";
+import { Link, LinkedList } from "./linked_list.ts";
 
 /** Timer resolution, in milliseconds. Tasks that are due within the same interval run together. */
 const RESOLUTION_MS = 50;
@@ -17,36 +18,34 @@ const RESOLUTION_MS = 50;
 export class SharedTimers {
   readonly #clock: Clock;
   /** Tasks by deadline, in units of {@link RESOLUTION_MS}. */
-  readonly #tasks: Map<number, Set<() => void>> = new Map();
+  readonly #tasks: Map<number, LinkedList<() => void>> = new Map();
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /**
-   * Runs `task` once, at least `delayMs` from now. A short delay gets a precise timer of its own. Each task must be a
-   * distinct function object.
-   */
+  /** Runs `task` once, at least `delayMs` from now. A short delay gets a precise timer of its own. */
   after(delayMs: number, task: () => void): Timer {
     if (delayMs < 2 * RESOLUTION_MS) return this.#clock.after(delayMs, task);
     const nowMs = this.#clock.nowMs();
     const slot = Math.ceil((nowMs + delayMs) / RESOLUTION_MS);
     let tasks = this.#tasks.get(slot);
     if (tasks === undefined) {
-      tasks = new Set();
+      tasks = new LinkedList();
       this.#tasks.set(slot, tasks);
       this.#clock.after(slot * RESOLUTION_MS - nowMs, () => this.#run(slot));
     }
-    const slotTasks = tasks.add(task);
-    return { cancel: () => void slotTasks.delete(task) };
+    const link = new Link(task);
+    tasks.append(link);
+    return { cancel: () => link.remove() };
   }
 
   #run(slot: number): void {
     const tasks = this.#tasks.get(slot)!;
     this.#tasks.delete(slot);
-    for (const task of tasks) {
-      tasks.delete(task);
-      task();
+    for (let link; (link = tasks.first) !== null;) {
+      link.remove();
+      link.value();
     }
   }
 }

@@ -80,6 +80,7 @@ function withAcls(check: Authorizer): Broker {
     },
 
     fetch: async (name, spec) => await topic("read", name).fetch(name, spec),
+    fetchTail: (name, spec) => mayRead(name) ? broker.fetchTail(name, spec) : null,
     zoneFetch: (rack) => broker.zoneFetch(rack, mayRead),
     emptyFetchFrom: (name, ...rest) => mayRead(name) ? broker.emptyFetchFrom(name, ...rest) : null,
     confirmLeadership: () => broker.confirmLeadership(),

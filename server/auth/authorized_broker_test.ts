@@ -253,6 +253,7 @@ Deno.test("authorizedBroker() denies all protected calls to a client without ACL
             "describeOffsetsTopic",
             "waitForData",
             "emptyFetchFrom",
+            "fetchTail",
             "isLedByPeer",
             "raiseLowerBounds",
             "queues.rejectionOf",

@@ -85,6 +85,7 @@ const BROKER_COSTS: Costs<Broker> = {
   ...free("put", "maybePut", "openAppends", "newProducerId"),
   ...free(
     "fetch",
+    "fetchTail",
     "isLedByPeer",
     "raiseLowerBounds",
     "zoneFetch",

@@ -108,6 +108,8 @@ export interface Broker {
 
   /** Returns committed messages from an offset. The result is empty at the high watermark. */
   fetch(partition: string, spec: FetchSpec): Promise<FetchedMessages>;
+  /** Like {@link fetch}, if the newest messages are in local memory and within `maxBytes`. Otherwise returns `null`. */
+  fetchTail(partition: string, spec: FetchSpec): FetchedMessages | null;
   /** Starts a fetch for a consumer in the zone `rack`. `null` selects an ordinary fetch. */
   zoneFetch(rack: string, mayRead?: (partition: string) => boolean): ZoneFetch | null;
   /**

@@ -41,6 +41,7 @@ export function unavailableBroker(reason: string): Broker {
     }),
     confirmLeadership: () => CONFIRMED, // `emptyFetchFrom` returns nothing to confirm
     emptyFetchFrom: () => null,
+    fetchTail: () => null,
     zoneFetch: () => null,
     raiseLowerBounds: () => Promise.resolve(),
     isLedByPeer: () => false,

@@ -7,9 +7,10 @@
 
 import { bisect, type Clock } from "../../world/mod.ts";
 
-const KIB = 1024;
+/** Size of the smallest pooled lease, in bytes. */
+const POOLED_BYTES_MIN = 88;
 /** The buffer sizes, in bytes. Each is less than 1.5 times the previous one. */
-const SIZE_CLASSES = Array.from({ length: 11 }, (_, shift) => [KIB << shift, 1408 << shift]).flat();
+const SIZE_CLASSES = Array.from({ length: 14 }, (_, shift) => [128 << shift, 176 << shift]).flat();
 /** Size of the largest pooled buffer, in bytes. It fits a read of 1 MiB plus the rest of its first and last frames. */
 export const POOLED_BYTES_MAX: number = SIZE_CLASSES.at(-1)!;
 /** Bounds of the limit on idle buffers, in bytes. The lower one serves the reads whose results are copied at once. */
@@ -43,7 +44,7 @@ export class BufferPool {
 
   /** Leases a buffer of exactly `lengthBytes`. The underlying memory is less than 1.5 times as large. */
   lease(lengthBytes: number): BufferLease {
-    if (lengthBytes < KIB || lengthBytes > POOLED_BYTES_MAX) {
+    if (lengthBytes < POOLED_BYTES_MIN || lengthBytes > POOLED_BYTES_MAX) {
       return { bytes: new Uint8Array(lengthBytes), release: doNothing };
     }
     const index = bisect(SIZE_CLASSES.length, (at) => SIZE_CLASSES[at]! < lengthBytes);

@@ -146,6 +146,11 @@ export interface Log {
    */
   readFromOffset(offset: number, limits: ReadLimits): Promise<ReadResult>;
   /**
+   * Returns all written records from a message offset on, if they are in memory and within `maxBytes`. Otherwise returns
+   * `null`, and the caller must use {@link readFromOffset}.
+   */
+  readTail(offset: number, limits: TailLimits): ReadResult | null;
+  /**
    * Locates the records from `from` up to `to` or the end of their extent. Returns `null` if the records are not in an
    * extent yet, in which case the caller must use `read`.
    *
@@ -316,4 +321,11 @@ export interface LogStore {
   erase(onProgress?: () => void): Promise<void>;
   /** Syncs, writes a checkpoint, marks the shutdown as clean, and unlocks the directory. */
   close(): Promise<void>;
+}
+
+/** The limit and the memory of `Log.readTail`. */
+export interface TailLimits {
+  readonly maxBytes: number;
+  /** Returns the buffer for the result and a header in front of it. It is called only if there is a result. */
+  readonly allocate: (lengthBytes: number) => Uint8Array;
 }

@@ -5,7 +5,7 @@
  */
 
 import { assert } from "../../world/mod.ts";
-import type { ReadLimits, ReadResult } from "../common/mod.ts";
+import type { ReadLimits } from "../common/mod.ts";
 import {
   decodeFrameHeader,
   FRAME_HEADER_BYTES,
@@ -17,11 +17,11 @@ import type { CachedRun, LogState } from "../writing/mod.ts";
 import { positionInBody } from "./journaled_reads.ts";
 import { ReadBuilder } from "./read_builder.ts";
 
-/** Returns a copy of the records from the target on, or `null` if the runs don't contain it. */
-export function readCached(
+/** Collects the records from the target on, or `null` if the runs don't contain it. */
+export function collectCached(
   runs: readonly CachedRun[],
   { limits, log, target }: { limits: ReadLimits; log: LogState; target: LogTarget },
-): ReadResult | null {
+): ReadBuilder | null {
   // W4: the frames of the commit in flight are cached too, but that commit may still fail.
   const validEnd = log.extentsWritten.position;
   const header = new FrameHeader(), isByOffset = target.measure === "offset";
@@ -45,6 +45,6 @@ export function readCached(
       at = frameEnd(at, bodyBytes);
     }
   }
-  return out &&
-    out.copyTo(limits.window, { isCutShort: !out.isFull && position < log.writtenPosition });
+  if (out !== null) out.isCutShort = !out.isFull && position < log.writtenPosition;
+  return out;
 }

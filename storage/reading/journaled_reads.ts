@@ -7,17 +7,17 @@
 import type { LogPoint, LogTarget } from "../layout/mod.ts";
 import type { JournaledFrames } from "../writing/mod.ts";
 import { ReadBuilder } from "./read_builder.ts";
-import { type ReadLimits, type ReadResult, RecordReader } from "../common/mod.ts";
+import { type ReadLimits, RecordReader } from "../common/mod.ts";
 
 /**
- * Reads journaled records, starting at a position or offset within the first frame. `validEnd` is the end position of
- * the last frame. The result is a copy, because the source buffers are reused.
+ * Collects journaled records, starting at a position or offset within the first frame. `validEnd` is the end position of
+ * the last frame. Copy the result at once, because the source buffers are reused.
  */
-export function readJournaled(
+export function collectJournaled(
   frames: JournaledFrames,
   { at, measure, validEnd }: LogTarget & { validEnd: number },
   limits: ReadLimits,
-): ReadResult {
+): ReadBuilder {
   let out: ReadBuilder | null = null;
   while (!out?.isFull && frames.next()) {
     const { bodyStart, chunk, count, end, entryCount, offset, position } = frames;
@@ -26,7 +26,7 @@ export function readJournaled(
     const first = { position, offset, payload: 0 };
     out.take({ count, entryCount, body, isContinued: false }, { at: first, validEnd });
   }
-  return out!.copyTo(limits.window);
+  return out!;
 }
 
 /** Returns the position of the last frame that contains a control record, or -1 if there is none. */

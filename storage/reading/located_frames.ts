@@ -40,7 +40,7 @@ export async function* readFrames(
       out.take({ ...cursor.header, body: cursor.body() }, { at: cursor.at, validEnd: to });
       cursor.advance();
     }
-    const read = out.finish({ isCutShort: false });
+    const read = out.finish();
     const isInside = read.firstPosition === position && position + read.count <= to;
     if (read.count === 0 || !isInside) {
       throw new UnreadableFramesError(`${fileName} has no valid frame for position ${position}`);

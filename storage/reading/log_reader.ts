@@ -29,10 +29,11 @@ import {
   type ReadLimits,
   type ReadResult,
   RecordReader,
+  type TailLimits,
 } from "../common/mod.ts";
 import type { LogState, StoreDeps } from "../writing/mod.ts";
-import { readCached } from "./cached_reads.ts";
-import { lastJournaledControl, positionInBody, readJournaled } from "./journaled_reads.ts";
+import { collectCached } from "./cached_reads.ts";
+import { collectJournaled, lastJournaledControl, positionInBody } from "./journaled_reads.ts";
 import { ReadBuilder } from "./read_builder.ts";
 import { SalvageReader } from "./salvage_reader.ts";
 
@@ -99,11 +100,20 @@ export class LogReader {
     log.cachedWrites = this.#store.limits.cachedWritesAfterRead;
     return this.#retryIfStale(log, null, () => {
       checkOffset(log, offset);
-      if (offset >= log.extentsWritten.offset) {
-        return Promise.resolve(this.#readJournaled(log, { measure: "offset", at: offset }, limits));
-      }
       return this.#readFrom(log, { measure: "offset", at: offset }, limits);
     });
+  }
+
+  /** See `Log.readTail`. */
+  readTail(log: LogState, offset: number, limits: TailLimits): ReadResult | null {
+    if (this.#isClosed || log.isClosed) return null;
+    if (offset < log.start.offset || offset >= log.writtenOffset) return null;
+    log.cachedWrites = this.#store.limits.cachedWritesAfterRead;
+    const out = this.#collectInMemory(log, { measure: "offset", at: offset }, limits);
+    if (out === null || out.isFull || out.isCutShort || out.lengthBytes > limits.maxBytes) {
+      return null;
+    }
+    return out.copyTo(limits.allocate(FRAME_HEADER_BYTES + out.lengthBytes));
   }
 
   /** See `Log.locate`. */
@@ -259,21 +269,24 @@ export class LogReader {
 
   async #readOnce(log: LogState, position: number, limits: ReadLimits): Promise<ReadResult> {
     if (position >= log.writtenPosition) return emptyResult(position, log.writtenOffset);
-    const target: LogTarget = { measure: "position", at: position };
-    if (position >= log.extentsWritten.position) return this.#readJournaled(log, target, limits);
-    return await this.#readFrom(log, target, limits);
+    return await this.#readFrom(log, { measure: "position", at: position }, limits);
   }
 
-  #readJournaled(log: LogState, { at, measure }: LogTarget, limits: ReadLimits): ReadResult {
-    const frames = this.#store.journaled.framesOf(log, measure, at);
-    return readJournaled(frames, { at, measure, validEnd: log.writtenPosition }, limits);
-  }
-
-  /** Reads from the log's extents. */
-  async #readFrom(log: LogState, target: LogTarget, limits: ReadLimits): Promise<ReadResult> {
+  /** Collects written records from the journal's copies or from the tail cache. Returns `null` if neither has them. */
+  #collectInMemory(log: LogState, target: LogTarget, limits: ReadLimits): ReadBuilder | null {
+    const { at, measure } = target;
+    if (at >= log.extentsWritten[measure]) {
+      const frames = this.#store.journaled.framesOf(log, measure, at);
+      return collectJournaled(frames, { at, measure, validEnd: log.writtenPosition }, limits);
+    }
     const runs = this.#store.tails.runsFrom(log, target);
-    const cached = runs && readCached(runs, { limits, log, target });
-    if (cached !== null) return cached;
+    return runs && collectCached(runs, { limits, log, target });
+  }
+
+  /** Reads from memory, or else from the log's extents. */
+  async #readFrom(log: LogState, target: LogTarget, limits: ReadLimits): Promise<ReadResult> {
+    const inMemory = this.#collectInMemory(log, target, limits);
+    if (inMemory !== null) return inMemory.copyTo(limits.window);
     const position = target.measure === "position" ? target.at : null;
     const cursor = await this.#cursorAt(log, target, limits);
     const validEnd = Math.min(cursor.validEnd.position, log.extentsWritten.position);
@@ -302,9 +315,9 @@ export class LogReader {
       cursor.advance();
     }
     if (out === null || out.count === 0) throw new StaleRead();
-    const isCutShort = !out.isFull && cursor.at.position === validEnd &&
+    out.isCutShort = !out.isFull && cursor.at.position === validEnd &&
       validEnd < log.writtenPosition;
-    return out.finish({ isCutShort });
+    return out.finish();
   }
 
   async #pointOnce(

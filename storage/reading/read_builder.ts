@@ -4,7 +4,7 @@
  * @module
  */
 
-import { assert, joinBytes } from "../../world/mod.ts";
+import { assert, joinBytes, NO_ITEMS, withItem } from "../../world/mod.ts";
 import { FRAME_HEADER_BYTES, type LogPoint } from "../layout/mod.ts";
 import { type ReadLimits, type ReadResult, RecordReader } from "../common/mod.ts";
 
@@ -22,12 +22,14 @@ interface ValidFrame {
 export class ReadBuilder {
   count = 0;
   isFull = false;
+  /** See {@link ReadResult}. */
+  isCutShort = false;
   readonly #position: number;
   readonly #maxBytes: number;
   readonly #maxRecords: number;
   readonly #wholeFrames: boolean;
   #isContinued = false;
-  readonly #slices: Uint8Array[] = [];
+  #slices: readonly Uint8Array[] = NO_ITEMS;
   #bytes = 0;
   #entryCount = 0;
   #firstPosition: number;
@@ -41,6 +43,10 @@ export class ReadBuilder {
     this.#maxBytes = maxBytes;
     this.#maxRecords = maxRecords;
     this.#wholeFrames = wholeFrames;
+  }
+
+  get lengthBytes(): number {
+    return this.#bytes;
   }
 
   /** Adds the requested records of the frame at `at`. Ignores records at or after `validEnd`. */
@@ -64,15 +70,12 @@ export class ReadBuilder {
   }
 
   /** Returns the result in place. The frames must be in order in one buffer, which may be overwritten. */
-  finish({ isCutShort }: { isCutShort: boolean }): ReadResult {
-    return this.#resultOf(
-      this.#slices.length > 1 ? this.#compact() : joinBytes(this.#slices),
-      isCutShort,
-    );
+  finish(): ReadResult {
+    return this.#resultOf(this.#slices.length > 1 ? this.#compact() : joinBytes(this.#slices));
   }
 
   /** Returns the result as a copy: in `window` if it fits. As with a disk read, a header fits in front of it. */
-  copyTo(window: Uint8Array | undefined, { isCutShort = false } = {}): ReadResult {
+  copyTo(window: Uint8Array | undefined): ReadResult {
     const end = FRAME_HEADER_BYTES + this.#bytes,
       fits = window !== undefined && end <= window.length;
     const bytes = fits ? window.subarray(FRAME_HEADER_BYTES, end) : new Uint8Array(this.#bytes);
@@ -81,10 +84,10 @@ export class ReadBuilder {
       bytes.set(slice, at);
       at += slice.length;
     }
-    return this.#resultOf(bytes, isCutShort);
+    return this.#resultOf(bytes);
   }
 
-  #resultOf(bytes: Uint8Array, isCutShort: boolean): ReadResult {
+  #resultOf(bytes: Uint8Array): ReadResult {
     return {
       bytes,
       count: this.count,
@@ -92,12 +95,12 @@ export class ReadBuilder {
       firstPosition: this.#firstPosition,
       firstOffset: this.#firstOffset,
       isContinued: this.#isContinued,
-      isCutShort,
+      isCutShort: this.isCutShort,
     };
   }
 
   #add(bytes: Uint8Array, count: number, entryCount: number): void {
-    this.#slices.push(bytes);
+    this.#slices = withItem(this.#slices, bytes);
     this.#bytes += bytes.length;
     this.count += count;
     this.#entryCount += entryCount;

@@ -62,7 +62,7 @@ const LIMITS: Readonly<Record<string, string | number>> = {
   "Decompressed size of a batch": "server/records/decompressed_size.ts DECOMPRESSED_BYTES_MAX",
   "Headers per message": "server/records/record_batch.ts HEADERS_MAX",
   "Headers per compressed batch": "server/records/record_batch.ts BATCH_HEADERS_MAX",
-  "Elements per Kafka request": "server/protocols/kafka/codec/fields.ts ELEMENTS_MAX",
+  "Elements per Kafka request": "server/protocols/kafka/codec/decoder.ts ELEMENTS_MAX",
   "JSON values per HTTP produce request": "server/protocols/http/json_limit.ts MESSAGES_VALUES_MAX",
   "Pipelined HTTP requests per connection": "server/protocols/http/http_session.ts PIPELINED_MAX",
   "Partitions per topic": "server/common/config.ts PARTITIONS_MAX",

@@ -112,7 +112,9 @@ function boundedLogReads(context: Deno.lint.RuleContext): Deno.lint.LintVisitor 
   return {
     CallExpression(node) {
       const callee = context.sourceCode.getText(node.callee);
-      if (!/(\.(readFromOffset|lastControl|locate)|(log|replica)[!?]?\.read)$/i.test(callee)) {
+      if (
+        !/(\.(readFromOffset|readTail|lastControl|locate)|(log|replica)[!?]?\.read)$/i.test(callee)
+      ) {
         return;
       }
       context.report({

@@ -44,6 +44,11 @@ export class ReadBuffers {
     this.#scheduler = clock.scheduler;
   }
 
+  /** Whether even a read from memory should wait for {@link begin}. */
+  get isBusy(): boolean {
+    return this.#scheduler.isTimeUp;
+  }
+
   /**
    * Admits a read of `count` messages. Returns `undefined` if it can start now, or else a promise to await.
    * Without admission control, 1,000 concurrent fetches of 1 MB would block all other clients for seconds.

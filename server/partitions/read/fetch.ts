@@ -8,7 +8,7 @@
  * @module
  */
 
-import { OffsetOutOfRangeError } from "../../common/mod.ts";
+import { type BufferLease, OffsetOutOfRangeError } from "../../common/mod.ts";
 import {
   type FoldedRange,
   isFolded,
@@ -20,7 +20,7 @@ import {
   segmentAt,
   type SegmentInfo,
 } from "../../metadata/mod.ts";
-import { requireManifest, WouldBlockError } from "../../replication/mod.ts";
+import { readTailBefore, requireManifest, WouldBlockError } from "../../replication/mod.ts";
 import type { LocatedMessages } from "../cache/mod.ts";
 import type {
   BlockingMode,
@@ -38,7 +38,7 @@ import {
 } from "../routing/watermarks.ts";
 import { filterAborted } from "./aborted_records.ts";
 import type { FetchedMessages, FetchSpec } from "./fetch_spec.ts";
-import { leaderEndOffsetOf, queryLeader, readLeaderSegment } from "./leader_reads.ts";
+import { leaderEndOffsetOf, queryLeader } from "./leader_reads.ts";
 import {
   awaitLocalReplica,
   FOLLOWER_LAG_MS_MAX,
@@ -47,6 +47,8 @@ import {
 } from "./segment_reads.ts";
 
 const NO_BYTES = new Uint8Array(0);
+/** Maximum size of a read that needs no admission by `ReadBuffers`, in bytes. */
+const TAIL_BYTES_MAX = 128 * 1024;
 
 /** `"stale"` means that the segment was sealed or compacted during the read, so the fetch must be retried. */
 type SegmentResult = OpenSegmentRecords | "stale";
@@ -61,18 +63,19 @@ export function fetchPartition(
   partition: string,
   spec: FetchSpec,
 ): Promise<FetchedMessages> {
-  return tryFastPath(routes, partition, spec) ?? retryWhileStale(routes, partition, spec);
+  const tail = routes.buffers.isBusy ? null : fetchTail(routes, partition, spec);
+  return tail === null ? retryWhileStale(routes, partition, spec) : Promise.resolve(tail);
 }
 
 /**
- * Fast path for the most common fetch, which reads recently committed messages on the leader. Returns `null` if it
- * doesn't apply. This is only an optimization: {@link retryWhileStale} handles every case.
+ * The most common fetch, without any `await`: it reads the newest committed messages from the leader's memory. Returns
+ * `null` if they are elsewhere, or exceed `maxBytes`. {@link fetchPartition} handles every case.
  */
-function tryFastPath(
+export function fetchTail(
   routes: Routes,
   partition: string,
   spec: FetchSpec,
-): Promise<FetchedMessages> | null {
+): FetchedMessages | null {
   const { count, isUncommitted, maxBytes, offset, topicId = null } = spec;
   const info = routes.partitionNow(partition);
   if (info === undefined || count === 0 || topicId !== null) return null;
@@ -80,20 +83,41 @@ function tryFastPath(
   const led = routes.segments.leaderSegment(partition);
   const startOffset = logStartOffsetOf(info);
   if (led?.number !== segment || offset < baseOffset || offset < startOffset) return null;
-  if (offset >= led.readableEndOffset || offset >= leaderEndOffsetOf(led, spec)) return null;
+  const end = Math.min(led.readableEndOffset, leaderEndOffsetOf(led, spec), offset + count);
+  if (offset >= end) return null;
   if (!isUncommitted && led.transactions.abortsAt !== null) return null;
   if (routes.mayMissTombstones(info)) return null;
   if (!routes.segments.hasLease) return null;
-  const request = { partition, segment, offset, count, maxBytes, isUncommitted, waitMs: 0 };
-  const leaderEpoch = leaderEpochOf(info);
-  return readLeaderSegment(routes, led, request).then((entries) => ({
-    ...entries,
-    lastStableOffset: lastStableOffsetOf(entries),
+  let lease: BufferLease | undefined;
+  const batch = readTailBefore(led.writer.log, {
+    offset: offset - baseOffset,
+    end: end - baseOffset,
+    limits: {
+      maxBytes: Math.min(maxBytes, TAIL_BYTES_MAX),
+      allocate: (lengthBytes) => (lease = routes.buffers.pool.lease(lengthBytes)).bytes,
+    },
+  });
+  if (batch === null) return null;
+  const { highWatermark } = led, known = highWatermark - baseOffset;
+  routes.segments.emitterOf({ partition, segment })?.({
+    kind: "read",
+    offset: batch.firstOffset,
+    known,
+    batch,
+  });
+  return {
+    bytes: batch.bytes,
+    count: batch.count,
+    release: lease!.release,
+    headroomBefore: batch.bytes.byteOffset,
+    firstOffset: baseOffset + batch.firstOffset,
     segment,
-    leaderEpoch,
+    leaderEpoch: leaderEpochOf(info),
     startOffset,
+    highWatermark,
+    lastStableOffset: lastStableOffsetOf(led),
     topicId: routes.topicIds.of(info.topic),
-  }), () => retryWhileStale(routes, partition, spec));
+  };
 }
 
 async function retryWhileStale(

@@ -140,7 +140,7 @@ Deno.test("emptyFetchFrom() responds only at the end of an open segment that thi
   assert.equal(emptyFetchFrom(routes, "t", 1), null);
 });
 
-Deno.test("fetchPartition() reads locally as the leader, and falls back if that fails", async () => {
+Deno.test("fetchPartition() reads the leader's memory, and falls back if the messages have left it", async () => {
   const { routes } = leader({ isValid: true });
   const segment = { number: 1, baseOffset: 0, count: null, replicas: [] };
   const known = { name: "t", topicEpoch: 1, segments: [segment], deleteRecordsOffset: 0 };
@@ -153,6 +153,9 @@ Deno.test("fetchPartition() reads locally as the leader, and falls back if that 
     mustFindPartition: () => (asked++, Promise.reject(new Error("another way"))),
   });
   const spec = { offset: 0, count: 1, maxBytes: 100 };
+  const { log } = routes.segments.leaderSegment("t")!.writer;
+  const tail = await log.readFromOffset(0, spec);
+  log.readTail = (_, { allocate }) => ({ ...tail, bytes: allocate(tail.bytes.length) });
   const { count, highWatermark, leaderEpoch, startOffset, topicId } = await fetchPartition(
     routes,
     "t",
@@ -160,8 +163,7 @@ Deno.test("fetchPartition() reads locally as the leader, and falls back if that 
   );
   assert.deepEqual([count, highWatermark, leaderEpoch, startOffset, topicId], [1, 1, 1, 0, "id"]);
   assert.equal(asked, 0);
-  const { log } = routes.segments.leaderSegment("t")!.writer;
-  Object.assign(log, { readFromOffset: () => Promise.reject(new Error("a broken sector")) });
+  log.readTail = () => null;
   await assert.rejects(fetchPartition(routes, "t", spec), /another way/);
 });
 

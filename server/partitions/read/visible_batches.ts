@@ -66,37 +66,46 @@ export async function readVisibleBatches<Found extends FetchedMessages>(
   position: ConsumerPosition,
   read: (attempt: ReadAttempt) => Promise<BatchRead<Found>>,
 ): Promise<VisibleBatches<Found>> {
-  const { isUncommitted } = position;
   for (let { offset } = position, skippedReads = 0;; skippedReads++) {
     const bytesMin = offset - position.offset >= LONG_GAP_OFFSETS ? GAP_READ_BYTES : 1;
     // After skipping aborted batches, wait for bucket reads here. The next round would restart at the fetch offset
     // and skip the same batches, which could livelock.
-    const { batches, deferral, found } = await read({
-      offset,
-      bytesMin,
-      isNonBlocking: skippedReads === 0,
-    });
-    requireSameEpoch(position, found);
-    const offsets = offsetsOf(found, { offset, isUncommitted, isDeferred: deferral !== null });
-    const visibleEnd = isUncommitted ? offsets.highWatermark : offsets.lastStableOffset;
-    const nextOffset = Math.max(offset, (found.firstOffset ?? offset) + found.count);
-    const isEmpty = batches.records.length === 0;
-    // Skip a gap, or the client would fetch the same offset forever. Skip aborted batches even if they end at the
-    // local LSO, because the leader's LSO may already be past the abort marker. After a salvage, the local LSO may
-    // also be inside a gap.
-    const mayContinue = nextOffset < offsets.highWatermark || found.isLowerBound === true;
-    const isGap = isEmpty && offset < nextOffset && mayContinue;
-    if (batches.isHidden ? skippedReads < ABORTED_READS_MAX : isGap) {
-      found.release?.();
-      offset = nextOffset;
-      continue;
-    }
-    // The marker becomes visible when the LSO advances. Until then, report the fetch offset as the LSO.
-    const isHeldBack = !isUncommitted && skippedReads > 0 && isEmpty && deferral === null;
-    if (isHeldBack) offsets.lastStableOffset = position.offset;
-    const hasMore = deferral === "full" || (found.count > 0 && nextOffset < visibleEnd);
-    return { batches, deferral, found, offsets, nextOffset, hasMore };
+    const result = await read({ offset, bytesMin, isNonBlocking: skippedReads === 0 });
+    const visible = visibleBatchesOf(result, { position, offset, skippedReads });
+    if (typeof visible !== "number") return visible;
+    offset = visible;
   }
+}
+
+/** Judges one read at `offset`. If the consumer can't use it, releases it and returns the offset of the next read. */
+export function visibleBatchesOf<Found extends FetchedMessages>(
+  { batches, deferral, found }: BatchRead<Found>,
+  { offset, position, skippedReads }: {
+    position: ConsumerPosition;
+    offset: number;
+    skippedReads: number;
+  },
+): VisibleBatches<Found> | number {
+  const { isUncommitted } = position;
+  requireSameEpoch(position, found);
+  const offsets = offsetsOf(found, { offset, isUncommitted, isDeferred: deferral !== null });
+  const visibleEnd = isUncommitted ? offsets.highWatermark : offsets.lastStableOffset;
+  const nextOffset = Math.max(offset, (found.firstOffset ?? offset) + found.count);
+  const isEmpty = batches.records.length === 0;
+  // Skip a gap, or the client would fetch the same offset forever. Skip aborted batches even if they end at the
+  // local LSO, because the leader's LSO may already be past the abort marker. After a salvage, the local LSO may
+  // also be inside a gap.
+  const mayContinue = nextOffset < offsets.highWatermark || found.isLowerBound === true;
+  const isGap = isEmpty && offset < nextOffset && mayContinue;
+  if (batches.isHidden ? skippedReads < ABORTED_READS_MAX : isGap) {
+    found.release?.();
+    return nextOffset;
+  }
+  // The marker becomes visible when the LSO advances. Until then, report the fetch offset as the LSO.
+  const isHeldBack = !isUncommitted && skippedReads > 0 && isEmpty && deferral === null;
+  if (isHeldBack) offsets.lastStableOffset = position.offset;
+  const hasMore = deferral === "full" || (found.count > 0 && nextOffset < visibleEnd);
+  return { batches, deferral, found, offsets, nextOffset, hasMore };
 }
 
 /** ⛔ The epoch may have ended since the caller checked it. */

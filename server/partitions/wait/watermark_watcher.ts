@@ -6,7 +6,15 @@
  * @module
  */
 
-import { type Clock, SharedTimers, type Timer } from "../../../world/mod.ts";
+import {
+  type Clock,
+  Link,
+  LinkedList,
+  NO_ITEMS,
+  SharedTimers,
+  type Timer,
+  withItem,
+} from "../../../world/mod.ts";
 import { REQUEST_TIMEOUT_MS } from "../../common/mod.ts";
 import { openSegmentOf, type SegmentInfo } from "../../metadata/mod.ts";
 import { type Endpoints, serve } from "../../rpc/mod.ts";
@@ -39,6 +47,14 @@ export const POST_FAILOVER_PERIOD_MS = 1500;
 /** Maximum wait of a Kafka fetch during {@link POST_FAILOVER_PERIOD_MS}, in milliseconds. */
 export const POST_FAILOVER_WAIT_MS = 40;
 
+/** A wait's place in one partition. */
+interface Registration {
+  readonly wait: WatermarkWait;
+  /** The index of the target. */
+  readonly index: number;
+  offset: number;
+}
+
 /** The wait of one fetch, for one or more partitions. */
 export class WatermarkWait {
   /**
@@ -53,8 +69,7 @@ export class WatermarkWait {
   isLast = false;
   #resolve!: () => void;
   #timer: Timer | null = null;
-  /** The partitions that this wait is registered with. */
-  readonly #watched: WatchedPartition[] = [];
+  #links: readonly Link<Registration>[] = NO_ITEMS;
   #hasEnded = false;
 
   constructor({ followsLeaders = false, onReadiness }: DataWaitOptions = {}) {
@@ -69,20 +84,23 @@ export class WatermarkWait {
 
   /** Registers the wait for a message at `offset` in a partition. */
   add(watched: WatchedPartition, offset: number): void {
-    this.#watched.push(watched);
+    let link = watched.registrations.last;
     // A request may list a partition twice.
-    watched.waits.set(this, Math.min(offset, watched.waits.get(this) ?? Infinity));
+    if (link?.value.wait === this) link.value.offset = Math.min(offset, link.value.offset);
+    else {
+      link = new Link({ wait: this, index: this.#links.length, offset });
+      watched.registrations.append(link);
+      this.#links = withItem(this.#links, link);
+    }
     // New data may have arrived since the caller's fetch.
-    if (this.onReadiness === undefined) return this.notify(watched, offset);
-    const readiness = watched.readinessAt(offset);
-    if (readiness !== "idle") this.onReadiness(this.#watched.length - 1, readiness);
+    if (watched.readinessAt(offset) !== "idle") this.notify(watched, link.value);
   }
 
   /** Called when the end offset or the leader state of a partition changes. */
-  notify(watched: WatchedPartition, offset: number): void {
-    if (this.onReadiness !== undefined) {
-      this.onReadiness(this.#watched.indexOf(watched), watched.readinessAt(offset));
-    } else if (offset < watched.end) this.cancel();
+  notify(watched: WatchedPartition, { index, offset }: Registration): void {
+    if (this.#hasEnded) return;
+    if (this.onReadiness !== undefined) this.onReadiness(index, watched.readinessAt(offset));
+    else if (offset < watched.end) this.cancel();
   }
 
   /** Ends the wait after `timeoutMs`. */
@@ -97,7 +115,7 @@ export class WatermarkWait {
     this.#timer?.cancel();
     // Not a `for` loop. After one wait with thousands of partitions, V8 would enter the loop's optimized code and
     // deoptimize behind it on every call.
-    this.#watched.forEach(({ waits }) => waits.delete(this));
+    this.#links.forEach((link) => link.remove());
     this.#resolve();
   }
 }
@@ -111,19 +129,24 @@ class WatchedPartition {
   end = 0;
   /** Number of consecutive failures to get `end` from the leader, or `null` before the first result. */
   #failures: number | null = null;
-  /** The offset that each wait is waiting for. */
-  readonly waits: Map<WatermarkWait, number> = new Map();
+  readonly registrations: LinkedList<Registration> = new LinkedList();
 
   constructor(segment: SegmentInfo | undefined, isUncommitted: boolean) {
     this.isUncommitted = isUncommitted;
     this.segment = segment;
   }
 
+  get waits(): WatermarkWait[] {
+    return this.registrations.toArray().map(({ wait }) => wait);
+  }
+
   /** Advances the end offset, and wakes the waits below it. */
   advance(end: number): void {
     if (end <= this.end) return;
     this.end = end;
-    for (const [wait, offset] of this.waits) if (offset < end) wait.notify(this, offset);
+    for (const each of this.registrations.toArray()) {
+      if (each.offset < end) each.wait.notify(this, each);
+    }
   }
 
   get isUnavailable(): boolean {
@@ -132,7 +155,7 @@ class WatchedPartition {
 
   /** Backoff after a failure. It grows for `onReadiness` waits, which stay registered during a long outage. */
   get retryMs(): number {
-    if (this.waits.keys().some((wait) => wait.onReadiness === undefined)) return RETRY_MS;
+    if (this.waits.some((wait) => wait.onReadiness === undefined)) return RETRY_MS;
     return Math.min(POLL_MS, RETRY_MS * (this.#failures || 1));
   }
 
@@ -146,11 +169,11 @@ class WatchedPartition {
   onLeaderResult(isAvailable: boolean): void {
     const isChanged = this.#failures === null || isAvailable === this.isUnavailable;
     this.#failures = isAvailable ? 0 : (this.#failures ?? 0) + 1;
-    if (isChanged) this.waits.forEach((offset, wait) => wait.notify(this, offset));
+    if (isChanged) this.registrations.toArray().forEach((each) => each.wait.notify(this, each));
   }
 
   wakeAll(): void {
-    for (const wait of [...this.waits.keys()]) wait.cancel();
+    for (const wait of this.waits) wait.cancel();
   }
 }
 
@@ -188,7 +211,7 @@ export class WatermarkWatcher {
   /** Total number of waits across all partitions. */
   get size(): number {
     let size = 0;
-    for (const watched of this.#allWatched()) size += watched.waits.size;
+    for (const watched of this.#allWatched()) size += watched.registrations.size;
     return size;
   }
 
@@ -219,7 +242,7 @@ export class WatermarkWatcher {
     this.#shortWaitsUntilMs = nowMs + POST_FAILOVER_PERIOD_MS;
     if (wasWaitShortened) return;
     for (const { waits } of this.#allWatched()) {
-      for (const wait of waits.keys()) {
+      for (const wait of waits) {
         if (!wait.followsLeaders) continue;
         wait.isLast = true;
         wait.cancel();
@@ -252,8 +275,8 @@ export class WatermarkWatcher {
    * Whether the watched partition still receives updates. This node may have lost its lease while no fetch was
    * waiting.
    */
-  #isFollowed(partition: string, { segment, waits }: WatchedPartition): boolean {
-    if (waits.size > 0 || segment?.leader !== this.#routes.nodeId) return true;
+  #isFollowed(partition: string, { registrations, segment }: WatchedPartition): boolean {
+    if (registrations.size > 0 || segment?.leader !== this.#routes.nodeId) return true;
     const led = this.#routes.segments.leaderSegment(partition);
     return led?.number === segment.number && led.writer.hasLease;
   }
@@ -279,7 +302,7 @@ export class WatermarkWatcher {
   async #follow(partition: string, watched: WatchedPartition): Promise<void> {
     await undefined; // let the caller add the first wait
     let change: Promise<void> | null = null;
-    while (watched.waits.size > 0 && !this.#isClosed) {
+    while (watched.registrations.size > 0 && !this.#isClosed) {
       const { segment } = watched;
       if (segment === undefined || openSegmentAt(this.#routes, partition) !== segment) break;
       change ??= this.#routes.changeOf(partition, REMOTE_POLL_MS).then(() => {
@@ -307,7 +330,7 @@ export class WatermarkWatcher {
       ? null
       : this.#routes.partitionNow(partition)?.firstUnstableOffset;
     watched.advance(firstUnstableOffset ?? segment.baseOffset);
-    if (watched.waits.size === 0) return;
+    if (watched.registrations.size === 0) return;
     if (segment.leader === nodeId) {
       const led = segments.leaderSegment(partition);
       // The segment is not yet open, or already closed. Retry after a metadata change or the backoff.
@@ -315,8 +338,8 @@ export class WatermarkWatcher {
       // Without a lease, another node may have become leader, so the local high watermark may be stale. Wake the
       // fetches, which then retry and report the error.
       if (!led.writer.hasLease) {
-        for (const wait of watched.waits.keys()) if (wait.onReadiness === undefined) wait.cancel();
-        if (watched.waits.size > 0) await this.#backOff(partition, watched);
+        for (const wait of watched.waits) if (wait.onReadiness === undefined) wait.cancel();
+        if (watched.registrations.size > 0) await this.#backOff(partition, watched);
         return;
       }
       this.onNewData(partition, led.readableEndOffset, led.lastStableOffset);
@@ -347,7 +370,7 @@ export class WatermarkWatcher {
     // A woken consumer waits again immediately. Start from the last response, which saves a round trip.
     const { committed } = followed;
     if (committed !== null) watched.advance(visibleEndOffsetOf(committed, watched));
-    if (watched.waits.size === 0) return;
+    if (watched.registrations.size === 0) return;
     const emptyRead = {
       offset: watched.end,
       count: 0,

@@ -25,8 +25,6 @@ import {
   decodeFieldsInSteps,
   type Encodable,
   encodeFieldsInSteps,
-  type Layout,
-  layoutOf,
   runSync,
   type Steps,
   WireReader,
@@ -87,24 +85,8 @@ export class UnsupportedRequestError extends Error {
   }
 }
 
-interface ApiLayouts {
-  readonly name: ApiName;
-  readonly schema: ApiSchema;
-  readonly request: Layout;
-  readonly response: Layout;
-}
-
-/** The layouts of all APIs, by name and by key. */
-const LAYOUTS: ReadonlyMap<ApiName | number, ApiLayouts> = new Map<ApiName | number, ApiLayouts>(
-  Object.entries(APIS).flatMap(([name, schema]: [string, ApiSchema]) => {
-    const layouts: ApiLayouts = {
-      name: name as ApiName,
-      schema,
-      request: layoutOf(schema.request),
-      response: layoutOf(schema.response),
-    };
-    return [[name as ApiName, layouts], [schema.key, layouts]] as const;
-  }),
+const API_BY_KEY: ReadonlyMap<number, { name: ApiName; schema: ApiSchema }> = new Map(
+  Object.entries(APIS).map(([name, schema]) => [schema.key, { name: name as ApiName, schema }]),
 );
 
 /**
@@ -123,7 +105,7 @@ export function* decodeInSteps(frame: Uint8Array): Steps<Request> {
   const apiKey = reader.int16();
   const version = reader.int16();
   const correlationId = reader.int32();
-  const api = LAYOUTS.get(apiKey);
+  const api = API_BY_KEY.get(apiKey);
   if (api === undefined || !hasVersion(api.schema, version)) {
     throw new UnsupportedRequestError({ apiKey, version, correlationId }, api?.name ?? null);
   }
@@ -132,7 +114,7 @@ export function* decodeInSteps(frame: Uint8Array): Steps<Request> {
   const clientId = clientIdBytes < 0 ? null : reader.text(clientIdBytes);
   const isFlexible = version >= api.schema.flexible;
   if (isFlexible) yield* decodeFieldsInSteps(NO_FIELDS, reader, { version, isFlexible });
-  const body = yield* decodeFieldsInSteps(api.request, reader, { version, isFlexible });
+  const body = yield* decodeFieldsInSteps(api.schema.request, reader, { version, isFlexible });
   // Unchecked cast: the body was decoded with the schema of this API.
   return { api: api.name, apiKey, version, correlationId, clientId, body } as unknown as Request;
 }
@@ -153,8 +135,8 @@ export const SUPPORTED_APIS: readonly SupportedApi[] = Object.values(APIS).map((
   { key: apiKey, versions: [first, maxVersion] },
 ) => ({ apiKey, minVersion: apiKey === APIS.Produce.key ? 0 : first, maxVersion }));
 
-/** An empty layout, used to skip the header's tagged fields. */
-const NO_FIELDS: Layout = layoutOf({});
+/** An empty schema, used to skip the header's tagged fields. */
+const NO_FIELDS = {};
 
 /** The API, version and correlation id of a response. */
 export interface ResponseHeader<N extends ApiName> {
@@ -178,14 +160,15 @@ export function encodeResponse<N extends ApiName>(
 export function* encodeInSteps<N extends ApiName>(
   { api, version, correlationId }: ResponseHeader<N>,
   body: ResponseOf<N>,
+  writer: WireWriter = new WireWriter(),
 ): Steps<readonly Uint8Array[]> {
-  const { schema, response } = LAYOUTS.get(api)!;
+  const schema: ApiSchema = APIS[api];
   const isFlexible = version >= schema.flexible;
-  const writer = new WireWriter();
+
   writer.int32(0);
   writer.int32(correlationId);
   if (isFlexible && api !== "ApiVersions") writer.unsigned(0);
-  yield* encodeFieldsInSteps(response, body, writer, { version, isFlexible });
+  yield* encodeFieldsInSteps(schema.response, body as never, writer, { version, isFlexible });
   const parts = writer.parts();
   const [first] = parts;
   putInt32(first!, 0, writer.lengthBytes - 4);

@@ -1,13 +1,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { concatBytes, MalformedError } from "../../../world/mod.ts";
-import {
-  decodeFieldsInSteps,
-  ELEMENTS_MAX,
-  layoutOf,
-  runSync,
-  STRING_BYTES_MAX,
-} from "./codec/mod.ts";
+import { decodeFieldsInSteps, ELEMENTS_MAX, runSync, STRING_BYTES_MAX } from "./codec/mod.ts";
 import {
   type ApiName,
   APIS,
@@ -137,7 +131,7 @@ Deno.test("encodeResponse() round-trips every version of every API", () => {
       assert.equal(reader.int32(), id);
       if (isFlexible && api !== "ApiVersions") assert.equal(reader.unsigned(), 0);
       const decoded = runSync(
-        decodeFieldsInSteps(layoutOf(schema.response), reader, { version, isFlexible }),
+        decodeFieldsInSteps(schema.response, reader, { version, isFlexible }),
       );
       assertSame(decoded, body, schema.response, version);
       assert.equal(reader.remainingBytes, 0);

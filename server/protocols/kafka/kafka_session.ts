@@ -38,7 +38,14 @@ import { SaslLogin } from "./apis/sasl_login.ts";
 import { FetchSessionSlot } from "./apis/fetch_session.ts";
 import { LeaderRedirects } from "./apis/leader_redirects.ts";
 import { type NodeShareSessions, ShareSessions } from "./apis/share_sessions.ts";
-import { type ApiSchema, ERROR_CODES, lengthOf, runSync, type Steps } from "./codec/mod.ts";
+import {
+  type ApiSchema,
+  ERROR_CODES,
+  lengthOf,
+  runSync,
+  type Steps,
+  type WireWriter,
+} from "./codec/mod.ts";
 import {
   type ApiName,
   APIS,
@@ -161,6 +168,7 @@ export class KafkaSession implements Session {
       supportsVectoredWrites: () => client.connection.direct?.sendParts !== undefined,
       may: (...args) => this.#client.access.may(...args),
       appends: () => this.#orderedAppends(),
+      names: new PartitionNames(),
       redirects: new LeaderRedirects(clock),
       fetchSession: () => this.#fetchSession ??= new FetchSessionSlot(client),
       shareSessions: () => this.#shareSessions ??= new ShareSessions(allSessions),
@@ -171,7 +179,7 @@ export class KafkaSession implements Session {
     };
     this.#singleDeps = {
       ...deps,
-      names: new PartitionNames(),
+      names: this.#shared.names,
       delayMs,
       encode: (header, response) => runSync(this.#encode(header, response)),
       onDone: (request) => this.#onSingleDone(request),
@@ -554,7 +562,10 @@ export class KafkaSession implements Session {
         buffers.release();
         return this.finish();
       }
-      const encoded = this.#runSteps(this.#encode({ api, version, correlationId }, response));
+      const writer = buffers.newWriter(this.#client.budgets.memory.buffers);
+      const encoded = this.#runSteps(
+        this.#encode({ api, version, correlationId }, response, writer),
+      );
       const slices = encoded instanceof Promise ? await encoded : encoded;
       if (!isProduce) {
         const isFetch = api === "Fetch";
@@ -579,8 +590,9 @@ export class KafkaSession implements Session {
   *#encode(
     header: ResponseHeader<ApiName>,
     response: ResponseOf<ApiName>,
+    writer?: WireWriter,
   ): Steps<readonly Uint8Array[]> {
-    const slices = yield* encodeInSteps(header, response);
+    const slices = yield* encodeInSteps(header, response, writer);
     if (schemaOf(header.api).isQuotaExempt) return slices;
     const throttleTimeMs = this.#client.connection.delayMs(lengthOf(slices));
     if (throttleTimeMs === 0) return slices;

@@ -4,7 +4,11 @@
  * @module
  */
 
-import type { Reservation } from "../../common/mod.ts";
+import type { BufferPool, Reservation } from "../../common/mod.ts";
+import { WireWriter, ZERO_COPY_BYTES_MIN } from "./codec/mod.ts";
+
+/** Typical size of a response's fields, excluding records, in bytes. */
+const FIELD_BYTES = { response: 512, partition: 40 };
 
 /** Owns the borrowed buffers and the reservation of one response. The sender returns them as the client reads. */
 export class ResponseBuffers {
@@ -15,6 +19,18 @@ export class ResponseBuffers {
   readonly add = (release: () => void, buffer?: ArrayBufferLike): void => {
     this.#borrowed.push({ release, buffer });
   };
+
+  /** Returns a writer on a pooled buffer. It has room for the small records, which the encoder copies. */
+  newWriter(pool: BufferPool): WireWriter {
+    let lengthBytes = FIELD_BYTES.response;
+    for (const { buffer } of this.#borrowed) {
+      const recordBytes = buffer?.byteLength ?? 0;
+      lengthBytes += FIELD_BYTES.partition + (recordBytes <= ZERO_COPY_BYTES_MIN ? recordBytes : 0);
+    }
+    const { bytes, release } = pool.lease(lengthBytes);
+    this.add(release, bytes.buffer);
+    return new WireWriter(bytes);
+  }
 
   /** Releases all memory except the buffers that are still unsent. */
   keepOnly(buffers: ReadonlySet<ArrayBufferLike>): void {

@@ -22,6 +22,7 @@ import {
   type ReadResult,
   type RecordBatch,
   RecordReader,
+  type TailLimits,
 } from "../../../storage/mod.ts";
 import { UnavailableError } from "../../common/mod.ts";
 import { readWholeBatches } from "./whole_batch_read.ts";
@@ -138,6 +139,15 @@ export async function readMessagesBefore(
   const read = await source.readFromOffset(offset, limits);
   const own = copy === undefined ? read : { ...read, bytes: copy(read.bytes) };
   return { messages: messagesIn(own, end), isCutShort: read.isCutShort === true };
+}
+
+/** Like {@link readMessagesBefore}, but returns `null` unless the rest of the log is in memory and within the limit. */
+export function readTailBefore(
+  source: Pick<Log, "readTail">,
+  { end, limits, offset }: { offset: number; end: number; limits: TailLimits },
+): BoundedMessages | null {
+  const read = offset < end ? source.readTail(offset, limits) : null;
+  return read && messagesIn(read, end);
 }
 
 /**

@@ -144,6 +144,10 @@ export class MemoryBroker implements Partial<Broker> {
     return CONFIRMED;
   }
 
+  fetchTail(): null {
+    return null;
+  }
+
   emptyFetchFrom(name: string, offset: number): FetchedMessages | null {
     const { index, topic } = parsePartitionName(name);
     const partition = this.#topics.get(topic)?.partitions[index];

@@ -542,6 +542,8 @@ export class StoreSimulation {
       assert.equal(await this.#until(positionOf(log, offset)), position, "by offset");
       const same = await this.#until(log.readFromOffset(offset, { maxBytes }));
       compareRecords(model, same);
+      const tail = log.readTail(offset, { maxBytes, allocate: (length) => new Uint8Array(length) });
+      if (tail !== null) compareRecords(model, tail);
       assert.equal(same.firstPosition, first, `${model.name}: where the data at ${offset} begins`);
     }
   }

@@ -19,6 +19,7 @@ import type { LeaderRedirects } from "./leader_redirects.ts";
 import type { SaslLogin } from "./sasl_login.ts";
 import type { ShareSessions } from "./share_sessions.ts";
 import { invalidRequest } from "./error_table.ts";
+import type { PartitionNames } from "./names.ts";
 
 export { ERROR_CODES, OPERATIONS_UNKNOWN, optional } from "../codec/mod.ts";
 export {
@@ -61,6 +62,7 @@ export interface Call {
   readonly may: Access["may"];
   /** Returns the connection's append path, which keeps its batches in order. */
   appends(): OrderedAppends;
+  readonly names: PartitionNames;
   readonly redirects: LeaderRedirects;
   fetchSession(): FetchSessionSlot;
   shareSessions(): ShareSessions;

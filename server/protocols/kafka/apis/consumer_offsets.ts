@@ -26,7 +26,6 @@ import {
   type Encodable,
   encodeFieldsInSteps,
   type Fields,
-  layoutOf,
   runSync,
   WireWriter,
 } from "../codec/mod.ts";
@@ -37,11 +36,10 @@ export const OFFSETS_READ_MAX = { bytes: 32 * 1024, count: 2 ** 30 } as const;
 
 /** Returns the encoder for one version of a key or value. */
 function encoderOf<const F extends Fields>(version: number, fields: F) {
-  const layout = layoutOf(fields);
   return (writer: WireWriter, value: Encodable<F>): Uint8Array => {
     writer.clear();
     writer.int16(version);
-    runSync(encodeFieldsInSteps<F>(layout, value, writer, { version, isFlexible: false }));
+    runSync(encodeFieldsInSteps(fields, value, writer, { version, isFlexible: false }));
     return concatBytes(writer.parts());
   };
 }

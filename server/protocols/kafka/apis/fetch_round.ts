@@ -18,9 +18,11 @@ import {
   type PollResult,
   type ReadAttempt,
   readVisibleBatches,
+  type VisibleBatches,
+  visibleBatchesOf,
   type ZoneFetch,
 } from "../../../partitions/mod.ts";
-import { kafkaRecordsOf } from "../../../records/mod.ts";
+import { type KafkaRecords, kafkaRecordsOf } from "../../../records/mod.ts";
 import { WouldBlockError } from "../../../replication/mod.ts";
 import { type Admitted, UNRESERVED_READ_BYTES } from "../../mod.ts";
 import { lengthOf } from "../codec/mod.ts";
@@ -47,7 +49,7 @@ const DELAY_MS_MAX = 5000;
 /** Minimum size of a batch that is copied or sent as a separate slice, in bytes. A smaller one is faster to move. */
 const SLICE_BYTES_MIN = { copied: 4 * 1024, sent: 32 * 1024 } as const;
 
-/** Number of idle partitions that are checked between two opportunities to yield. */
+/** Number of partitions that are served from memory between two opportunities to yield. */
 const PARTITIONS_PER_YIELD_CHECK = 16;
 const NO_LIMITS = { bytes: Infinity, count: Number.MAX_SAFE_INTEGER } as const;
 
@@ -141,15 +143,17 @@ export class FetchRound implements PollResult {
   async #read(topics: readonly TopicRequest[]): Promise<void> {
     const { scheduler } = this.#call.budgets;
     let steps = 0;
+    // One message may wake thousands of consumers.
+    if (scheduler.isTimeUp) await scheduler.nextAfter(steps);
     for (const { partitions, topic } of topics) {
       const results: PartitionResult[] = [];
       // @platformatic/kafka sends the topic id as the name if the server supports no version with topic ids.
       const name = (UUID.test(topic) ? await nameOfId(this.#call.broker, topic) : null) ?? topic;
       for (const partition of partitions) {
-        const empty = this.#emptyResultOf(name, partition);
-        results.push(empty ?? await this.#readPartition(name, partition));
+        const immediate = this.#resultFromMemory(name, partition);
+        results.push(immediate ?? await this.#readPartition(name, partition));
         // Yield regularly, because a request can list 100,000 partitions or topics.
-        const isLarge = ++steps % PARTITIONS_PER_YIELD_CHECK === 0 || empty === null;
+        const isLarge = ++steps % PARTITIONS_PER_YIELD_CHECK === 0 || immediate === null;
         if (isLarge && scheduler.isTimeUp) await scheduler.nextAfter(steps);
       }
       this.responses.push({ topic, partitions: results });
@@ -157,15 +161,15 @@ export class FetchRound implements PollResult {
     this.#zone?.queryLeaders();
   }
 
-  /** Fast path for a partition without new data. Returns `null` if a read is needed. */
-  #emptyResultOf(topic: string, partition: PartitionRequest): PartitionResult | null {
-    const { partition: index } = partition;
-    if (!isKafkaTopicName(topic) || index < 0) return null;
-    const position = positionOf(partitionName(topic, index), partition, this.#request);
+  /** Serves a partition whose consumer is at or near its end. Returns `null` if that needs an `await`. */
+  #resultFromMemory(topic: string, partition: PartitionRequest): PartitionResult | null {
+    const { name, partition: index } = partition;
+    if (name === undefined && !isKafkaTopicName(topic) || index < 0) return null;
+    const position = positionOf(name ?? partitionName(topic, index), partition, this.#request);
     const result = emptyResult(index, ERROR_CODES.NONE);
     switch (this.#idle.probe(position, result)) {
       case "needsRead":
-        return null;
+        return this.#readTail(position, partition);
       case "idle":
         this.targets.push(position);
         return result;
@@ -174,6 +178,24 @@ export class FetchRound implements PollResult {
         this.hasError = true;
         return emptyResult(index, ERROR_CODES.NOT_LEADER_OR_FOLLOWER);
     }
+  }
+
+  #readTail(position: ConsumerPosition, request: PartitionRequest): PartitionResult | null {
+    const { isUncommitted, leaderEpoch, offset, partition } = position;
+    if (this.#zone !== null && this.#zone.preferredReplica(partition) !== null) return null;
+    const { broker, memory: { responses } } = this.#call;
+    const leftBytes = responses.limitOf(this.#wantedBytes) - this.bytes;
+    const maxBytes = Math.min(request.partitionMaxBytes, leftBytes), { count } = NO_LIMITS;
+    const found = broker.fetchTail(partition, { offset, count, maxBytes, isUncommitted });
+    if (found === null) return null;
+    if (leaderEpoch >= 0 && leaderEpoch !== found.leaderEpoch) {
+      found.release?.();
+      return null;
+    }
+    responses.reserve(this.bytes + found.bytes.length);
+    const read = { found, batches: this.#batchesOf(found, position), deferral: null };
+    const visible = visibleBatchesOf(read, { position, offset, skippedReads: 0 });
+    return typeof visible === "number" ? null : this.#add(visible, { position, request });
   }
 
   async #readPartition(topic: string, partition: PartitionRequest): Promise<PartitionResult> {
@@ -250,30 +272,43 @@ export class FetchRound implements PollResult {
   }
 
   async #readRecords(partition: string, request: PartitionRequest): Promise<PartitionResult> {
-    const position = positionOf(partition, request, this.#request), { isUncommitted } = position;
+    const position = positionOf(partition, request, this.#request);
     const confirmedSegment = this.#zone?.confirmedSegmentOf(partition);
-    const { batches, deferral, found, hasMore, nextOffset, offsets } = await readVisibleBatches(
+    const visible = await readVisibleBatches(
       position,
       (attempt) => this.#readOnce(position, attempt, request.partitionMaxBytes),
     );
-    this.bytes += lengthOf(batches.records);
-    this.hasMore ||= hasMore;
-    if (deferral !== "inFlight") {
-      this.targets.push({ partition, offset: nextOffset, isUncommitted });
-    }
-    const reported = {
-      partitionIndex: request.partition,
-      errorCode: ERROR_CODES.NONE,
-      ...offsets,
-      records: this.#keep(found, batches.records),
-      abortedTransactions: isUncommitted ? [] : batches.aborted,
-    };
+    const { found, nextOffset } = visible, reported = this.#add(visible, { position, request });
     // A tailing consumer needs no second RPC: the leader has responded during its long poll.
     if (found.isLowerBound && found.segment !== confirmedSegment) {
       const next = { ...position, offset: nextOffset, leaderEpoch: found.leaderEpoch! };
       this.lowerBounds.push({ position: next, reported });
     }
     return reported;
+  }
+
+  /** Takes over a read, and returns the partition's result. */
+  #add(
+    { batches, deferral, found, hasMore, nextOffset, offsets }: VisibleBatches<
+      Admitted<FetchedMessages>
+    >,
+    { position, request }: { position: ConsumerPosition; request: PartitionRequest },
+  ): PartitionResult {
+    const { isUncommitted, partition } = position;
+    this.bytes += lengthOf(batches.records);
+    this.hasMore ||= hasMore;
+    if (deferral !== "inFlight") {
+      this.targets.push({ partition, offset: nextOffset, isUncommitted });
+    }
+    return {
+      partitionIndex: request.partition,
+      errorCode: ERROR_CODES.NONE,
+      highWatermark: offsets.highWatermark,
+      lastStableOffset: offsets.lastStableOffset,
+      logStartOffset: offsets.logStartOffset,
+      records: this.#keep(found, batches.records),
+      abortedTransactions: isUncommitted ? [] : batches.aborted,
+    };
   }
 
   /** Reads as much as the response has room for. */
@@ -296,11 +331,15 @@ export class FetchRound implements PollResult {
       : await this.#admit(() => broker.fetch(partition, spec), leftBytes);
     const isDeferred = typeof read === "string";
     const found = isDeferred ? await broker.fetch(partition, { ...spec, count: 0 }) : read;
+    const batches = this.#batchesOf(found, { offset, partition });
+    return { found, batches, deferral: isDeferred ? read : null };
+  }
+
+  #batchesOf(found: FetchedMessages, { offset, partition }: DataWaitTarget): KafkaRecords {
     const { firstOffset = offset, leaderEpoch = 0 } = found;
     const stored = { bytes: found.bytes, firstOffset };
-    const batches = isOffsets
+    return partition === INTERNAL_OFFSETS_TOPIC
       ? offsetsRecordsOf(stored, { call: this.#call, leaderEpoch, offset })
       : kafkaRecordsOf(stored, leaderEpoch, { sliceBytesMin: this.#sliceBytesMin(found.bytes) });
-    return { found, batches, deferral: isDeferred ? read : null };
   }
 }

@@ -66,9 +66,20 @@ export const FETCH = {
 /** A decoded request. */
 export type FetchRequest = Decoded<typeof FETCH["request"]>;
 /** Requested partitions of one topic. */
-export type TopicRequest = FetchRequest["topics"][number];
+export interface TopicRequest {
+  readonly topic: string;
+  readonly partitions: readonly PartitionRequest[];
+}
+
 /** The consumer's position and size limit in one partition. */
-export type PartitionRequest = TopicRequest["partitions"][number];
+export interface PartitionRequest {
+  readonly partition: number;
+  /** The internal name, if a fetch session has already validated it. */
+  readonly name?: string;
+  readonly currentLeaderEpoch: number;
+  readonly fetchOffset: number;
+  readonly partitionMaxBytes: number;
+}
 
 /** The response for one partition. */
 export interface PartitionResult extends ReportedOffsets {

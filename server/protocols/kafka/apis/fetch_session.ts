@@ -5,11 +5,11 @@
  * @module
  */
 
-import type { Clock } from "../../../../world/mod.ts";
+import { type Clock, Link, LinkedList } from "../../../../world/mod.ts";
 import type { Access } from "../../../auth/mod.ts";
 import type { Broker } from "../../../broker/mod.ts";
 import { partitionName } from "../../../metadata/mod.ts";
-import { type DataWait, idleAtLeader } from "../../../partitions/mod.ts";
+import { type DataWait, type DataWaitTarget, idleAtLeader } from "../../../partitions/mod.ts";
 import type { AcceptedClient } from "../../mod.ts";
 import { ERROR_CODES, lengthOf } from "../codec/mod.ts";
 import {
@@ -41,12 +41,35 @@ export interface SessionCall extends Pick<Access, "may" | "mustLogIn"> {
   readonly clock: Pick<Clock, "nowMs">;
 }
 
-/** A partition in a session. */
-interface Entry {
-  readonly topic: string;
-  request: PartitionRequest;
-  /** The offsets that the client last received. Empty if the next result must be sent. */
-  reported: string;
+/** A partition in a session. Requests update it in place, so that they leave no garbage in the old generation. */
+class Entry implements PartitionRequest {
+  readonly link: Link<Entry> = new Link(this);
+  readonly name: string;
+  currentLeaderEpoch = -1;
+  fetchOffset = 0;
+  partitionMaxBytes = 0;
+  /** The offsets that the client last received. `highWatermark` is -1 if the next result must be sent. */
+  highWatermark = -1;
+  lastStableOffset = 0;
+  logStartOffset = 0;
+  /** Reports all new data in the open segment. It continues while the entry is active, for the next time. */
+  wait: DataWait | null = null;
+  parkedMs = 0;
+
+  constructor(readonly topic: string, readonly partition: number) {
+    this.name = partitionName(topic, partition);
+  }
+
+  /** Records a result, and returns whether its offsets are news to the client. */
+  report(result: PartitionResult): boolean {
+    const isChanged = this.highWatermark !== result.highWatermark ||
+      this.lastStableOffset !== result.lastStableOffset ||
+      this.logStartOffset !== result.logStartOffset;
+    this.highWatermark = result.highWatermark;
+    this.lastStableOffset = result.lastStableOffset;
+    this.logStartOffset = result.logStartOffset;
+    return isChanged;
+  }
 }
 
 /** The partitions of one consumer. Each is either active, so that every round reads it, or parked until it changes. */
@@ -58,9 +81,9 @@ export class FetchSession {
   #onChanged = () => {};
   readonly #byTopic: Map<string, Map<number, Entry>> = new Map();
   /** In the order in which they are read. */
-  readonly #active: Set<Entry> = new Set();
+  readonly #active: LinkedList<Entry> = new LinkedList();
   /** Oldest first. */
-  readonly #parked: Map<Entry, { wait: DataWait; sinceMs: number }> = new Map();
+  readonly #parked: LinkedList<Entry> = new LinkedList();
   #isolationLevel = 0;
   readonly #guard: AcceptedClient["guard"];
 
@@ -74,9 +97,13 @@ export class FetchSession {
   }
 
   /** Applies the changes of a request, and unparks the partitions that it must check. */
-  update(request: FetchRequest, { clock, may }: SessionCall): void {
+  update(request: FetchRequest, call: SessionCall): void {
+    const { clock, may } = call;
     for (const { partitions, topic } of request.topics) {
-      for (const partition of partitions) this.#put(topic, partition);
+      for (const partition of partitions) {
+        const entry = this.#put(topic, partition);
+        if (entry.wait !== null) this.#maybePark(entry, { call, request });
+      }
     }
     for (const { partitions, topic } of request.forgottenTopicsData) {
       for (const index of partitions) this.#forget(topic, index);
@@ -86,9 +113,9 @@ export class FetchSession {
     if (!isAuthorized || request.isolationLevel !== this.#isolationLevel) this.unparkAll();
     this.#isolationLevel = request.isolationLevel;
     // ⛔ FS4. At least one partition is checked.
-    for (const [entry, { sinceMs }] of this.#parked) {
-      this.#unpark(entry);
-      if (clock.nowMs() - sinceMs < RECHECK_MS) break;
+    for (let oldest; (oldest = this.#parked.first) !== null;) {
+      this.#active.append(oldest);
+      if (clock.nowMs() - oldest.value.parkedMs < RECHECK_MS) break;
     }
   }
 
@@ -96,9 +123,10 @@ export class FetchSession {
   activeTopics(): TopicRequest[] {
     this.changed = new Promise((resolve) => this.#onChanged = resolve);
     const topics: { topic: string; partitions: PartitionRequest[] }[] = [];
-    for (const { request, topic } of this.#active) {
+    for (const entry of this.#active.toArray()) {
+      const { topic } = entry;
       if (topics.at(-1)?.topic !== topic) topics.push({ topic, partitions: [] });
-      topics.at(-1)!.partitions.push(request);
+      topics.at(-1)!.partitions.push(entry);
     }
     return topics;
   }
@@ -113,17 +141,16 @@ export class FetchSession {
     const parkedMax = request.sessionEpoch > 0 ? this.#parked.size + PARKS_PER_RESPONSE_MAX : 0;
     let hasError = false;
     const isNews = (topic: string, result: PartitionResult) => {
-      const entry = this.#byTopic.get(topic)!.get(result.partitionIndex)!, { reported } = entry;
+      const entry = this.#byTopic.get(topic)!.get(result.partitionIndex)!;
+      const isChanged = entry.report(result);
       hasError ||= result.errorCode !== ERROR_CODES.NONE;
-      entry.reported = isEmpty(result) ? offsetsTextOf(result) : "";
-      if (entry.reported === "") {
+      if (!isEmpty(result)) {
         // Read it last next time, so that a full response starves no partition.
-        this.#active.delete(entry);
-        this.#active.add(entry);
+        this.#active.append(entry.link);
         return true;
       }
-      if (this.#parked.size < parkedMax) this.#maybePark(entry, { call, request, result });
-      return entry.reported !== reported;
+      if (this.#parked.size < parkedMax) this.#maybePark(entry, { call, request });
+      return isChanged;
     };
     const changed = results.map(({ partitions, topic }) => (
       { topic, partitions: partitions.filter((result) => isNews(topic, result)) }
@@ -133,50 +160,64 @@ export class FetchSession {
     return changed.filter(({ partitions }) => partitions.length > 0);
   }
 
+  /** Ends all waits. */
   unparkAll(): void {
-    for (const entry of this.#parked.keys()) this.#unpark(entry);
+    for (const entries of this.#byTopic.values()) {
+      for (const entry of entries.values()) this.#endWait(entry);
+    }
   }
 
-  #put(topic: string, request: PartitionRequest): void {
-    this.#forget(topic, request.partition);
-    const entry = { topic, request, reported: "" };
-    this.#byTopic.getOrInsertComputed(topic, () => new Map()).set(request.partition, entry);
-    this.#active.add(entry);
+  #put(topic: string, request: PartitionRequest): Entry {
+    const entries = this.#byTopic.getOrInsertComputed(topic, () => new Map());
+    let entry = entries.get(request.partition);
+    if (entry === undefined) {
+      entries.set(request.partition, entry = new Entry(topic, request.partition));
+    }
+    entry.currentLeaderEpoch = request.currentLeaderEpoch;
+    entry.fetchOffset = request.fetchOffset;
+    entry.partitionMaxBytes = request.partitionMaxBytes;
+    this.#active.append(entry.link);
+    return entry;
   }
 
   #forget(topic: string, index: number): void {
     const entries = this.#byTopic.get(topic), entry = entries?.get(index);
     if (entries === undefined || entry === undefined) return;
-    this.#unpark(entry);
-    this.#active.delete(entry);
+    this.#endWait(entry);
+    entry.link.remove();
     entries.delete(index);
     if (entries.size === 0) this.#byTopic.delete(topic);
   }
 
   /** ⛔ FS1. No `await` may separate the check from the start of the wait. */
-  #maybePark(
-    entry: Entry,
-    { call: { broker, clock }, request, result }: {
-      call: SessionCall;
-      request: FetchRequest;
-      result: PartitionResult;
-    },
-  ): void {
-    const partition = partitionName(entry.topic, result.partitionIndex);
-    const position = positionOf(partition, entry.request, request);
-    if (idleAtLeader(broker, position)?.highWatermark !== result.highWatermark) return;
-    const wait = broker.waitForData([position], RECHECK_MS + WAIT_MS_MAX);
-    this.#active.delete(entry);
-    this.#parked.set(entry, { wait, sinceMs: clock.nowMs() });
-    this.#guard.detach(
-      wait.done.then(() => this.#parked.get(entry)?.wait === wait && this.#unpark(entry)),
-    );
+  #maybePark(entry: Entry, { call, request }: { call: SessionCall; request: FetchRequest }): void {
+    const position = positionOf(entry.name, entry, request);
+    if (idleAtLeader(call.broker, position)?.highWatermark !== entry.highWatermark) return;
+    this.#parked.append(entry.link);
+    entry.parkedMs = call.clock.nowMs();
+    entry.wait ??= this.#startWait(entry, { broker: call.broker, position });
   }
 
-  #unpark(entry: Entry): void {
-    this.#parked.get(entry)?.wait.cancel();
-    this.#parked.delete(entry);
-    this.#active.add(entry);
+  #startWait(
+    entry: Entry,
+    { broker, position }: { broker: SessionCall["broker"]; position: DataWaitTarget },
+  ): DataWait {
+    const wait = broker.waitForData([position], RECHECK_MS + WAIT_MS_MAX, {
+      onReadiness: (_, readiness) => readiness !== "idle" && this.#unpark(entry),
+    });
+    this.#guard.detach(wait.done.then(() => entry.wait === wait && this.#endWait(entry)));
+    return wait;
+  }
+
+  #endWait(entry: Entry): void {
+    entry.wait?.cancel();
+    entry.wait = null;
+    this.#unpark(entry);
+  }
+
+  #unpark({ link }: Entry): void {
+    if (link.list !== this.#parked) return;
+    this.#active.append(link);
     this.#onChanged();
   }
 }
@@ -184,10 +225,6 @@ export class FetchSession {
 function isEmpty({ errorCode, preferredReadReplica, records }: PartitionResult): boolean {
   return errorCode === ERROR_CODES.NONE && preferredReadReplica === undefined &&
     lengthOf(records) === 0;
-}
-
-function offsetsTextOf(result: PartitionResult): string {
-  return `${result.highWatermark} ${result.lastStableOffset} ${result.logStartOffset}`;
 }
 
 /** Owns the fetch session of one connection. No other connection can use or close it. */

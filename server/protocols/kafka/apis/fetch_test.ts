@@ -126,5 +126,5 @@ Deno.test("Fetch yields between many partitions that it redirects to another rep
   ];
   const request = { maxBytes: 1, maxWaitMs: 0, minBytes: 1, sessionEpoch: -1, rackId: "a", topics };
   await Fetch.handle(fake<RequestOf<"Fetch">>(request), call);
-  assert.equal(steps.length, 50);
+  assert.equal(steps.length, 1 + 50);
 });

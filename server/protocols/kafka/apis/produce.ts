@@ -189,7 +189,7 @@ class ProducedPartition implements BatchWaiter, PartitionResult {
         );
       }
       const batch = records ?? new Uint8Array(0);
-      const appends = call.appends(), partition = partitionOf(this.#topic, this.index);
+      const appends = call.appends(), partition = call.names.of(this.#topic, this.index);
       checkBatch(batch, call.deps, { appends, partition });
       // Read the log start offset now. When the append completes, the partition's state is no longer in the CPU cache.
       this.logStartOffset = appends.startOffset(partition);

@@ -3,7 +3,7 @@
  * batches through without parsing them.
  *
  * - `schema.ts` defines the schemas, which list a message's fields and versions. TypeScript types are derived from them.
- * - `fields.ts` encodes and decodes any schema, using the primitive types in `wire.ts`.
+ * - `encoder.ts` and `decoder.ts` generate the code for any schema, using the primitive types in `wire.ts`.
  *
  * Decoding uses bounded memory and throws only typed errors, even on malformed input.
  *
@@ -12,7 +12,10 @@
  * @module
  */
 
+export * from "./decoder.ts";
+export * from "./encoder.ts";
 export * from "./error_codes.ts";
-export * from "./fields.ts";
+export { ELEMENTS_PER_STEP, runSync, type Steps } from "./generated_code.ts";
+export * from "./layout.ts";
 export * from "./schema.ts";
 export * from "./wire.ts";

@@ -30,7 +30,7 @@ import {
 
 const DECODER = new TextDecoder("utf-8", { ignoreBOM: true });
 /** Minimum size of data that is referenced instead of copied, in bytes. Below it, a copy is cheaper than a slice. */
-const ZERO_COPY_BYTES_MIN = 4096;
+export const ZERO_COPY_BYTES_MIN = 4096;
 const FIRST_BUFFER_BYTES = 256;
 /** Maximum size of a buffer that is reused for the next message, in bytes. */
 const REUSED_BUFFER_BYTES_MAX = 4096;
@@ -95,10 +95,15 @@ function viewOf(bytes: Uint8Array): DataView {
 export class WireWriter {
   readonly #parts: Uint8Array[] = [];
   #partsBytes = 0;
-  #buffer = new Uint8Array(FIRST_BUFFER_BYTES);
+  #buffer: Uint8Array;
   /** Start and end position of the open slice in the buffer. */
   #start = 0;
   #end = 0;
+
+  /** @param buffer The first buffer. Its contents are irrelevant. */
+  constructor(buffer: Uint8Array = new Uint8Array(FIRST_BUFFER_BYTES)) {
+    this.#buffer = buffer;
+  }
 
   get lengthBytes(): number {
     return this.#partsBytes + this.#end - this.#start;
@@ -200,7 +205,9 @@ export class WireWriter {
   /** Moves the open slice to a larger buffer. Closed slices still reference the old buffer. */
   #grow(lengthBytes: number): void {
     const written = this.#buffer.subarray(this.#start, this.#end);
-    this.#buffer = new Uint8Array(Math.max(2 * this.#buffer.length, written.length + lengthBytes));
+    let capacityBytes = 2 * this.#buffer.length;
+    while (capacityBytes < written.length + lengthBytes) capacityBytes *= 2;
+    this.#buffer = new Uint8Array(capacityBytes);
     this.#buffer.set(written);
     this.#end -= this.#start;
     this.#start = 0;
