@@ -171,6 +171,7 @@ Deno.test("fetchPartition() queries no other node for an offset that no partitio
   const segment = { number: 1, baseOffset: 0, count: null, leader: 2 };
   const known = { name: "t", topicEpoch: 1, segments: [segment], deleteRecordsOffset: 0 };
   const routes = fake<Routes>({
+    ...newReadMemory(),
     partitionNow: () => known,
     topicIds: { of: () => "id" },
     mayMissTombstones: () => false,
