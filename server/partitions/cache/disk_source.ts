@@ -5,6 +5,8 @@
  * third of that round trip. The next read therefore starts as soon as a response is sent. All other reads rely on the
  * page cache. Only committed messages are prefetched, so concurrent appends to an open segment are harmless.
  *
+ * A consumer of many partitions reads them in turn. Its next reads are therefore planned, and prefetched oldest first.
+ *
  * @module
  */
 
@@ -19,6 +21,8 @@ import { type LocatedMessages, type RequestedMessages, sliceMessages } from "./r
 const PREFETCH_BYTES_MIN = 384 * 1024;
 /** Maximum number of prefetched reads. It bounds the I/O that is wasted on consumers that stop fetching. */
 const PREFETCHES_MAX = 8;
+/** Maximum number of planned reads. */
+const PLANNED_MAX = 4096;
 /** A short read is extended only if this many bytes of its limit are unused. Less doesn't justify another read. */
 const EXTENSION_BYTES_MIN = 256 * 1024;
 
@@ -40,34 +44,48 @@ export async function readFromDisk(
   memory: ReadMemory,
   requested: DiskRead,
 ): Promise<LocatedMessages> {
-  if (requested.maxBytes < PREFETCH_BYTES_MIN) {
-    return await readIntoBuffer(memory.buffers, requested);
-  }
+  dropOvertaken(memory.buffers, requested);
   const entries = await takePrefetched(memory, requested) ??
     await readIntoBuffer(memory.buffers, requested);
   const { release } = entries, offset = entries.firstOffset + entries.count;
   const count = requested.offset + requested.count - offset;
-  if (count <= 0 || release === undefined) return entries;
+  if (requested.maxBytes < PREFETCH_BYTES_MIN || release === undefined) return entries;
+  const { plannedReads } = memory.buffers;
+  if (count > 0) plannedReads.set(requested.log, { ...requested, offset, count });
+  if (plannedReads.size > PLANNED_MAX) plannedReads.delete(plannedReads.keys().next().value!);
   return {
     ...entries,
     // Prefetch only on release, so that it doesn't delay the pending response.
     release: () => {
       release();
-      maybePrefetch(memory, { ...requested, offset, count });
+      prefetch(memory);
     },
   };
 }
 
-function maybePrefetch({ buffers, cache }: ReadMemory, requested: DiskRead): void {
-  if (cache.count(DISK_RANGES) >= PREFETCHES_MAX) return;
-  cache.load(DISK_RANGES, {
-    key: requested.log,
-    start: requested.offset,
-    end: requested.offset + 1,
-    expectedBytes: POOLED_BYTES_MAX,
-    priority: "prefetch",
-    load: () => readIntoBuffer(buffers, requested),
-  });
+function prefetch({ buffers, cache }: ReadMemory): void {
+  for (const [log, requested] of buffers.plannedReads) {
+    if (cache.count(DISK_RANGES) >= PREFETCHES_MAX) return;
+    const range = cache.load(DISK_RANGES, {
+      key: log,
+      start: requested.offset,
+      end: requested.offset + 1,
+      expectedBytes: POOLED_BYTES_MAX,
+      priority: "prefetch",
+      load: () => readIntoBuffer(buffers, { ...requested, log }),
+    });
+    if (range === null) return;
+    buffers.plannedReads.delete(log);
+  }
+}
+
+/** Drops the plan for a read that has come before its prefetch, and all older plans: their consumers are slow or gone. */
+function dropOvertaken({ plannedReads }: ReadBuffers, { log, offset }: DiskRead): void {
+  if (plannedReads.get(log)?.offset !== offset) return;
+  for (const older of plannedReads.keys()) {
+    plannedReads.delete(older);
+    if (older === log) return;
+  }
 }
 
 /** Returns `null` if there is no prefetch or it failed. The caller then repeats the read and gets any error itself. */

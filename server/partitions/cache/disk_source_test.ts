@@ -27,8 +27,10 @@ function newScene() {
       return Promise.resolve({ bytes, count: 10, entryCount: 10, firstOffset });
     },
   });
-  const read = async (offset: number, { count = 1000, maxBytes = MAX_BYTES } = {}) => {
-    const entries = await clock.settle(readFromDisk(memory, { log, offset, count, maxBytes }));
+  const read = async (offset: number, { count = 1000, maxBytes = MAX_BYTES, from = log } = {}) => {
+    const entries = await clock.settle(
+      readFromDisk(memory, { log: from, offset, count, maxBytes }),
+    );
     assert.equal(entries.firstOffset, offset);
     const before = reads.length;
     await clock.runFor(1);
@@ -37,7 +39,7 @@ function newScene() {
     await clock.runFor(1);
     return entries.count;
   };
-  return { clock, failing, read, reads };
+  return { clock, failing, log, read, reads };
 }
 
 Deno.test("readFromDisk() prefetches for a lagging consumer, up to the high watermark", async () => {
@@ -66,6 +68,17 @@ Deno.test("readFromDisk() prefetches for a limited number of consumers, and expi
   await clock.runFor(2000);
   await read(5000);
   assert.deepEqual(reads.slice(-2), [5000, 5010]);
+});
+
+Deno.test("readFromDisk() prefetches each read of a consumer that rotates through many partitions", async () => {
+  const { log, read, reads } = newScene(), logs = Array.from({ length: 30 }, () => ({ ...log }));
+  for (const offset of [0, 10, 20]) {
+    for (const [index, from] of logs.entries()) {
+      assert.equal(reads.includes(100 * index + offset), offset > 0);
+      await read(100 * index + offset, { from, count: 30 - offset });
+    }
+  }
+  assert.equal(reads.length, 3 * logs.length);
 });
 
 Deno.test("readFromDisk() returns complete records without control records, from any offset", async () => {

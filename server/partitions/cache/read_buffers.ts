@@ -12,6 +12,8 @@ import {
   READ_BYTES_MAX,
 } from "../../common/mod.ts";
 import type { RangeCache } from "./range_cache.ts";
+import type { Log } from "../../../storage/mod.ts";
+import type { RequestedMessages } from "./record_slices.ts";
 
 /** Results up to this size are copied, so that no cache or response holds a large buffer for them. */
 export const COPIED_BYTES_MAX: number = 32 * 1024;
@@ -36,6 +38,8 @@ export interface ReadMemory {
 export class ReadBuffers {
   readonly #scheduler: Scheduler;
   readonly pool: BufferPool;
+  /** The next read of each log that has a lagging consumer, oldest first. See `disk_source.ts`. */
+  readonly plannedReads: Map<Pick<Log, "readFromOffset">, RequestedMessages> = new Map();
   #reads = 0;
   readonly #queue: (() => void)[] = [];
 

@@ -123,6 +123,11 @@ export class FetchRound implements PollResult {
     return this.bytes > 0;
   }
 
+  /** Whether another read would be cut short, which wastes most of its prefetch. */
+  get #isNearlyFull(): boolean {
+    return this.bytes > RESPONSE_BYTES_MAX - READ_BYTES_MAX;
+  }
+
   #bytesWithinQuota(): number {
     let bytes = Math.min(this.#request.maxBytes, RESPONSE_BYTES_MAX);
     while (bytes > UNRESERVED_READ_BYTES && this.#call.delayMs(bytes) > DELAY_MS_MAX) {
@@ -150,6 +155,11 @@ export class FetchRound implements PollResult {
       // @platformatic/kafka sends the topic id as the name if the server supports no version with topic ids.
       const name = (UUID.test(topic) ? await nameOfId(this.#call.broker, topic) : null) ?? topic;
       for (const partition of partitions) {
+        // The client knows that this partition has more, and a later response has room for it.
+        if (partition.isBehind && this.#isNearlyFull) {
+          this.hasMore = true;
+          continue;
+        }
         const immediate = this.#resultFromMemory(name, partition);
         results.push(immediate ?? await this.#readPartition(name, partition));
         // Yield regularly, because a request can list 100,000 partitions or topics.
@@ -325,7 +335,7 @@ export class FetchRound implements PollResult {
     const isZoneLocal = this.#zone?.isLocal ?? false;
     const spec = { offset, count, maxBytes, isNonBlocking, isZoneLocal, isUncommitted };
     // The first batch of the response may exceed the limit, but later partitions get no such exception.
-    const isFull = leftBytes <= 0 && this.bytes > 0;
+    const isFull = this.#isNearlyFull || (leftBytes <= 0 && this.bytes > 0);
     const read = isFull
       ? "full"
       : await this.#admit(() => broker.fetch(partition, spec), leftBytes);

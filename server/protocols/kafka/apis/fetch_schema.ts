@@ -76,6 +76,8 @@ export interface PartitionRequest {
   readonly partition: number;
   /** The internal name, if a fetch session has already validated it. */
   readonly name?: string;
+  /** Whether a fetch session has told the client that there is more to read. The response may then omit the partition. */
+  readonly isBehind?: boolean;
   readonly currentLeaderEpoch: number;
   readonly fetchOffset: number;
   readonly partitionMaxBytes: number;

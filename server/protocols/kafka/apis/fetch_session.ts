@@ -60,6 +60,10 @@ class Entry implements PartitionRequest {
     this.name = partitionName(topic, partition);
   }
 
+  get isBehind(): boolean {
+    return this.fetchOffset < Math.min(this.highWatermark, this.lastStableOffset);
+  }
+
   /** Records a result, and returns whether its offsets are news to the client. */
   report(result: PartitionResult): boolean {
     const isChanged = this.highWatermark !== result.highWatermark ||
