@@ -1,6 +1,7 @@
 /**
  * The published results. `deno task benchmarks compare --record` stores them in `results.json`, and generates the
- * README's chart and the table of the performance page. `deno task chart` generates both again without measuring.
+ * README's chart and table, and the table of the performance page. `deno task chart` generates them
+ * again without measuring.
  *
  * @module
  */
@@ -9,80 +10,114 @@ import { rounded } from "./peers/comparison.ts";
 import { table } from "./peers/report.ts";
 import { VALUES } from "./peers/rows/everyday.ts";
 import type { Results } from "./peers/turns.ts";
-import { median } from "./peers/wire/median.ts";
-import { renderReadmeChart, type Workload } from "./readme_chart.ts";
-
-/** An entry of `results.json`. */
-export interface Recorded extends Workload {
-  readonly conditions: string;
-}
+import { renderReadmeChart } from "./readme_chart.ts";
+import {
+  type Recorded,
+  SERVERS,
+  spreadOf,
+  type Turns,
+  type Workload,
+  WORKLOADS,
+} from "./workloads.ts";
 
 const RESULTS_FILE = new URL("./results.json", import.meta.url);
 const CHART_FILE = new URL("../docs/images/throughput.svg", import.meta.url);
 const PAGE_FILE = new URL("../docs/concepts/performance.md", import.meta.url);
-const PAGE_TABLE = /(?<=<!-- Results: .* -->\n)[^]*(?=<!-- End of results -->)/;
+const README_FILE = new URL("../README.md", import.meta.url);
+const SECTION = /(?<=<!-- Results: .* -->\n)[^]*(?=<!-- End of results -->)/;
 
-const WORKLOADS = [
-  { label: "12 partitions", row: "everyday", server: "walrus" },
-  { label: "12 partitions, no io_uring", row: "everyday", server: "no-io-uring" },
-  { label: "12 partitions, TLS", row: "tls", server: "walrus" },
-  { label: "100 partitions", row: "everyday-100", server: "walrus" },
-  { label: "100 partitions, three nodes", row: "three-nodes", server: "walrus" },
-  { label: "100 partitions, fixed rate", row: "fixed-rate", server: "walrus" },
-] as const;
-const COLUMNS = {
-  "Messages/s": VALUES.rate,
-  "p99, ms": VALUES.p99,
-  "CPU, µs": VALUES.cpu,
-  "Memory, MiB": VALUES.memory,
-  "Disk writes": VALUES.written,
-  "Full GCs/s": VALUES.collections,
-  "JIT, %": VALUES.compiler,
-};
-const CLIENTS =
-  "Java clients with default settings share the host: keyed messages of 1,000 bytes, and a consumer group on the tail.";
+const COLUMNS = [
+  { title: "Messages/s", name: VALUES.rate, hasRange: true },
+  { title: "p50, ms", name: VALUES.overallP50 },
+  { title: "p99, ms", name: VALUES.overallP99, hasRange: true },
+  { title: "CPU, µs", name: VALUES.cpu },
+  { title: "Memory, MiB", name: VALUES.memory },
+  { title: "Disk writes", name: VALUES.written },
+  { title: "Full GCs/s", name: VALUES.collections },
+  { title: "JIT, %", name: VALUES.compiler },
+];
 
-/** Returns the published workloads of these rows. It omits a workload unless both servers ran it. */
+/** Returns the published workloads of these rows. It omits a workload unless all {@link SERVERS} ran it. */
 export function workloadsOf(rows: ReadonlyMap<string, Results>, conditions: string): Recorded[] {
-  return WORKLOADS.flatMap(({ label, row, server }) => {
-    const [walrus, kafka] = [server, "kafka"].map((name) => rows.get(row)?.servers.get(name));
-    if (!walrus || !kafka) return [];
-    const medians = ({ samples }: typeof walrus) =>
-      Object.fromEntries([...samples].map(([name, all]) => [name, +median(all).toPrecision(3)]));
+  return WORKLOADS.flatMap(({ row }) => {
+    const all = rows.get(row)?.servers;
+    if (!all || !SERVERS.every(({ id }) => all.has(id))) return [];
+    const turnsOf = (id: string): Turns =>
+      Object.fromEntries(
+        [...all.get(id)!.samples].map(([name, turns]) => [
+          name,
+          turns.map((value) => +value.toPrecision(3)),
+        ]),
+      );
     return {
-      label,
-      conditions: `Kafka ${kafka.version}, ${conditions}`,
-      walrus: medians(walrus),
-      kafka: medians(kafka),
+      row,
+      conditions: `Kafka ${all.get("kafka")!.version}, ${conditions}`,
+      servers: Object.fromEntries(SERVERS.map(({ id }) => [id, turnsOf(id)])),
     };
   });
 }
 
+/** Returns the contents of `results.json`. */
+export function readRecorded(): Recorded[] {
+  return JSON.parse(Deno.readTextFileSync(RESULTS_FILE));
+}
+
+/** Joins each of the {@link WORKLOADS} with its first result. */
+function described(results: readonly Recorded[]): Workload[] {
+  return WORKLOADS.flatMap((workload) => {
+    const result = results.find(({ row }) => row === workload.row);
+    return result ? { ...workload, ...result } : [];
+  });
+}
+
 /** Formats a Markdown table with one line per workload and server. */
-export function workloadsTable(workloads: readonly Workload[]): string {
-  const cells = (values: Workload["walrus"]) =>
-    Object.values(COLUMNS).map((name) => name in values ? rounded(values[name]!) : "");
+export function workloadsTable(results: readonly Recorded[]): string {
+  const cells = (turns: Turns) =>
+    COLUMNS.map(({ hasRange, name }) => {
+      if (!(name in turns)) return "";
+      const { max, min, value } = spreadOf(turns, name);
+      return rounded(value) + (hasRange ? ` (${rounded(min)}–${rounded(max)})` : "");
+    });
   return table([
-    ["Workload", "Server", ...Object.keys(COLUMNS)],
-    ...workloads.flatMap(({ kafka, label, walrus }) => [
-      [label, "Walrus", ...cells(walrus)],
-      ["", "Kafka", ...cells(kafka)],
-    ]),
+    ["Workload", "Server", ...COLUMNS.map(({ title }) => title)],
+    ...described(results).flatMap(({ servers, title }) =>
+      SERVERS.map(({ id, label }, i) => [i === 0 ? title : "", label, ...cells(servers[id]!)])
+    ),
   ]);
+}
+
+/** Formats the README's table. It is generated, so that it always states where Walrus is worse. */
+function ratiosTable(workloads: readonly Workload[]): string {
+  const peers = SERVERS.slice(1);
+  const cell = ({ metric, servers }: Workload, id: string) => {
+    const own = spreadOf(servers.walrus!, metric.name), peer = spreadOf(servers[id]!, metric.name);
+    const ratio = own.value / peer.value;
+    const verdict = (ratio > 1) === (metric.better === "higher") ? "better" : "worse";
+    const overlap = own.min <= peer.max && peer.min <= own.max ? ", but the ranges overlap" : "";
+    return `${+ratio.toPrecision(2)}× (${ratio === 1 ? "equal" : verdict + overlap})`;
+  };
+  return table([
+    ["Walrus compared with", ...peers.map(({ label }) => label)],
+    ...workloads.map((one) => [one.result, ...peers.map(({ id }) => cell(one, id))]),
+  ]);
+}
+
+function withSection(file: URL, section: string): [URL, string] {
+  return [file, Deno.readTextFileSync(file).replace(SECTION, `\n${section}\n\n`)];
 }
 
 /** Returns the text of each generated file. The `measured` workloads replace their recorded results. */
 export function publishedFiles(measured: readonly Recorded[] = []): Map<URL, string> {
-  const known: Recorded[] = [...measured, ...JSON.parse(Deno.readTextFileSync(RESULTS_FILE))];
-  const all = WORKLOADS.flatMap(({ label }) => known.find((one) => one.label === label) ?? []);
-  const notes = [...new Set(all.map(({ conditions }) => conditions))];
+  const all = described([...measured, ...readRecorded()]);
+  const recorded = all.map(({ conditions, row, servers }) => ({ row, conditions, servers }));
+  const notes = [...new Set(all.map(({ conditions }) => `${conditions}.`))];
   // The formatter would wrap a long line.
   const list = ["<!-- deno-fmt-ignore -->", ...notes.map((note) => `- ${note}`)].join("\n");
-  const section = `\n${workloadsTable(all)}\n\n${list}\n\n`;
   return new Map([
-    [RESULTS_FILE, `${JSON.stringify(all, null, 2)}\n`],
-    [CHART_FILE, renderReadmeChart(all, [CLIENTS, ...notes])],
-    [PAGE_FILE, Deno.readTextFileSync(PAGE_FILE).replace(PAGE_TABLE, section)],
+    [RESULTS_FILE, `${JSON.stringify(recorded, null, 2)}\n`],
+    [CHART_FILE, renderReadmeChart(all, notes)],
+    withSection(PAGE_FILE, `${workloadsTable(all)}\n\n${list}`),
+    withSection(README_FILE, ratiosTable(all)),
   ]);
 }
 

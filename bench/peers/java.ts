@@ -16,11 +16,12 @@ export interface Java extends AsyncDisposable {
   ask(server: Server, ...words: (string | number)[]): Promise<number[]>;
 }
 
-/** Starts a program from its source file. */
-export function startJava(source: URL, { kafka }: Tools): Java {
+/** Starts a program from its source file. @param isPinned Whether it runs only on CPU 0. */
+export function startJava(source: URL, { kafka, isPinned }: Tools & { isPinned: boolean }): Java {
   const args = ["-Xmx2g", "-XX:+UseParallelGC", "-cp", `${kafka}/*`, fileURLToPath(source)];
   const stdio = { stdin: "piped", stdout: "piped", stderr: "inherit" } as const;
-  const java = new Deno.Command("java", { args, ...stdio }).spawn();
+  const [command, ...prefix] = isPinned ? ["taskset", "-c", "0", "java"] : ["java"];
+  const java = new Deno.Command(command, { args: [...prefix, ...args], ...stdio }).spawn();
   const [input, responses] = [
     java.stdin.getWriter(),
     readLines(java.stdout)[Symbol.asyncIterator](),

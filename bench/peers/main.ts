@@ -9,9 +9,9 @@ import { parseArgs } from "node:util";
 import { print } from "../../world/real/mod.ts";
 import { publish, workloadsOf, workloadsTable } from "../published.ts";
 import { goalsReport, rowReport } from "./report.ts";
-import type { Row } from "./row.ts";
+import type { Row, Timing } from "./row.ts";
 import { get, latency, partitionsOn, put } from "./rows/appends.ts";
-import { everyday, SHAPE, VALUES } from "./rows/everyday.ts";
+import { everyday, replay, SHAPE, VALUES } from "./rows/everyday.ts";
 import { consumer, load, producer } from "./rows/kafka.ts";
 import { sharesBy } from "./rows/queues.ts";
 import { smallTransactions, transactions } from "./rows/transactions.ts";
@@ -30,9 +30,9 @@ const { values } = parseArgs({
     servers: { type: "string" },
     nodes: { type: "string" },
     partitions: { type: "string", default: "10000" },
-    rounds: { type: "string", default: "5" },
-    seconds: { type: "string", default: "1.5" },
-    "warm-up": { type: "string", default: "9" },
+    rounds: { type: "string" },
+    seconds: { type: "string" },
+    "warm-up": { type: "string" },
     dir: { type: "string", default: ".cache/bench" },
     record: { type: "boolean", default: false },
     help: { type: "boolean", default: false },
@@ -44,12 +44,15 @@ if (values.record && values.nodes !== undefined) {
 }
 
 const RATE = `${VALUES.rate} ÷ kafka`, CPU = `${VALUES.cpu} ÷ kafka`;
+const KAFKAS = ["kafka", "kafka-sync"];
+const DEFAULT_TIMING: Timing = { rounds: 5, seconds: 1.5, warmUpSeconds: 9 };
 
 /** The rows, by group. `--only` accepts both row names and group names. */
 const GROUPS: Readonly<Record<string, Readonly<Record<string, Row>>>> = {
   main: {
     everyday: everyday("12:full:2:1", {
-      peers: ["no-io-uring", "kafka"],
+      peers: KAFKAS,
+      timing: { rounds: 3, seconds: 10, warmUpSeconds: 8 },
       goals: {
         [RATE]: ["≥", 0.85],
         [CPU]: ["≤", 0.8],
@@ -57,16 +60,26 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, Row>>>> = {
         [VALUES.collections]: ["≤", 0],
       },
     }),
+    "fixed-rate": everyday("100:5000:4:4", {
+      peers: KAFKAS,
+      isPinned: true,
+      timing: { rounds: 3, seconds: 20, warmUpSeconds: 15 },
+      goals: { [`${VALUES.overallP99} ÷ kafka`]: ["≤", 1.5] },
+    }),
+    replay: replay(12, {
+      peers: KAFKAS,
+      timing: { rounds: 3, seconds: 10, warmUpSeconds: 3 },
+      goals: { [RATE]: ["≥", 0.8] },
+    }),
+  },
+  paths: { load, consumer, put, get, transactions, shares: sharesBy(500) },
+  more: {
     tls: everyday("12:full:2:1", {
       hasTls: true,
       goals: { [RATE]: ["≥", 0.85], [CPU]: ["≤", 0.9] },
     }),
     "everyday-100": everyday("100:full:2:2", { goals: { [RATE]: ["≥", 1], [CPU]: ["≤", 0.8] } }),
     "three-nodes": everyday("100:full:2:2", { nodes: 3 }),
-    "fixed-rate": everyday("100:10000:4:4", { goals: { [`${VALUES.p99} ÷ kafka`]: ["≤", 1.2] } }),
-  },
-  paths: { load, consumer, put, get, transactions, shares: sharesBy(500) },
-  more: {
     openmessaging: everyday("100:full:4:4", {
       nodes: 3,
       isTuned: true,
@@ -121,12 +134,20 @@ function numberOf(flag: "nodes" | "partitions" | "rounds" | "seconds" | "warm-up
   throw new Error(`Invalid value "${values[flag]}" for --${flag}: expected a positive number.`);
 }
 
+function timingOf({ timing = DEFAULT_TIMING }: Row): Timing {
+  return {
+    rounds: values.rounds === undefined ? timing.rounds : numberOf("rounds"),
+    seconds: values.seconds === undefined ? timing.seconds : numberOf("seconds"),
+    warmUpSeconds: values["warm-up"] === undefined ? timing.warmUpSeconds : numberOf("warm-up"),
+  };
+}
+
 function printHelp(): void {
   print(`deno task benchmarks compare [FLAG…]
 
   --only A,B…       rows, groups of rows, or shapes to run (default: main). A shape is
                     PARTITIONS:RATE:PRODUCERS:CONSUMERS, such as 24:full:3:2 or 12:5000:2:1
-  --record          write the main rows' results to the README's chart and the performance page
+  --record          write the main rows' results to the README, its chart and the performance page
   --other VERSION   also measure this commit or source directory
   --servers A,B…    override the row's servers: other, ${Object.keys(peersWith({})).join(", ")}
   --nodes N         override the row's number of nodes
@@ -134,7 +155,9 @@ function printHelp(): void {
   --rounds N        number of rounds (default: 5)
   --seconds S       duration of each load (default: 1.5)
   --warm-up S       warm-up time of a node (default: 9); tripled for Kafka, doubled for clusters
-  --dir D           directory for the servers' data (default: .cache/bench)`);
+  --dir D           directory for the servers' data (default: .cache/bench)
+
+The main rows have their own defaults for --rounds, --seconds and --warm-up.`);
   for (const [group, rows] of Object.entries(GROUPS)) {
     print(`\n${group}:`);
     for (const [name, { title }] of Object.entries(rows)) print(`  ${name.padEnd(19)}${title}`);
@@ -145,12 +168,6 @@ async function compareAll(): Promise<void> {
   const wanted = values.only.split(",").flatMap((name) =>
     name in GROUPS ? Object.keys(GROUPS[name]!) : name
   );
-  const plan = {
-    dir: values.dir,
-    rounds: numberOf("rounds"),
-    seconds: numberOf("seconds"),
-    warmUpSeconds: numberOf("warm-up"),
-  };
   const day = new Date().toISOString().slice(0, 10), cores = navigator.hardwareConcurrency;
   print(`deno task benchmarks compare ${Deno.args.join(" ")}: ${day}, ${cores} cores.`);
   print("Values are medians over the rounds (minimum–maximum). Ratios are computed per round.");
@@ -165,6 +182,7 @@ async function compareAll(): Promise<void> {
       peersWith({ nodes, hasTls: row.hasTls ?? false }),
       values.servers?.split(",") ?? usual,
     );
+    const plan = { dir: values.dir, ...timingOf(row) };
     print(`\n## ${name}: ${row.title}\n`);
     try {
       const results = await measureRow(row, peers, plan);
@@ -180,13 +198,12 @@ async function compareAll(): Promise<void> {
   }
   const workloads = workloadsOf(
     new Map(all.map(([name, , results]) => [name, results])),
-    `Walrus ${commit.trim()}, ${day}, ${cores} cores. ` +
-      `Medians of ${plan.rounds} turns of up to ${plan.seconds} s, with --warm-up ${plan.warmUpSeconds}.`,
+    `Walrus ${commit.trim()}, ${day}, ${cores} cores`,
   );
   if (workloads.length > 0) print(`\n## Summary\n\n${workloadsTable(workloads)}`);
   if (!values.record) return;
   if (workloads.length === 0) {
-    throw new Error("Nothing to record: no main row ran on both Walrus and Kafka.");
+    throw new Error("Nothing to record: no main row ran on walrus, kafka and kafka-sync.");
   }
   publish(workloads);
 }

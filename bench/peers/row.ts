@@ -37,6 +37,15 @@ export interface Ratio {
 /** A bound on the median of this version. */
 export type Goal = readonly [sign: "≥" | "≤", bound: number];
 
+/** The number and the duration of a row's turns. */
+export interface Timing {
+  readonly rounds: number;
+  /** Approximate duration of each load. */
+  readonly seconds: number;
+  /** Each server multiplies this time by its `warmUpFactor`. */
+  readonly warmUpSeconds: number;
+}
+
 /** A workload. Values are identified by the names under which it records them. */
 export interface Row {
   readonly title: string;
@@ -48,8 +57,10 @@ export interface Row {
   readonly hasTls?: boolean;
   /** Source file of the program in {@link Turn.java}. */
   readonly java?: URL;
-  /** Whether CPU 0 is reserved for the load generator. */
+  /** Whether CPU 0 is reserved for the load generator or the Java clients. */
   readonly isPinned?: boolean;
+  /** Replaces the defaults of `--rounds`, `--seconds` and `--warm-up`. */
+  readonly timing?: Timing;
   /** Values to divide by those of each peer. The ratios have names such as `messages/s ÷ kafka`. */
   readonly compared?: readonly string[];
   /** Additional ratios, by name. */
@@ -59,6 +70,8 @@ export interface Row {
   /** Called once for each server. */
   prepare?(turn: Turn): Promise<void>;
   load(turn: Turn): Promise<void>;
+  /** Called with the last turn of each server, to record values that cover all rounds. */
+  finish?(turn: Turn): Promise<void>;
 }
 
 /** One measurement of one server within a round. */
@@ -73,8 +86,8 @@ export interface Turn {
   readonly seconds: number;
   /** The directory that contains the data of all servers. */
   readonly dir: string;
-  /** This turn's share of the row's disk budget, for all replicas. Only the rows of `everyday.ts` apply it. */
-  readonly diskBytesMax: number;
+  /** The row's disk budget per second of load, for all replicas. Only the rows of `everyday.ts` apply it. */
+  readonly diskBytesPerSecondMax: number;
   /** Syncs the disk, and waits until all servers are idle. */
   untilQuiet(): Promise<void>;
   readonly tools: Tools;

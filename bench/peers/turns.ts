@@ -8,7 +8,7 @@ import { pause } from "../../tests/cluster/mod.ts";
 import { machineTicks, otherProcessesTicks } from "../../tests/process_usage.ts";
 import { inTurn, type Samples } from "./comparison.ts";
 import { startJava } from "./java.ts";
-import { Counts, type Row, type Turn } from "./row.ts";
+import { Counts, type Row, type Timing, type Turn } from "./row.ts";
 import type { WireProtocol } from "./wire/protocol.ts";
 import { median } from "./wire/median.ts";
 import { processorUs, type Server } from "./wire/server.ts";
@@ -18,9 +18,10 @@ import { findTools, runProgram } from "./wire/tools.ts";
 /** The servers count as idle when their total CPU usage is below this fraction of a core. */
 const QUIET_CORES = 0.25;
 const QUIET_POLL_MS = 100;
-const QUIET_MS_MAX = 3000;
+const QUIET_MS_MAX = 10_000;
 /** Maximum payload that the servers of a row store in total. */
-const DISK_BYTES_MAX = 20e9;
+const DISK_BYTES_MAX = 60e9;
+const WARM_UP_TURN_SECONDS_MAX = 5;
 const PROBE_SYNCS = 25;
 const PROBE_BYTES = 4096;
 
@@ -31,14 +32,9 @@ export interface Peer {
 }
 
 /** Parameters of a row's run. */
-export interface Plan {
+export interface Plan extends Timing {
   /** Directory for the servers' data. */
   readonly dir: string;
-  readonly rounds: number;
-  /** Approximate duration of each load. */
-  readonly seconds: number;
-  /** See {@link ServerKind.warmUpFactor}. */
-  readonly warmUpSeconds: number;
 }
 
 /** The measurements of a row. */
@@ -69,18 +65,24 @@ export async function measureRow(
     new Map(
       turns.map((
         turn,
-      ) => [turn, 1000 * peers.get(turn.name)!.kind.warmUpFactor * plan.warmUpSeconds]),
+      ) => [
+        { ...turn, seconds: warmUpTurnSeconds(plan) },
+        1000 * peers.get(turn.name)!.kind.warmUpFactor * plan.warmUpSeconds,
+      ]),
     ),
   );
   await untilQuiet(servers, plan.dir);
+  const measured = (turn: Turn, round: number): Turn => {
+    const { samples } = results.servers.get(turn.name)!;
+    return { ...turn, round, keep: (name, value) => add(samples, name, value) };
+  };
   for (let round = 1; round <= plan.rounds; round++) {
     const [machine, others] = [machineTicks(), otherProcessesTicks()];
     const beforeUs = usOf(servers);
     let inTurnsUs = 0;
     for (const turn of inTurn(turns, round)) {
-      const { samples } = results.servers.get(turn.name)!;
       const ownUs = processorUs(turn.server);
-      await row.load({ ...turn, round, keep: (name, value) => add(samples, name, value) });
+      await row.load(measured(turn, round));
       inTurnsUs += processorUs(turn.server) - ownUs;
       await untilQuiet(servers, plan.dir);
     }
@@ -92,20 +94,34 @@ export async function measureRow(
     add(results.noise, "server CPU outside of turns, %", 100 * outside);
     add(results.noise, "write and fsync, ms", probeDiskMs(plan.dir));
   }
+  for (const turn of turns) await row.finish?.(measured(turn, plan.rounds));
   return results;
 }
 
-/** The servers alternate. Otherwise the first one would get less load, because its clients are still cold. */
+function warmUpTurnSeconds({ seconds }: Timing): number {
+  return Math.min(seconds, WARM_UP_TURN_SECONDS_MAX);
+}
+
+/** Returns the total duration of a row's loads, including the warm-up. */
+function loadSeconds(peers: ReadonlyMap<string, Peer>, timing: Timing): number {
+  const each = warmUpTurnSeconds(timing);
+  const warmUpTurns = peers.values().reduce(
+    (sum, { kind }) => sum + (Math.ceil(kind.warmUpFactor * timing.warmUpSeconds / each) || 1),
+    1,
+  );
+  return warmUpTurns * each + peers.size * timing.rounds * timing.seconds;
+}
+
+/** The server with the most remaining time runs next. All warm-ups therefore end together, with warm clients. */
 async function warmUp(row: Row, remainingMs: Map<Turn, number>): Promise<void> {
   // The clients' start does not count as the warm-up of any server.
   if (row.java) await row.load([...remainingMs.keys()].at(-1)!);
   while (remainingMs.size > 0) {
-    for (const [turn, ms] of remainingMs) {
-      const endMs = performance.now() + ms;
-      await row.load(turn);
-      if (performance.now() >= endMs) remainingMs.delete(turn);
-      else remainingMs.set(turn, endMs - performance.now());
-    }
+    const [turn, ms] = [...remainingMs].reduce((a, b) => b[1] > a[1] ? b : a);
+    const endMs = performance.now() + ms;
+    await row.load(turn);
+    if (performance.now() >= endMs) remainingMs.delete(turn);
+    else remainingMs.set(turn, endMs - performance.now());
   }
 }
 
@@ -113,12 +129,13 @@ async function warmUp(row: Row, remainingMs: Map<Turn, number>): Promise<void> {
 async function startAll(
   row: Row,
   peers: ReadonlyMap<string, Peer>,
-  { plan: { dir, rounds, seconds, warmUpSeconds }, results, stack }: {
+  { plan, results, stack }: {
     plan: Plan;
     results: Results;
     stack: AsyncDisposableStack;
   },
 ): Promise<Turn[]> {
+  const { dir, seconds } = plan, { isPinned = false } = row;
   const ofLoad = row.java ? "kafka" : "load";
   const needs = [...peers.values()].flatMap(({ kind }) => kind.needs ?? []);
   const { missing, tools } = await findTools(new Set([ofLoad, ...needs] as const));
@@ -135,18 +152,16 @@ async function startAll(
     results.servers.set(name, { version: server.version, samples: new Map() });
     started.push({ name, server, protocol, counts: new Counts(seconds) });
   }
-  const java = row.java && started.length > 0 ? stack.use(startJava(row.java, tools)) : null;
-  const turnsMax = peers.values().reduce(
-    (sum, { kind }) => sum + rounds + (Math.ceil(kind.warmUpFactor * warmUpSeconds / seconds) || 1),
-    1,
-  );
+  const java = row.java && started.length > 0
+    ? stack.use(startJava(row.java, { ...tools, isPinned }))
+    : null;
   const servers = started.map(({ server }) => server);
   return started.map((own) => ({
     ...own,
     round: 0,
     seconds,
     dir,
-    diskBytesMax: DISK_BYTES_MAX / turnsMax,
+    diskBytesPerSecondMax: DISK_BYTES_MAX / loadSeconds(peers, plan),
     untilQuiet: () => untilQuiet(servers, dir),
     tools,
     java: java!,
