@@ -1,0 +1,96 @@
+/**
+ * The calls with which an operator manages mirrors, and their reports. Only a superuser may call them.
+ *
+ * @module
+ */
+
+/** What to mirror. */
+export interface MirrorSpec {
+  /** Up to 64 letters, digits, ".", "_" and "-". */
+  readonly name: string;
+  /** See `SourceAddress`. */
+  readonly bootstrap: string;
+  readonly configFile: string;
+  /** RE2 patterns for the entire name of a topic. They select new topics only. `exclude` may be "". */
+  readonly include: string;
+  readonly exclude: string;
+  /** Limit for the cluster, of which each node gets an equal part. 0 means none. */
+  readonly bytesPerSecond: number;
+}
+
+/** What a mirror would copy. */
+export interface MirrorPlan {
+  readonly clusterId: string;
+  readonly topics: readonly {
+    readonly name: string;
+    readonly partitions: number;
+    /** Number of offsets. Compaction and transactions make the number of messages smaller. */
+    readonly records: number;
+    readonly bytes: number | null;
+  }[];
+  /** Selected topics that are not copied. */
+  readonly skipped: readonly SkippedTopic[];
+  /** One sentence for each thing that doesn't move, or behaves differently. */
+  readonly differences: readonly string[];
+}
+
+/** A selected topic that can't be copied. */
+export interface SkippedTopic {
+  readonly topic: string;
+  readonly reason: string;
+}
+
+/** How far a copy is behind the source. */
+export interface MirrorLag {
+  /** Offsets up to the source's high watermark. `null` if that is unknown for any partition. */
+  readonly lagRecords: number | null;
+  /** Age of the copy in its slowest partition, in milliseconds. */
+  readonly lagMs: number;
+}
+
+/** Something that stands still. */
+export interface MirrorProblem {
+  /** `stopped` needs an operator, `failing` is retried, and `waiting` is no fault of the mirror. */
+  readonly kind: "stopped" | "failing" | "waiting";
+  readonly text: string;
+  /** It names the command that goes on. */
+  readonly advice: string;
+}
+
+/** The progress of one topic. */
+export interface MirroredTopicStatus extends MirrorLag {
+  readonly name: string;
+  readonly partitions: number;
+  readonly stoppedPartitions: number;
+  /** Number of offsets that this cluster has. */
+  readonly records: number;
+}
+
+/** The progress of a mirror. */
+export interface MirrorStatus extends MirrorSpec, MirrorLag {
+  readonly state: "running" | "paused";
+  /** Recent rates. */
+  readonly copiedBytesPerSecond: number;
+  readonly copiedRecordsPerSecond: number;
+  readonly topics: readonly MirroredTopicStatus[];
+  /** At most 100, the most severe first. */
+  readonly problems: readonly MirrorProblem[];
+}
+
+/** Manages mirrors. A call throws `RejectedError` with advice if its arguments or the source are at fault. */
+export interface Mirrors {
+  /** Checks that each node reaches the source, and changes nothing. */
+  plan(spec: MirrorSpec): Promise<MirrorPlan>;
+  /** Like {@link plan}, and then starts the mirror. If it exists for the same source cluster, replaces its spec. */
+  start(spec: MirrorSpec): Promise<MirrorPlan>;
+  list(): Promise<MirrorStatus[]>;
+  pause(name: string): Promise<void>;
+  /** Ends a pause. */
+  resume(name: string): Promise<void>;
+  /** Lets the stopped partitions of these topics, or of all, continue without the records that can't be copied. */
+  skip(name: string, topics: readonly string[] | null): Promise<{ partitions: number }>;
+  /** Deletes the copies of these topics. The mirror copies them again. */
+  recopy(name: string, topics: readonly string[]): Promise<void>;
+  /** `keep` makes the mirrored topics writable. `null` is rejected if there are any. */
+  remove(name: string, topics: "keep" | "delete" | null): Promise<void>;
+}
