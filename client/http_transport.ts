@@ -54,6 +54,8 @@ export interface HttpOptions {
   headers?: Readonly<Record<string, string>>;
   /** Cancels the wait for the response. The request may still take effect. */
   signal?: AbortSignal;
+  /** Overrides the client's request timeout, in milliseconds. */
+  timeoutMs?: number;
 }
 
 /** Options of {@link HttpTransport.send}. */
@@ -71,8 +73,6 @@ export interface SendOptions<T> extends HttpOptions {
   isProbe?: boolean;
   /** Decodes a successful response. If it throws, the response counts as lost. Default: parses JSON. */
   decode?: (response: HttpResponse) => T;
-  /** Overrides the client's request timeout. */
-  timeoutMs?: number;
   /** Returns whether a successful response reports per-item failures. If so, the next request goes to another node. */
   isPartialFailure?: (json: T) => boolean;
 }

@@ -8,6 +8,7 @@ import type { Command } from "commander";
 import { clusterCommands } from "./cluster_commands.ts";
 import { groupsCommand } from "./group_commands.ts";
 import { messageCommands } from "./message_commands.ts";
+import { mirrorCommand } from "./mirror_commands.ts";
 import type { ShellDeps } from "./parts.ts";
 import { queuesCommand } from "./queue_commands.ts";
 import { registerCommand, topicsCommand } from "./topic_commands.ts";
@@ -24,6 +25,7 @@ export function shellCommands(deps: ShellDeps): Command[] {
     queuesCommand(deps),
     transactionsCommand(deps),
     ...clusterCommands(deps),
+    mirrorCommand(deps),
     ...userCommands(deps),
   ];
 }

@@ -11,6 +11,7 @@ export type * from "./keys.ts";
 export type * from "./message_json.ts";
 export type * from "./messages.ts";
 export type * from "./metrics.ts";
+export type * from "./mirrors.ts";
 export type * from "./nodes.ts";
 export type * from "./offsets.ts";
 export type * from "./problems.ts";

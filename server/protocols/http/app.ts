@@ -29,6 +29,7 @@ import { rejectionOf } from "./request_guard.ts";
 import { admitMemory } from "./request_memory.ts";
 import { type App, type AppEnv, newApp, parametersOf, type Route } from "./routes.ts";
 import { SESSION_ROUTES, sessionBodyLimit } from "./session_routes.ts";
+import { MIRROR_ROUTES } from "./mirrors.ts";
 import { REPLICATION_ROUTES } from "./replication.ts";
 import { RESTORE_POINTS_ROUTE } from "./restore_points.ts";
 import { TOPIC_ROUTES } from "./topics.ts";
@@ -57,6 +58,7 @@ const ROUTES: Readonly<Record<string, readonly Route[]>> = {
   Transactions: TRANSACTION_ROUTES,
   Queues: [...QUEUE_ROUTES, ...QUEUE_OPERATION_ROUTES],
   Cluster: [...NODE_ROUTES, RESTORE_POINTS_ROUTE],
+  Mirrors: MIRROR_ROUTES,
   Users: USER_ROUTES,
 };
 

@@ -1,0 +1,224 @@
+/**
+ * `mirror` and its subcommands, which manage the copying of another cluster's topics.
+ *
+ * @module
+ */
+
+import { type Command, InvalidArgumentError, Option } from "commander";
+import { resolve } from "node:path";
+import type { WalrusClient } from "../../client/mod.ts";
+import type { Mirror, MirrorList, MirrorPlan } from "../../server/protocols/http/api.ts";
+import { listNames } from "../../server/reports/problem.ts";
+import { counted, formatAddress } from "../../world/mod.ts";
+import { address, bytesBetween, FailureError, UsageError } from "../common/mod.ts";
+import { planLines, statusLines, totalsText } from "./mirror_view.ts";
+import {
+  type CommandTexts,
+  type JsonFlag,
+  printOk,
+  printTable,
+  requireConfirmation,
+  type ShellCommand,
+  shellCommand,
+  type ShellDeps,
+  topicName,
+  type YesFlag,
+} from "./parts.ts";
+
+/** For requests that wait for the source, or change many topics. */
+const SLOW_REQUEST = { timeoutMs: 120_000 };
+const CONFIRMATION_NOTE = "Prompts for confirmation if standard input is a terminal.";
+
+type NameFlag = { name: string };
+type AllFlag = { all?: boolean };
+
+interface StartFlags extends AllFlag, JsonFlag, NameFlag {
+  from?: string;
+  config?: string;
+  topics?: string;
+  exclude?: string;
+  maxRate?: number;
+  dryRun?: boolean;
+}
+
+interface RemoveFlags extends NameFlag, YesFlag {
+  keepTopics?: boolean;
+  deleteTopics?: boolean;
+}
+
+/** Creates `mirror` and its subcommands. */
+export function mirrorCommand(deps: ShellDeps): Command {
+  return shellCommand(deps, {
+    name: "mirror",
+    summary: "Copy a Kafka cluster, with the same offsets.",
+    examples: ["mirror start --from kafka1:9092 --dry-run", "mirror status"],
+  }).option("--json", "print JSON")
+    .clientAction((client, flags: JsonFlag) => printStatus(deps, client, flags))
+    .addCommand(startCommand(deps))
+    .addCommand(statusCommand(deps))
+    .addCommand(stateCommand(deps, { name: "pause", summary: "Pause a mirror." }))
+    .addCommand(stateCommand(deps, { name: "resume", summary: "Resume a paused mirror." }))
+    .addCommand(skipCommand(deps))
+    .addCommand(recopyCommand(deps))
+    .addCommand(removeCommand(deps));
+}
+
+function startCommand(deps: ShellDeps): Command {
+  return commandForOneMirror(deps, {
+    name: "start",
+    summary: "Start a mirror, or change its options.",
+    note: "If the mirror exists, omitted options keep their values. A pattern must match\n" +
+      "the entire name, and doesn't affect topics that are already mirrored.\n" +
+      "Each node reads the --config file itself, so it must exist on all nodes.",
+    examples: ["mirror start --from kafka1:9092 --dry-run", "mirror start --max-rate 50MiB"],
+  }).option("--from <host:port,…>", "brokers of the source cluster", bootstrap)
+    .option("--config <file>", "Kafka client properties for TLS and SASL")
+    .option("--topics <regex>", "topics to copy (default: all)")
+    .option("--exclude <regex>", "topics to omit")
+    .option(
+      "--max-rate <bytes>",
+      "bytes per second for the cluster; 0 is unlimited",
+      bytesBetween(0, Number.MAX_SAFE_INTEGER),
+    )
+    .option("--dry-run", "only show what would be copied")
+    .option("--all", "list all topics")
+    .option("--json", "print JSON")
+    .clientAction(async (client, flags: StartFlags) => {
+      const { all, dryRun = false, json, name } = flags;
+      const plan = await client.http<MirrorPlan>(`PUT /v1/mirrors/${name}?dryRun=${dryRun}`, {
+        bootstrap: flags.from,
+        configFile: flags.config && resolve(flags.config),
+        include: flags.topics,
+        exclude: flags.exclude,
+        bytesPerSecond: flags.maxRate,
+      }, SLOW_REQUEST);
+      const table = (_: MirrorPlan, columns?: number) => [...planLines(plan, { all, columns }), ""];
+      printTable(deps, plan, { json, table });
+      if (json) return;
+      if (dryRun) deps.output.out("This was a dry run. Nothing was changed.\n");
+      else printOk(deps.output, ` mirror ${name} is set up. Now run: ${deps.prefix}mirror status`);
+    });
+}
+
+function statusCommand(deps: ShellDeps): Command {
+  return shellCommand(deps, {
+    name: "status",
+    summary: "Show the lag and problems of mirrors.",
+    examples: ["mirror status", "mirror status --name eu --all"],
+  }).option("--name <name>", "only this mirror", mirrorName)
+    .option("--all", "list all topics and problems")
+    .option("--json", "print JSON")
+    .clientAction((client, flags: JsonFlag) => printStatus(deps, client, flags));
+}
+
+async function printStatus(
+  deps: ShellDeps,
+  client: WalrusClient,
+  { all, json, name }: AllFlag & JsonFlag & Partial<NameFlag>,
+): Promise<void> {
+  const mirrors = name === undefined ? await listMirrors(client) : [await mustFind(client, name)];
+  const table = (_: MirrorList, columns?: number) =>
+    mirrors.length === 0
+      ? [`No mirrors. To start one, run: ${deps.prefix}mirror start --from HOST:PORT`]
+      : mirrors.flatMap((mirror) => ["", ...statusLines(mirror, { all, columns })]).slice(1);
+  printTable(deps, { mirrors }, { json, table });
+}
+
+function stateCommand(deps: ShellDeps, texts: Omit<CommandTexts, "examples">): Command {
+  return commandForOneMirror(deps, { ...texts, examples: ["mirror pause", "mirror resume"] })
+    .clientAction(async (client, { name }: NameFlag) => {
+      await client.http(`POST /v1/mirrors/${name}/${texts.name}`);
+      printOk(deps.output);
+    });
+}
+
+function skipCommand(deps: ShellDeps): Command {
+  return commandForOneMirror(deps, {
+    name: "skip",
+    summary: "Skip records that can't be copied.",
+    note: `Stopped partitions continue. The skipped offsets become a gap.\n${CONFIRMATION_NOTE}`,
+    examples: ["mirror skip orders", "mirror skip --all"],
+  }).argument("[topic...]")
+    .option("--all", "all topics of the mirror")
+    .option("-y, --yes", "don't prompt for confirmation")
+    .clientAction(async (client, names: string[], flags: AllFlag & NameFlag & YesFlag) => {
+      const { all = false, name, yes } = flags;
+      if (all === (names.length > 0)) throw new UsageError("Specify either topics or --all.");
+      const topics = all ? null : names.map(topicName);
+      const question = `Continue ${all ? "all stopped partitions" : listNames(names)} ` +
+        "without the records that can't be copied?";
+      await requireConfirmation(deps, { question, yes });
+      const { partitions } = await client
+        .http<{ partitions: number }>(`POST /v1/mirrors/${name}/skip`, { topics }, SLOW_REQUEST);
+      printOk(deps.output, ` restarted ${counted(partitions, "stopped partition")}`);
+    });
+}
+
+function recopyCommand(deps: ShellDeps): Command {
+  return commandForOneMirror(deps, {
+    name: "recopy",
+    summary: "Delete mirrored topics and copy them again.",
+    note: `Messages that the source no longer has are lost.\n${CONFIRMATION_NOTE}`,
+    examples: ["mirror recopy orders", "mirror recopy orders payments --yes"],
+  }).argument("<topic...>")
+    .option("-y, --yes", "don't prompt for confirmation")
+    .clientAction(async (client, names: string[], { name, yes }: NameFlag & YesFlag) => {
+      const topics = names.map(topicName);
+      const question = async () => {
+        const mirror = await mustFind(client, name);
+        const copies = mirror.topics.filter(({ name }) => topics.includes(name));
+        return `Delete ${listNames(topics)} in this cluster (${totalsText(copies)})?`;
+      };
+      await requireConfirmation(deps, { question, yes });
+      await client.http(`POST /v1/mirrors/${name}/recopy`, { topics }, SLOW_REQUEST);
+      printOk(deps.output);
+    });
+}
+
+function removeCommand(deps: ShellDeps): Command {
+  return commandForOneMirror(deps, {
+    name: "remove",
+    summary: "Remove a mirror. This can't be undone.",
+    note: `A mirror with topics requires --keep-topics or --delete-topics.\n${CONFIRMATION_NOTE}`,
+    examples: ["mirror remove --keep-topics", "mirror remove --delete-topics"],
+  }).addOption(new Option("--keep-topics", "make its topics writable").conflicts("deleteTopics"))
+    .option("--delete-topics", "delete its topics in this cluster")
+    .option("-y, --yes", "don't prompt for confirmation")
+    .clientAction(async (client, { deleteTopics, keepTopics, name, yes }: RemoveFlags) => {
+      const query = deleteTopics ? "?topics=delete" : keepTopics ? "?topics=keep" : "";
+      const question = async () => {
+        const { lagRecords, topics } = await mustFind(client, name);
+        if (query === "" || topics.length === 0) return null;
+        if (deleteTopics) return `Delete the mirrored topics (${totalsText(topics)})?`;
+        const lag = lagRecords === null ? "unknown" : counted(lagRecords, "record");
+        return `The lag is ${lag}. Stop copying ${counted(topics.length, "topic")} permanently?`;
+      };
+      await requireConfirmation(deps, { question, yes });
+      await client.http(`DELETE /v1/mirrors/${name}${query}`, undefined, SLOW_REQUEST);
+      printOk(deps.output);
+    });
+}
+
+function commandForOneMirror(deps: ShellDeps, texts: CommandTexts): ShellCommand {
+  return shellCommand(deps, texts).option("--name <name>", "mirror name", mirrorName, "default");
+}
+
+async function listMirrors(client: WalrusClient): Promise<Mirror[]> {
+  return (await client.http<MirrorList>("GET /v1/mirrors")).mirrors;
+}
+
+async function mustFind(client: WalrusClient, name: string): Promise<Mirror> {
+  const found = (await listMirrors(client)).find((mirror) => mirror.name === name);
+  if (found !== undefined) return found;
+  throw new FailureError(`The mirror ${name} doesn't exist. \`mirror status\` lists all mirrors.`);
+}
+
+/** Parses a mirror's name, which is then safe in a URL path. */
+function mirrorName(text: string): string {
+  if (/^(?!\.\.?$)[\w.-]{1,64}$/.test(text)) return text;
+  throw new InvalidArgumentError("Expected 1 to 64 letters, digits, dots, dashes or underscores.");
+}
+
+function bootstrap(text: string): string {
+  return text.split(",").map((part) => formatAddress(address(part.trim(), "kafka1:9092"))).join();
+}
