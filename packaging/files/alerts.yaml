@@ -194,6 +194,26 @@ groups:
             unresponsive. `walrus cli check` shows the cause.
           runbook_url: docs/operating/runbooks/backup-incomplete.md
 
+      - alert: WalrusMirrorStopped
+        expr: sum by (job, mirror) (walrus_mirror_stopped_partitions) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Mirror {{ $labels.mirror }} has stopped copying {{ $value }} partitions"
+          description: "`walrus cli mirror status` shows the reason, and the command that continues."
+          runbook_url: docs/operating/runbooks/mirror-stopped.md
+
+      - alert: WalrusMirrorLag
+        expr: >-
+          max by (job, mirror) (walrus_mirror_lag_seconds) > 300
+          unless on (job, mirror) walrus_mirror_paused > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Mirror {{ $labels.mirror }} is {{ $value | humanizeDuration }} behind its source"
+          description: "The source may delete messages before they are copied. Run `walrus cli mirror status`."
+          runbook_url: docs/operating/runbooks/mirror-lag.md
+
       - alert: WalrusBucketObjectsMissing
         expr: max by (job) (walrus_bucket_missing_objects) > 0
         labels: { severity: critical }
