@@ -91,6 +91,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
       "bootstrap_restore",
     ),
   ]),
+  mirror: filePart("a mirror of three Kafka brokers, with kills", clusterFiles("mirror_kafka")),
   upgrades: {
     ...filePart("upgrades to a newer format, on real nodes and in the simulation", [
       ...clusterFiles("format_upgrade"),

@@ -190,7 +190,8 @@ export function kafka(
   };
 }
 
-function kafkaProperties({ id, port, controllerPorts, tls }: {
+/** Returns the lines of `server.properties` for one broker, except for `log.dirs`. */
+export function kafkaProperties({ id, port, controllerPorts, tls }: {
   id: number;
   port: number;
   controllerPorts: readonly number[];

@@ -1,0 +1,80 @@
+/**
+ * A Kafka cluster whose brokers a test can kill and restart.
+ *
+ * @module
+ */
+
+import { kafkaProperties } from "../../../bench/peers/wire/servers.ts";
+import { runProgram } from "../../../bench/peers/wire/tools.ts";
+import { findFreePorts } from "../../../tools/local/mod.ts";
+import { type Program, startProgram, until } from "../../cluster/mod.ts";
+
+const BROKERS = 3;
+const CLUSTER_ID = "bWlycm9yLXRlc3Qta2Fma2";
+/** These options favor a fast start over throughput. */
+const JVM = ["-Xmx700m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
+const SETTINGS = [
+  "auto.create.topics.enable=false",
+  "log.cleaner.backoff.ms=200",
+  "log.cleaner.dedupe.buffer.size=8388608",
+  "offsets.topic.num.partitions=3",
+  "transaction.state.log.num.partitions=3",
+  "leader.imbalance.check.interval.seconds=5",
+];
+
+/** Owns the processes and the data of three brokers, which are also the controllers. */
+export class KafkaCluster implements AsyncDisposable {
+  readonly ports: readonly number[];
+  readonly #controllerPorts = findFreePorts(2 * BROKERS);
+  readonly #folder = Deno.makeTempDirSync({ prefix: "walrus-test-kafka-" });
+  readonly #javaArgs: string[];
+  readonly #brokers: Program[] = [];
+
+  /** @param jars The directory of the broker's jars. */
+  constructor(jars: string) {
+    this.ports = this.#controllerPorts.splice(BROKERS);
+    this.#javaArgs = [...JVM, "-cp", `${jars}/*`];
+  }
+
+  get addresses(): string {
+    return this.ports.map((port) => `127.0.0.1:${port}`).join();
+  }
+
+  /** Formats and starts all brokers. */
+  async start(): Promise<void> {
+    await Promise.all(this.ports.map((_, id) => this.#format(id)));
+    await Promise.all(this.ports.map((_, id) => this.startBroker(id)));
+  }
+
+  /** Starts a broker, and waits until it accepts connections. Ids begin at 0. */
+  async startBroker(id: number): Promise<void> {
+    const command = ["java", ...this.#javaArgs, "kafka.Kafka", this.#fileOf(id)];
+    this.#brokers[id] = startProgram(command, () => {});
+    await until(`Kafka broker ${id} listens`, async () => {
+      (await Deno.connect({ hostname: "127.0.0.1", port: this.ports[id]! })).close();
+      return true;
+    });
+  }
+
+  killBroker(id: number): Promise<void> {
+    return this.#brokers[id]!.kill("SIGKILL");
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all(this.#brokers.map((_, id) => this.killBroker(id)));
+    await Deno.remove(this.#folder, { recursive: true });
+  }
+
+  async #format(id: number): Promise<void> {
+    const [port, controllerPorts] = [this.ports[id]!, this.#controllerPorts];
+    const lines = kafkaProperties({ id, port, controllerPorts, tls: undefined });
+    lines.push(`log.dirs=${this.#folder}/${id}`, ...SETTINGS);
+    await Deno.writeTextFile(this.#fileOf(id), lines.join("\n"));
+    const format = ["kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c", this.#fileOf(id)];
+    await runProgram("java", [...this.#javaArgs, ...format]);
+  }
+
+  #fileOf(id: number): string {
+    return `${this.#folder}/${id}.properties`;
+  }
+}
