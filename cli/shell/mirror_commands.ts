@@ -9,7 +9,8 @@ import { resolve } from "node:path";
 import type { WalrusClient } from "../../client/mod.ts";
 import type { Mirror, MirrorList, MirrorPlan } from "../../server/protocols/http/api.ts";
 import { listNames } from "../../server/reports/problem.ts";
-import { counted, formatAddress } from "../../world/mod.ts";
+import { formatAddress } from "../../world/mod.ts";
+import { counted } from "../../world/units.ts";
 import { address, bytesBetween, FailureError, UsageError } from "../common/mod.ts";
 import { planLines, statusLines, totalsText } from "./mirror_view.ts";
 import {

@@ -6,7 +6,8 @@
 
 import type { Mirror, MirrorPlan } from "../../server/protocols/http/api.ts";
 import { listNames } from "../../server/reports/problem.ts";
-import { bytesText, counted, durationText, grouped, printableText } from "../../world/mod.ts";
+import { printableText } from "../../world/mod.ts";
+import { bytesText, counted, durationText, grouped } from "../../world/units.ts";
 import { countText } from "./cluster_view.ts";
 import { alignedTable } from "./table.ts";
 
@@ -59,7 +60,9 @@ export function statusLines(mirror: Mirror, options: ViewOptions): string[] {
     summaryLines(mirror),
     topicTable(["partitions", "stopped", "records", "lag", "lag time"], { rows, ...options }),
     [
-      ...shown.flatMap(({ advice, kind, text }) => [`${kind.toUpperCase()} ${text}`, `  ${advice}`]),
+      ...shown.flatMap((
+        { advice, kind, text },
+      ) => [`${kind.toUpperCase()} ${text}`, `  ${advice}`]),
       ...omittedLines(problems.length - shown.length, "problem"),
     ],
   ]);
