@@ -90,6 +90,7 @@ import {
 import type { NodeWorld } from "./types.ts";
 import { grantedAclsOf } from "./auth/mod.ts";
 import { type MetricRegistry, raftMetrics, storageMetrics } from "./metrics/mod.ts";
+import { kafkaSources } from "./protocols/kafka/client/mod.ts";
 
 /** The components that the node creates before its services. */
 export interface ServicesDeps extends NodeComponents {
@@ -368,7 +369,11 @@ export class Services {
       grantedAclsOf: (user: string) => grantedAclsOf(metadata.state.users, user),
       broker: () => this.broker,
     };
-    this.features = createFeatures(context, { bucket, startCleaner: world.startCleaner });
+    this.features = createFeatures(context, {
+      bucket,
+      openSource: kafkaSources(world),
+      startCleaner: world.startCleaner,
+    });
     const { features } = this,
       { backup, compaction, groups, queues, salvage, transactions } = features;
     const all: readonly Feature[] = Object.values(features);
@@ -410,6 +415,7 @@ export class Services {
         bucket: backup.report,
         compaction: compaction.report,
         damage: salvage.report,
+        mirrors: features.mirror.report,
         impaired: () => health.impaired,
         hasRecentReadError: () => health.disk.hasRecentReadError,
         queues: queues.report,

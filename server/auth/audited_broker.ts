@@ -15,6 +15,7 @@ import { type AclBinding, aclsText, errorCodeOf, wireMessage } from "../common/m
 import type { QueueApi, QueueName } from "../features/queues/mod.ts";
 import type { AuditLog } from "./audit_log.ts";
 import { lossText, placeText } from "../features/salvage/loss_text.ts";
+import type { Mirrors } from "../features/mirror/mod.ts";
 
 /** The client whose changes are recorded. */
 export interface AuditedClient {
@@ -115,8 +116,25 @@ export function auditedBroker(broker: Broker, client: AuditedClient): Broker {
           ["abort transaction", name, `producer ${producer.producerId}`],
         ),
     },
+    mirrors: auditedMirrors(broker.mirrors, audit),
     queues: auditedQueues(broker.queues, audit),
     users: auditedUsers(broker.users, audit),
+  };
+}
+
+function auditedMirrors(mirrors: Mirrors, audit: Audit): Mirrors {
+  return {
+    list: mirrors.list,
+    plan: (spec) => audit(() => mirrors.plan(spec), ["plan mirror", spec.name, textOf(spec)]),
+    start: (spec) => audit(() => mirrors.start(spec), ["start mirror", spec.name, textOf(spec)]),
+    pause: (name) => audit(() => mirrors.pause(name), ["pause mirror", name]),
+    resume: (name) => audit(() => mirrors.resume(name), ["resume mirror", name]),
+    skip: (name, topics) =>
+      audit(() => mirrors.skip(name, topics), ["skip mirrored records", name, topics?.join(" ")]),
+    recopy: (name, topics) =>
+      audit(() => mirrors.recopy(name, topics), ["recopy topics", name, topics.join(" ")]),
+    remove: (name, topics) =>
+      audit(() => mirrors.remove(name, topics), ["remove mirror", name, textOf({ topics })]),
   };
 }
 

@@ -17,6 +17,7 @@ import type { OrderedAppends } from "../partitions/mod.ts";
 import {
   authorizedGroups,
   authorizedImports,
+  authorizedMirrors,
   authorizedQueues,
   authorizedTables,
   authorizedTransactionAdmin,
@@ -63,6 +64,7 @@ function withAcls(check: Authorizer): Broker {
     transactionAdmin: authorizedTransactionAdmin(check),
     tables: authorizedTables(check),
     imports: authorizedImports(check),
+    mirrors: authorizedMirrors(check),
     queues: authorizedQueues(check),
     users: authorizedUsers(check),
 

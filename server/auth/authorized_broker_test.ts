@@ -178,6 +178,7 @@ const ANY_ARGUMENTS = ["logs", { topic: "logs", topics: ["logs"], groupId: "bill
 const PARTS = [
   "groups",
   "imports",
+  "mirrors",
   "partitions",
   "tables",
   "queues",

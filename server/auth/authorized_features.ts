@@ -11,6 +11,7 @@ import type { TableApi } from "../features/compaction/key_lookup/mod.ts";
 import type { TransactionAdminApi, TransactionApi } from "../features/transactions/mod.ts";
 import type { Authorizer } from "./authorizer.ts";
 import { visibleTransactions } from "./visible_reports.ts";
+import type { Mirrors } from "../features/mirror/mod.ts";
 
 /** Authorizes the requests of group members. */
 export function authorizedGroups(check: Authorizer): GroupApi {
@@ -208,6 +209,20 @@ export function authorizedImports({ cluster, owned }: Authorizer): ImportApi {
     append: async (id, records) => await cluster("alter").imports.append(id, records),
     addConsumers: async (id, added) => await cluster("alter").imports.addConsumers(id, added),
     finish: async (id) => await cluster("alter").imports.finish(id),
+  };
+}
+
+/** ⛔ Only superusers manage mirrors. A mirror reads files of the nodes, and connects to any address. */
+export function authorizedMirrors({ cluster }: Authorizer): Mirrors {
+  return {
+    plan: async (...args) => await cluster("alter").mirrors.plan(...args),
+    start: async (...args) => await cluster("alter").mirrors.start(...args),
+    list: async (...args) => await cluster("alter").mirrors.list(...args),
+    pause: async (...args) => await cluster("alter").mirrors.pause(...args),
+    resume: async (...args) => await cluster("alter").mirrors.resume(...args),
+    skip: async (...args) => await cluster("alter").mirrors.skip(...args),
+    recopy: async (...args) => await cluster("alter").mirrors.recopy(...args),
+    remove: async (...args) => await cluster("alter").mirrors.remove(...args),
   };
 }
 

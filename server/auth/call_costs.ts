@@ -147,6 +147,7 @@ const COMPONENT_COSTS: {
   transactionAdmin: free("list", "describe", "pendingOf", "producers"),
   tables: free("newest", "changed", "page", "partitionsWith"),
   imports: free("addConsumers", "append"),
+  mirrors: free("list"),
   queues: {
     ...free("newLeaseHolder", "workerOf", "rejectionOf"),
     ...free("settings", "configured", "explicitSettings"),

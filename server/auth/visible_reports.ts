@@ -11,6 +11,7 @@ import type { MetricTable, ResourceLabels } from "../metrics/mod.ts";
 import { type LagHistory, type NodeStatus, totalLagOf } from "../reports/mod.ts";
 import type { TransactionReport } from "../features/transactions/mod.ts";
 import type { Authorizer } from "./authorizer.ts";
+import type { MirrorReport } from "../features/mirror/mod.ts";
 
 /** Omits the groups and topics that the caller cannot describe. */
 export function visibleGroups(
@@ -79,6 +80,9 @@ export function visibleStatus(authorizer: Authorizer, status: NodeStatus): NodeS
   return {
     ...status,
     damage: visibleDamage,
+    mirrors: (status.mirrors ?? []).map((mirror) =>
+      authorizer.may("alter", "cluster", "") ? mirror : withoutDetails(mirror)
+    ),
     // `check` must fail for every caller.
     hiddenDamageCount: damage.length - visibleDamage.length,
     access: canDescribeAll ? status.access : { ...status.access, oldPasswordUsers: [] },
@@ -133,4 +137,15 @@ export function visibleOpenTransactions(
   })).filter(({ partitions, transactionalId: id }) =>
     id === null ? partitions.length > 0 : authorizer.may("describe", "transactionalId", id)
   );
+}
+
+/** A mirror's problems name topics, hosts and files. */
+function withoutDetails(mirror: MirrorReport): MirrorReport {
+  const advice = "An administrator can see why: walrus cli mirror status";
+  const problems = mirror.problems.slice(0, 1).map((each) => ({
+    ...each,
+    text: `a part is ${each.kind}`,
+    advice,
+  }));
+  return { ...mirror, problems };
 }

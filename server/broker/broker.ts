@@ -70,6 +70,7 @@ import type {
 import type { ChangeOptions, RegisterOptions } from "./topic_admin.ts";
 import type { PartitionChooser } from "./partition_chooser.ts";
 import type { ReportedDamage } from "../features/salvage/mod.ts";
+import type { Mirrors } from "../features/mirror/mod.ts";
 
 /**
  * The operations that a node offers to clients. Partition 0 has the name of its topic, and partition 3 of `logs` is
@@ -88,6 +89,7 @@ export interface Broker {
   readonly transactionAdmin: TransactionAdminApi;
   readonly tables: TableApi;
   readonly imports: ImportApi;
+  readonly mirrors: Mirrors;
   readonly queues: QueueApi;
   readonly users: UserApi;
 

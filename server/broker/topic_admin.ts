@@ -40,10 +40,12 @@ import {
   isCompacted,
   isFolded,
   isInternal,
+  isLocalSetting,
   logStartOffsetOf,
   type Metadata,
   MetadataState,
   openSegmentOf,
+  requireUnmirrored,
   segmentAt,
   settingsInFormat,
   TOPIC_DEFAULTS,
@@ -62,6 +64,7 @@ import {
   withSettings,
 } from "./topic_settings.ts";
 import type { Placer } from "../cluster/placement/mod.ts";
+import type { MirroredTopics } from "../features/contract/mod.ts";
 
 /** A command with at least this many partitions blocks all nodes long enough to affect client latency. */
 const MANY_PARTITIONS = 1000;
@@ -84,6 +87,8 @@ export interface TopicAdminDeps {
   endOf: (partition: string) => Promise<number>;
   /** The node's memory budget, in bytes. It limits the partitions that clients create through this node. */
   memoryBytes: number;
+  /** Whether the caller is a mirror, which may change only its copies. Others may change only other topics. */
+  isMirror?: boolean;
 }
 
 /** Options for creating or altering a topic. */
@@ -103,7 +108,7 @@ export interface RegisterOptions extends Pick<ChangeOptions, "owner"> {
 }
 
 /** Validates topic changes and proposes them. The broker and topic imports call it. */
-export class TopicAdmin {
+export class TopicAdmin implements MirroredTopics {
   readonly #deps: TopicAdminDeps;
   /** Earliest time for the next large command. See {@link MS_PER_PARTITION}. */
   #busyUntilMs = -Infinity;
@@ -173,6 +178,49 @@ export class TopicAdmin {
     // Another client may have won the race. An identical topic counts as success.
     if (!matchesCommand(created, command)) throw new TopicExistsError(topic);
     return created;
+  }
+
+  async addMirrored(
+    topic: string,
+    { settings, ...copy }: Parameters<MirroredTopics["addMirrored"]>[1],
+  ): Promise<void> {
+    const { clock, placer } = this.#deps, partitions = copy.startOffsets.length;
+    const existing = this.#findLocally(topic);
+    if ((existing?.partitions.length ?? 0) !== copy.from) return;
+    validateTopicName(topic);
+    validatePartitionCount(copy.from + partitions);
+    const command = this.creation(topic, { isImport: true, owner: "", partitions, settings });
+    if (existing !== undefined) {
+      const { replicationFactor, topicEpoch } = existing;
+      command.firstSegment = topicEpoch;
+      command.partitions = placer.placeFirst({
+        name: topic,
+        partitions,
+        replicationFactor,
+        topic: existing,
+      });
+    }
+    const wallMs = Math.max(0, Math.round(clock.wallMs()));
+    await this.#proposeWithinLimits({ ...command, ...copy, kind: "mirrorTopic", wallMs }, {
+      name: topic,
+      owner: "",
+    }, partitions);
+  }
+
+  validateMirrored(
+    name: string,
+    { after, partitions }: { after: number; partitions: number },
+  ): void {
+    validateTopicName(name);
+    validatePartitionCount(partitions);
+    this.#requireCapacity({ name, owner: "" }, after + partitions);
+  }
+
+  #requireOwned(topic: TopicInfo): void {
+    if (!this.#deps.isMirror) requireUnmirrored(topic);
+    else if (topic.mirror === undefined) {
+      throw new RejectedError(`topic ${topic.name} is no longer mirrored`);
+    }
   }
 
   /** Returns the topic, or `undefined` if it doesn't exist. With `create`, auto-creates it if that is enabled. */
@@ -254,6 +302,7 @@ export class TopicAdmin {
       throw new TopicRecreatedError(name);
     }
     if (offset > logStartOffsetOf(partition)) {
+      this.#requireOwned(partition.topic);
       // ⛔ Never trim beyond the high watermark, or future messages would be deleted too. Offsets in sealed segments
       // are committed, so the leader need not be queried for them. A user can thus free space even when all disks are
       // full and the partition has no leader.
@@ -420,6 +469,7 @@ export class TopicAdmin {
   async #proposePartitions(topic: TopicInfo, count: number, assigned?: Assignments): Promise<void> {
     const { topicEpoch, name, replicationFactor, partitions: { length: from } } = topic;
     validatePartitionCount(count);
+    this.#requireOwned(topic);
     this.#requireCapacity(topic, count - from);
     const partitions = this.#deps.placer.placeFirst({
       assigned: assigned?.slice(from - count),
@@ -453,6 +503,9 @@ export class TopicAdmin {
     const { topicEpoch, name, ownSettings: before } = topic;
     const changes = settingsInFormat(requested, metadata.state.format);
     const settings = withSettings(before, changes);
+    if (Object.keys(changes).some((key) => !isLocalSetting(key) && settings[key] !== before[key])) {
+      this.#requireOwned(topic);
+    }
     this.#deps.defaults.validateForTopic({
       ...requested,
       fsync: settingsOf(topic)["fsync"] ?? null,

@@ -25,11 +25,10 @@ import {
   type Owned,
   RejectedError,
   TopicExistsError,
-  transactionNumber,
 } from "../common/mod.ts";
 import { addGap } from "../features/compaction/cleaner.ts";
 import { LOG_OFFSETS_MAX } from "../features/compaction/plan.ts";
-import { decodeBatchHeader, encodeMarker, isTimestamp, plainBatch } from "../records/mod.ts";
+import { decodeBatchHeader, encodeGapMarker, isTimestamp, plainBatch } from "../records/mod.ts";
 import { type CommandOf, isInternal, partitionName, segmentBytesOf } from "../metadata/mod.ts";
 import { openSegmentLog, parseSegmentLogName, wallTimestampMs } from "../replication/mod.ts";
 import type { NewTopic } from "./broker_types.ts";
@@ -56,13 +55,6 @@ const RETRY_MS = 500;
 const SKIPPED_EPOCHS = 250;
 /** Maximum number of groups whose offsets are committed concurrently. */
 const COMMIT_LIMIT = { concurrency: 16 };
-/** The content of a transaction marker that only occupies an offset. */
-const NO_TRANSACTION = {
-  isCommit: true,
-  producerId: 0n,
-  producerEpoch: 0,
-  transaction: transactionNumber(0, 0),
-};
 
 /** Dependencies of {@link TopicImports}. */
 export interface TopicImportsDeps extends
@@ -389,7 +381,7 @@ function* splitIntoLogs(
     // marker, as after compaction, because consumers need a batch to reach the end.
     yield* skipTo(offset - 1, 1);
     const timestampMs = span.timestampMsMax;
-    const marker = encodeMarker(NO_TRANSACTION, { offset: 0, timestampMs, leaderEpoch: 0, crc32c });
+    const marker = encodeGapMarker({ timestampMs, crc32c });
     span.records.addBatch(marker, { messages: 1, isBlank: true, timestampMs });
   }
   if (isEmpty) partition.baseOffset = offset;

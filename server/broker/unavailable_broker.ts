@@ -19,6 +19,7 @@ export function unavailableBroker(reason: string): Broker {
     transactionAdmin: rejecting(error),
     tables: rejecting(error),
     imports: rejecting(error),
+    mirrors: rejecting(error),
     queues: rejecting(error),
     users: rejecting(error),
     // Name resolution succeeds. The call that uses the partition fails.

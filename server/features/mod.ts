@@ -1,5 +1,6 @@
 /**
- * The features that are built on partitions: consumer groups, transactions, queues, backup, salvage and compaction.
+ * The features that are built on partitions: consumer groups, transactions, queues, backup, salvage, compaction and
+ * mirrors.
  * Each is a folder whose `feature.ts` exports a factory. It declares which members of {@link NodeContext} it uses, and
  * returns a {@link Feature}.
  *
@@ -17,6 +18,7 @@ import { type GroupsFeature, groupsFeature } from "./groups/feature.ts";
 import { type QueuesFeature, queuesFeature } from "./queues/feature.ts";
 import { type TransactionsFeature, transactionsFeature } from "./transactions/feature.ts";
 import { type SalvageFeature, salvageFeature } from "./salvage/mod.ts";
+import { type MirrorFeature, mirrorFeature, type OpenSource } from "./mirror/mod.ts";
 
 export type { Feature, NodeComponents, NodeContext };
 
@@ -28,13 +30,15 @@ export type Features = {
   readonly backup: BackupFeature;
   readonly salvage: SalvageFeature;
   readonly compaction: CompactionFeature;
+  readonly mirror: MirrorFeature;
   readonly keyLookup: Feature<{ readonly tables: Tables }>;
 };
 
 /** Creates all features. A feature may depend on those before it. */
 export function createFeatures(
   context: NodeContext,
-  { bucket, startCleaner }: {
+  { bucket, openSource, startCleaner }: {
+    openSource: OpenSource;
     bucket: Bucket | undefined;
     startCleaner: (() => CleanerThread) | undefined;
   },
@@ -52,5 +56,6 @@ export function createFeatures(
   });
   const tables = new Tables({ ...context, keyBytesMax: context.config.bounds?.tableBytes });
   const keyLookup = { calls: { tables }, endpoints: [], metrics: [] };
-  return { groups, transactions, queues, backup, salvage, compaction, keyLookup };
+  const mirror = mirrorFeature({ ...context, openSource });
+  return { groups, transactions, queues, backup, salvage, compaction, keyLookup, mirror };
 }

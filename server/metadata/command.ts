@@ -46,6 +46,7 @@ import {
   u8,
 } from "../../world/mod.ts";
 import { rangeSummary, unfoldedSegment } from "./folded_fields.ts";
+import { mirrorSpec, mirrorStop } from "./mirror_info.ts";
 
 export { METADATA_FORMAT };
 
@@ -271,6 +272,9 @@ const NEW_TOPIC = {
   /** The principal whose partition quota the topic counts against. Empty for internal topics, or if unknown. */
   owner: string,
 };
+
+/** Identifies a mirrored topic. */
+const COPY = { mirror: string, topic: string, topicEpoch: u32 };
 
 /** The fields of each command. Add new commands at the end, because a command is encoded by its index. */
 const COMMANDS = {
@@ -578,6 +582,27 @@ const COMMANDS = {
     abortedFrom: orNull(u64),
     lost: lostOffsets,
   }),
+  /** Starts a mirror, or replaces its spec. Rejected if it exists for another source cluster. */
+  putMirror: struct({ spec: mirrorSpec, clusterId: string }),
+  /** Pauses or resumes a mirror. */
+  pauseMirror: struct({ mirror: string, isPaused: bool }),
+  /** Removes a mirror, and makes its topics writable. */
+  removeMirror: struct({ mirror: string }),
+  /** Like `createTopic` if `from` is 0, and otherwise like `addPartitions`. The new partitions begin at `startOffsets`. */
+  mirrorTopic: struct({
+    ...NEW_TOPIC,
+    mirror: string,
+    sourceId: string,
+    from: u32,
+    startOffsets: list(u64),
+    wallMs: u64,
+  }),
+  /** Like `deleteTopic`. ⛔ No-op if the topic is no longer a copy, because it may have new messages. */
+  deleteCopy: struct(COPY),
+  /** Stops the copy of a partition. `null` ends its skipping. */
+  stopCopy: struct({ ...COPY, index: u32, stop: orNull(mirrorStop) }),
+  /** Lets the topic's stopped partitions continue, unless they have diverged from the source. */
+  skipStops: struct(COPY),
 };
 
 /** The command type for the given kinds. */
@@ -592,7 +617,7 @@ const KINDS = Object.keys(COMMANDS) as Command["kind"][];
 const kind: Field<Command["kind"]> = oneOf(KINDS);
 
 /** The last command of each metadata version, from version 1 on. New commands go at the end of the table. */
-const LAST_KINDS: readonly Command["kind"][] = ["unfoldSegments", "salvageSegment"];
+const LAST_KINDS: readonly Command["kind"][] = ["unfoldSegments", "skipStops"];
 
 /** Returns the metadata version that introduced a command. */
 export function formatOfCommand(name: Command["kind"]): number {

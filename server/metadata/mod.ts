@@ -28,6 +28,8 @@ export * from "./rewrites.ts";
 export * from "./queue_state_bytes.ts";
 export * from "./queues.ts";
 export * from "./salvage.ts";
+export * from "./mirror_info.ts";
+export * from "./mirrors.ts";
 export * from "./secret_state.ts";
 export * from "./snapshot.ts";
 export * from "./snapshot_size.ts";

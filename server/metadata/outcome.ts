@@ -12,6 +12,8 @@ export type Change =
   | { kind: "node"; id: number }
   /** Queues were created, deleted or reconfigured. */
   | { kind: "queues" }
+  /** A mirror, or the state of one of its topics, changed. */
+  | { kind: "mirrors" }
   /** The value of a cluster-wide setting changed. */
   | { kind: "settings" }
   /** The cluster secret was rotated. */

@@ -7,6 +7,7 @@
 import type { FsyncPolicy } from "../../storage/common/mod.ts";
 import type { Counts, SettingValues } from "../common/mod.ts";
 import type { SegmentSize } from "./folded_fields.ts";
+import type { TopicMirror } from "./mirror_info.ts";
 
 /** One segment of a partition. */
 export interface SegmentInfo {
@@ -91,6 +92,8 @@ export interface TopicInfo {
   earlierCounts: readonly EarlierCount[];
   /** Number of the topic's partitions that each node leads. */
   readonly leads: LeaderCounts;
+  /** Set while the topic is a read-only copy of another cluster's. */
+  mirror?: TopicMirror;
 }
 
 /** The metadata of a partition. All segments except the last one are sealed. */

@@ -58,6 +58,7 @@ import type { QueueInfo, QueueSettingsInfo } from "./queues.ts";
 import type { BackupHistory } from "./backup_history.ts";
 import type { DeletedQueue } from "./deleted_queues.ts";
 import type { UserInfo } from "./users.ts";
+import { mirrorInfo, topicMirror } from "./mirror_info.ts";
 
 const STATE_OPEN = 0;
 const STATE_SEALING = 1;
@@ -118,7 +119,7 @@ const HEAD = struct({
 /** The dictionary of node epochs and bucket prefixes. It follows the queues and precedes the topics. */
 const DICTIONARY = list(string);
 
-const TOPIC: Field<Omit<TopicInfo, "leads" | "partitions" | "settings">> = struct({
+const TOPIC: Field<Omit<TopicInfo, "leads" | "mirror" | "partitions" | "settings">> = struct({
   name: string,
   replicationFactor: u32,
   reassignments: u32,
@@ -128,6 +129,10 @@ const TOPIC: Field<Omit<TopicInfo, "leads" | "partitions" | "settings">> = struc
   owner: string,
   earlierCounts: list(struct<EarlierCount>({ partitions: u32, untilMs: u64 })),
 });
+
+/** From version 2 on, these follow {@link QUEUES} and each {@link TOPIC}. */
+const MIRRORS = struct({ mirrors: keyedBy(({ spec }) => spec.name, mirrorInfo) });
+const TOPIC_MIRROR = orNull(topicMirror);
 
 const EPOCH_STARTS = list(struct<EpochStart>({ leaderEpoch: u32, offset: u64 }));
 
@@ -234,6 +239,7 @@ export function* encodeSnapshotInSteps(
   let pausedBytes = 0;
   for (const topic of capture.topics) {
     TOPIC.write(topics, topic);
+    if (format >= 2) TOPIC_MIRROR.write(topics, topic.mirror ?? null);
     topics.u32(topic.partitions.length);
     for (const partition of topic.partitions) {
       writePartition(topics, capture.take(partition), { epochs, format });
@@ -259,6 +265,7 @@ function encodeHead(state: MetadataState): ByteWriter {
     deleted: state.queues.deleted.values(),
     settings: [...settings.values()],
   });
+  if (state.format >= 2) MIRRORS.write(writer, state);
   return writer;
 }
 
@@ -353,6 +360,7 @@ export function* decodeSnapshotInSteps(bytes: Uint8Array): Generator<void, Metad
   state.queues.lastId = lastId;
   for (const queue of queues) state.queues.add(queue);
   for (const entry of settings) state.queues.addSettings(entry);
+  if (state.format >= 2) Object.assign(state, MIRRORS.read(reader));
   const context = { epochs: DICTIONARY.read(reader), state, topicDefaults: topicDefaultsOf(state) };
   let pausedBytes = reader.remainingBytes;
   for (let left = reader.u32(); left > 0; left--) {
@@ -379,6 +387,8 @@ function* readTopic(reader: ByteReader, context: Context): Generator<void> {
   const { topicEpoch, name } = fields;
   const settings = effectiveSettingsOf(fields, context.topicDefaults);
   const topic: TopicInfo = { ...fields, settings, partitions: [], leads: new Counts() };
+  const mirror = state.format >= 2 ? TOPIC_MIRROR.read(reader) : null;
+  if (mirror !== null) topic.mirror = mirror;
   state.topics.set(name, topic);
   const count = reader.u32();
   for (let index = 0; index < count; index++) {

@@ -58,6 +58,8 @@ import { retentionIn } from "./topic_settings.ts";
 import { UserTable } from "./users.ts";
 import { formatMaxOf, raiseFormat, tooOldText } from "./versions.ts";
 import { applySalvage } from "./salvage.ts";
+import type { MirrorInfo } from "./mirror_info.ts";
+import { applyMirrorCommand } from "./mirrors.ts";
 
 export * from "./partition_info.ts";
 export * from "./segment_lookup.ts";
@@ -111,6 +113,7 @@ export class MetadataState {
   firstSegmentMin = 1;
   readonly users: UserTable = new UserTable();
   readonly queues: QueueTable = new QueueTable();
+  readonly mirrors: Map<string, MirrorInfo> = new Map();
   /** Dynamic settings by node id. Id 0 holds the cluster-wide defaults. See `broker/node_settings.ts`. */
   readonly nodeSettings: Map<number, SettingValues> = new Map();
   startupSettings: StartupSettings = { resolved: {}, agreed: {} };
@@ -200,6 +203,14 @@ export class MetadataState {
       case "reportBackupCorruption":
       case "moveBackup":
         return applyBackupCommand(this, command);
+      case "putMirror":
+      case "pauseMirror":
+      case "removeMirror":
+      case "mirrorTopic":
+      case "deleteCopy":
+      case "stopCopy":
+      case "skipStops":
+        return applyMirrorCommand(this, command, changes);
       case "rotateSecret":
         return applyRotation(this, command, changes);
       default:

@@ -12,7 +12,7 @@
 
 import type { Crc32c } from "../../storage/mod.ts";
 import { putInt32 } from "../../world/mod.ts";
-import { coordinatorEpochOf, type TransactionEnd } from "../common/mod.ts";
+import { coordinatorEpochOf, type TransactionEnd, transactionNumber } from "../common/mod.ts";
 import { BatchWriter } from "./batch_writer.ts";
 import { BATCH_HEADER_BYTES } from "./record_batch.ts";
 
@@ -48,4 +48,17 @@ export function encodeMarker(
 /** Whether the marker at position `at`, written by {@link encodeMarker}, is an abort marker. */
 export function isAbortMarker(bytes: Uint8Array, at: number): boolean {
   return bytes[at + IS_COMMIT_AT] === 0;
+}
+
+/** Encodes a marker of no transaction. It ends a gap, because a Kafka consumer advances only by batches. */
+export function encodeGapMarker(
+  { crc32c, timestampMs }: { timestampMs: number; crc32c: Crc32c },
+): Uint8Array {
+  const end = {
+    isCommit: true,
+    producerId: 0n,
+    producerEpoch: 0,
+    transaction: transactionNumber(0, 0),
+  };
+  return encodeMarker(end, { offset: 0, timestampMs, leaderEpoch: 0, crc32c });
 }

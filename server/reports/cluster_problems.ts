@@ -25,6 +25,7 @@ import {
 import { settingProblem } from "./setting_problems.ts";
 import { upgradeProblems } from "./upgrade_problems.ts";
 import { damageProblems } from "./damage_problems.ts";
+import { mirrorProblems } from "./mirror_problems.ts";
 
 /** Input of {@link problemsOf}. */
 export interface ClusterView extends
@@ -59,6 +60,7 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
     ["runbooks/lost-messages.md", damageProblems(all)],
     ["runbooks/corrupt-data.md", readErrorProblems(all)],
     ["runbooks/under-replicated-segments.md", replicaProblems(view)],
+    ["runbooks/mirror.md", mirrorProblems(all)],
     ["upgrade.md#catching-up", catchUpProblems(queriedNode)],
     [
       "runbooks/misplaced-replicas.md",

@@ -38,6 +38,7 @@ import { type AccessReport, accessReport } from "./security_problems.ts";
 import { type TieredStorageReport, tieredStorageReport } from "./tiered_storage_report.ts";
 import type { WaitingPartition } from "./transactions_report.ts";
 import type { DamagedSegment } from "../features/salvage/mod.ts";
+import type { MirrorReport } from "../features/mirror/mod.ts";
 
 /** A node's bucket health, and the last backup status that it received. */
 export type BucketReport = BucketHealth & BackupStatus;
@@ -77,6 +78,8 @@ export interface NodeStatus {
   readonly damage?: readonly DamagedSegment[];
   /** Number of further such segments, in topics that the caller can't describe. */
   readonly hiddenDamageCount?: number;
+  /** Absent from a node that runs 0.1.0. */
+  readonly mirrors?: readonly MirrorReport[];
   /** The nodes that this node considers impaired. Absent from a node that runs 0.1.0. */
   readonly impaired?: readonly { readonly node: number; readonly reason: string }[];
   /** Whether a read from the disk has failed in the last minute. Absent from a node that runs 0.1.0. */
@@ -109,6 +112,7 @@ export interface StatusDeps extends Pick<PlacementView, "topology"> {
   rebalance: () => RebalanceReport;
   compaction: () => CompactionReport;
   damage: () => DamagedSegment[];
+  mirrors: () => MirrorReport[];
   impaired: () => ReadonlyMap<number, string>;
   hasRecentReadError: () => boolean;
   bucket: () => BucketReport | null;
@@ -144,6 +148,7 @@ export async function nodeStatus(
     rebalance: deps.rebalance(),
     compaction: deps.compaction(),
     damage: deps.damage(),
+    mirrors: deps.mirrors(),
     impaired: [...deps.impaired()].map(([node, reason]) => ({ node, reason })),
     hasRecentReadError: deps.hasRecentReadError(),
     openTransactions,

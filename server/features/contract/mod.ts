@@ -17,6 +17,7 @@ import type {
   NodeSettingValues,
   Operation,
   RequestBugs,
+  SettingChanges,
   SettingValues,
   TransactionalWrite,
 } from "../../common/mod.ts";
@@ -113,6 +114,7 @@ export interface NodeContext extends BaseContext {
 
 /** The broker calls that features use to create, read and write topics. */
 export interface FeatureBroker {
+  readonly mirroredTopics: MirroredTopics;
   register(topic: string, spec: { partitions: number; settings: SettingValues }): Promise<void>;
   describeTopic(topic: string): Promise<{ settings: SettingValues } | null>;
   createTopic(
@@ -127,4 +129,23 @@ export interface FeatureBroker {
   openAppends(): {
     append(partition: string, batch: Uint8Array, write?: TransactionalWrite): Promise<number>;
   };
+}
+
+/** The changes to mirrored topics, which clients can't make. */
+export interface MirroredTopics {
+  /** Creates a copy, or adds partitions to one that has `from`. Does nothing if its count is different. */
+  addMirrored(
+    topic: string,
+    copy: {
+      mirror: string;
+      sourceId: string;
+      from: number;
+      settings: SettingChanges;
+      startOffsets: number[];
+    },
+  ): Promise<void>;
+  /** Throws if the copy could not be created `after` that many other new partitions. */
+  validateMirrored(topic: string, copy: { partitions: number; after: number }): void;
+  changeSettings(topic: string, settings: SettingChanges): Promise<void>;
+  deleteRecords(partition: string, offset: number, topicId: string): Promise<number>;
 }

@@ -4,19 +4,9 @@
  * @module
  */
 
-/** What to mirror. */
-export interface MirrorSpec {
-  /** Up to 64 letters, digits, ".", "_" and "-". */
-  readonly name: string;
-  /** See `SourceAddress`. */
-  readonly bootstrap: string;
-  readonly configFile: string;
-  /** RE2 patterns for the entire name of a topic. They select new topics only. `exclude` may be "". */
-  readonly include: string;
-  readonly exclude: string;
-  /** Limit for the cluster, of which each node gets an equal part. 0 means none. */
-  readonly bytesPerSecond: number;
-}
+import type { MirrorSpec } from "../../metadata/mod.ts";
+
+export type { MirrorSpec };
 
 /** What a mirror would copy. */
 export interface MirrorPlan {

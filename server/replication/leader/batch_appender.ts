@@ -22,6 +22,7 @@ import {
 import { assert, type Clock, joinBytes, NO_ITEMS, withItem } from "../../../world/mod.ts";
 import {
   type ProducerDescription,
+  RejectedError,
   SegmentClosedError,
   type TransactionEnd,
   type TransactionNumber,
@@ -50,6 +51,7 @@ import {
 import { type InheritedDeps, readInherited } from "./inherited.ts";
 import type { ProducerBudget } from "./producer_budget.ts";
 import type { SegmentWriter } from "./segment_writer.ts";
+import { requireUnmirrored, type TopicInfo } from "../../metadata/mod.ts";
 
 /** Payload bytes between snapshots of the producer table. It bounds the replay after a failover. */
 const TABLE_EVERY_BYTES = 16 * 1024 * 1024;
@@ -92,6 +94,8 @@ export interface BatchAppenderDeps {
   lastLossOffset?: () => number;
   /** Whether the topic currently uses `LogAppendTime`. Default: false. */
   hasAppendTime?: () => boolean;
+  /** Returns the topic's current metadata. By default, it is no copy of a mirror. */
+  topic?: () => Pick<TopicInfo, "mirror" | "name"> | undefined;
   /** Default: {@link TABLE_EVERY_BYTES}. */
   tableEveryBytes?: number | undefined;
   /** Default: {@link ABORT_BATCH_SIZE}. */
@@ -180,6 +184,30 @@ export class BatchAppender {
       caller.reject(error);
     }
     return isReady;
+  }
+
+  /**
+   * Appends a mirror's batches and gap records as they are. Resolves when the log has accepted and copied them.
+   *
+   * @throws {RejectedError} unless the log ends at `offset`, so a repeat is harmless, and the topic is still a copy.
+   * @throws the errors of `SegmentWriter.appendAtomically`, as does `committed`.
+   */
+  async appendAt(offset: number, records: RecordBatch): Promise<{ committed: Promise<unknown> }> {
+    const { baseOffset, topic, writer } = this.#deps;
+    for (let wait = writer.mustWait(); wait !== null; wait = writer.mustWait()) await wait;
+    // ⛔ MR1, MR2. No `await` may separate these checks from the append.
+    if (topic?.()?.mirror === undefined) throw new RejectedError("the topic is no longer mirrored");
+    const end = baseOffset + writer.log.endOffset;
+    if (offset !== end) throw new RejectedError(`the copy ends at offset ${end}, not ${offset}`);
+    writer.requireCapacityFor(records.bytes.length);
+    for (const reader = new RecordReader(records.bytes); reader.next();) {
+      reader.largestTimestampMs = writer.recordTimestamp(reader.largestTimestampMs);
+    }
+    return {
+      committed: new Promise((resolve, reject) =>
+        writer.appendAtomically({ resolve, reject }, records)
+      ),
+    };
   }
 
   /**
@@ -334,6 +362,7 @@ export class BatchAppender {
     { begins, isSequenced }: { begins?: ProducerTransaction | undefined; isSequenced: boolean },
   ): void {
     const { writer } = this.#deps;
+    requireUnmirrored(this.#deps.topic?.());
     assert(
       !isSequenced || this.#rollbacks === writer.rollbacks,
       "S1: the producer table has no batch that the log has rolled back",

@@ -151,6 +151,7 @@ export class OpenSegment {
         context.metadata.state.partitions.get(this.#partition)?.epochStarts?.at(-1)?.offset ?? 0,
       hasAppendTime: () =>
         hasAppendTime(context.metadata.state.partitions.get(this.#partition)?.topic.settings ?? {}),
+      topic: () => context.metadata.state.partitions.get(this.#partition)?.topic,
       tableEveryBytes: context.limits.producersEveryBytes,
     });
     if (this.#isEnded) appender.close();

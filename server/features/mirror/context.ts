@@ -1,0 +1,75 @@
+/**
+ * What the parts of the mirror share.
+ *
+ * @module
+ */
+
+import type { MirrorInfo } from "../../metadata/mod.ts";
+import type { NodeContext } from "../contract/mod.ts";
+import type { OpenSource, SourceAddress, SourcePartition, SourceTopic } from "./source.ts";
+
+/** Dependencies of the mirror feature. */
+export interface MirrorContext extends
+  Pick<
+    NodeContext,
+    | "broker"
+    | "clock"
+    | "clusterId"
+    | "config"
+    | "crc32c"
+    | "isLive"
+    | "isRaftLeader"
+    | "jobs"
+    | "logger"
+    | "memory"
+    | "metadata"
+    | "nodeId"
+    | "peers"
+    | "routes"
+    | "segments"
+  > {
+  readonly openSource: OpenSource;
+}
+
+/** Limit of concurrent metadata commands. They share the syncs of the Raft log. */
+export const COMMAND_LIMIT = { concurrency: 16 } as const;
+
+/** Returns how to reach a mirror's source. */
+export function addressOf(
+  { clusterId, spec }: Pick<MirrorInfo, "clusterId" | "spec">,
+): SourceAddress {
+  return { bootstrap: spec.bootstrap, configFile: spec.configFile, clusterId };
+}
+
+/** Returns the partitions of a source topic, by index. */
+export function partitionsOf(
+  { id: topicId, name: topic, partitions }: SourceTopic,
+): SourcePartition[] {
+  return partitions.map(({ leader, leaderEpoch }, index) => ({
+    topic,
+    topicId,
+    index,
+    leader,
+    leaderEpoch,
+  }));
+}
+
+/** Whether the source has deleted and re-created a topic. An old source has no ids, and gets them by an upgrade. */
+export function isRecreated({ sourceId }: { sourceId: string }, { id }: SourceTopic): boolean {
+  return sourceId !== "" && id !== "" && id !== sourceId;
+}
+
+/** Returns the command line for a subcommand, such as `skip orders`. */
+export function commandOf(mirror: string, words: string): string {
+  return `walrus cli mirror ${words}${mirror === "default" ? "" : ` --name ${mirror}`}`;
+}
+
+/** Explains the errors of the source that an operator can fix. */
+export function explain(error: string): string {
+  if (error.endsWith("AUTHORIZATION_FAILED")) {
+    return `${error}: the source's user needs Read, Describe and DescribeConfigs on topics, and Describe on groups`;
+  }
+  return error.startsWith("UNKNOWN_TOPIC")
+    ? `${error}: the source no longer has this topic`
+    : error;
+}

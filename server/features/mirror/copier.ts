@@ -1,0 +1,119 @@
+/**
+ * One node's part of a mirror. A partition is copied by the leader of its open segment, so the work is spread, moves
+ * and fails over as leadership does, and no append is forwarded.
+ *
+ * @module
+ */
+
+import { RecordBatchBuilder } from "../../../storage/mod.ts";
+import { forEachConcurrently, SerialTasks } from "../../common/mod.ts";
+import type { MirrorSpec } from "../../metadata/mod.ts";
+import { COMMAND_LIMIT, type MirrorContext } from "./context.ts";
+import { CopyRate } from "./copy_rate.ts";
+import { Fetcher, type FetcherDeps } from "./fetcher.ts";
+import { PartitionCopy } from "./partition_copy.ts";
+import type { Source } from "./source.ts";
+
+/** Bounds of the interval between requests for the source's metadata, in milliseconds. It grows during a failure. */
+const METADATA_MS = { min: 100, failing: 2000, max: 10_000 } as const;
+/** Maximum number of concurrent passes that read the ends of copies. One slow read doesn't delay later partitions. */
+const LOADS_MAX = 4;
+
+/** Owns the copies of the partitions that this node leads, and one fetcher for each of their source brokers. */
+export class Copier {
+  readonly copies: Map<string, PartitionCopy> = new Map();
+  readonly rate: CopyRate;
+  readonly #name: string;
+  readonly #deps: FetcherDeps;
+  /** The brokers whose fetchers are running. */
+  readonly #brokers: Set<number> = new Set();
+  /** `Infinity` during a request. */
+  #metadataMs = -Infinity;
+  #loads = 0;
+
+  constructor(context: MirrorContext, { source, spec }: { source: Source; spec: MirrorSpec }) {
+    const { clock, metadata } = context;
+    this.#name = spec.name;
+    const rate = this.rate = new CopyRate(
+      clock,
+      () => spec.bytesPerSecond / metadata.state.nodes.size || Infinity,
+    );
+    const isPaused = () => metadata.state.mirrors.get(spec.name)?.isPaused ?? true;
+    this.#deps = {
+      context,
+      source,
+      rate,
+      isPaused,
+      out: new RecordBatchBuilder(),
+      appends: new SerialTasks(),
+    };
+  }
+
+  /** Follows this node's leadership, and starts what is due. Call it several times a second. */
+  tick(): void {
+    const { clock, routes, segments } = this.#deps.context, nowMs = clock.nowMs();
+    for (const [name, { info, segment }] of this.copies) {
+      if (segment.hasEnded || info.topic.mirror === undefined) this.copies.delete(name);
+    }
+    for (const [name, segment] of segments.allLeaderSegments) {
+      const info = this.copies.has(name) || segment.hasEnded
+        ? undefined
+        : routes.partitionNow(name);
+      if (info?.topic.mirror?.name !== this.#name || segment.number < info.topicEpoch) continue;
+      this.copies.set(name, new PartitionCopy(this.#deps.context, info, segment));
+    }
+    const copies = [...this.copies.values()];
+    const unsettled = copies.filter(({ end, isStopped }) => end === null || isStopped);
+    if (unsettled.length > 0 && this.#loads < LOADS_MAX) {
+      this.#loads++;
+      forEachConcurrently(unsettled, (copy) => copy.maintain(), COMMAND_LIMIT).finally(() =>
+        this.#loads--
+      );
+    }
+    const due = copies.filter((copy) =>
+      nowMs - this.#metadataMs >= metadataIntervalMs(copy, nowMs)
+    );
+    if (due.length > 0) {
+      void this.#findSources(
+        copies.filter((copy) => copy.source === null || due.length === copies.length),
+      );
+    }
+  }
+
+  /** Ends the fetchers after their current round. */
+  stop(): void {
+    this.copies.clear();
+  }
+
+  async #findSources(copies: readonly PartitionCopy[]): Promise<void> {
+    const { context: { clock }, source } = this.#deps;
+    const byTopic = Map.groupBy(copies, ({ info }) => info.topic.name);
+    this.#metadataMs = Infinity;
+    try {
+      for (const topic of (await source.metadata([...byTopic.keys()])).topics) {
+        for (const copy of byTopic.get(topic.name) ?? []) copy.onMetadata(topic);
+      }
+    } catch (error) {
+      for (const copy of copies) if (copy.source === null) copy.fail((error as Error).message);
+    }
+    this.#metadataMs = clock.nowMs();
+    for (const { source } of copies) {
+      if (source !== null && !this.#brokers.has(source.leader)) void this.#fetchFrom(source.leader);
+    }
+  }
+
+  async #fetchFrom(broker: number): Promise<void> {
+    const led = () =>
+      this.copies.values().filter(({ source }) => source?.leader === broker).toArray();
+    const fetcher = new Fetcher(this.#deps);
+    this.#brokers.add(broker);
+    for (let copies; (copies = led()).length > 0;) await fetcher.round(copies);
+    this.#brokers.delete(broker);
+  }
+}
+
+function metadataIntervalMs({ failure, isStopped, source }: PartitionCopy, nowMs: number): number {
+  if (source !== null || isStopped) return METADATA_MS.max;
+  if (failure === null) return 0;
+  return Math.min(METADATA_MS.failing, METADATA_MS.min + (nowMs - failure.sinceMs) / 4);
+}

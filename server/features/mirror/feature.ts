@@ -1,0 +1,114 @@
+/**
+ * Adds mirrors to a node. Without a mirror, it has no timer and no connection.
+ *
+ * @module
+ */
+
+import type { BackgroundJob } from "../../common/mod.ts";
+import { counter, defineRowMetrics, gauge } from "../../metrics/mod.ts";
+import type { Feature } from "../contract/mod.ts";
+import type { MirrorContext } from "./context.ts";
+import { MirrorAdmin } from "./mirror_admin.ts";
+import type { MirrorLag, Mirrors } from "./mirror_api.ts";
+import { mostSevere, type NodeProblem } from "./progress.ts";
+import { RunningMirror } from "./running_mirror.ts";
+
+/** Interval at which a node looks for partitions that it has come to lead, in milliseconds. */
+const TICK_MS = 100;
+
+const MIRROR_JOB = {
+  name: "mirror",
+  impact: "mirrored topics fall behind",
+  advice: "Run walrus cli mirror status",
+};
+
+/** What a node's status says about one mirror. */
+export interface MirrorReport extends MirrorLag {
+  readonly name: string;
+  readonly isPaused: boolean;
+  readonly problems: readonly NodeProblem[];
+}
+
+/** The mirror feature. */
+export interface MirrorFeature extends Feature<{ readonly mirrors: Mirrors }> {
+  readonly report: () => MirrorReport[];
+}
+
+/** Creates the feature, which runs the mirrors that metadata lists. */
+export function mirrorFeature(context: MirrorContext): MirrorFeature {
+  const { jobs, metadata, segments } = context, running = new Map<string, RunningMirror>();
+  // Until it has registered, the node replays old metadata.
+  let isActive = false, job: BackgroundJob | null = null;
+  const reconcile = () => {
+    const wanted = isActive ? metadata.state.mirrors : null;
+    for (const [name, mirror] of running) {
+      if (wanted?.get(name)?.spec === mirror.spec) continue;
+      mirror.stop();
+      running.delete(name);
+    }
+    for (const [name, info] of wanted ?? []) {
+      if (!running.has(name)) running.set(name, new RunningMirror(context, info));
+    }
+    if ((job !== null) === (running.size > 0)) return;
+    job?.stop();
+    job = running.size > 0 ? jobs.register(MIRROR_JOB) : null;
+    job?.every(TICK_MS, () => running.forEach((mirror) => mirror.tick()));
+  };
+  const rows = () =>
+    Array.from(running, ([mirror, { copier, progress }]) => (
+      {
+        mirror,
+        progress,
+        copiedBytes: copier.rate.totalBytes,
+        isPaused: metadata.state.mirrors.get(mirror)?.isPaused ?? true,
+      }
+    ));
+  const mirrors = new MirrorAdmin(context, {
+    progress: () => rows().map(({ progress }) => progress),
+    async drain() {
+      await metadata.refresh();
+      await Promise.allSettled(
+        segments.allLeaderSegments.values().map(({ writer }) => writer.allCommitted()),
+      );
+      return null;
+    },
+  });
+  return {
+    calls: { mirrors },
+    endpoints: [mirrors.endpoints],
+    metrics: [defineRowMetrics({ rows, labels: ["mirror"] }, {
+      walrus_mirror_lag_records: gauge(
+        "Offsets that the source is ahead, in the partitions that this node leads. Absent while unknown.",
+        (row) => row.progress.lagRecords,
+      ),
+      walrus_mirror_lag_seconds: gauge(
+        "Age of the oldest copy among the partitions that this node leads.",
+        (row) => row.progress.lagMs / 1000,
+      ),
+      walrus_mirror_stopped_partitions: gauge(
+        "Partitions that this node leads and that wait for an operator. See `walrus cli mirror status`.",
+        (row) => row.progress.topics.reduce((sum, topic) => sum + topic.stoppedPartitions, 0),
+      ),
+      walrus_mirror_paused: gauge("1 if the mirror is paused.", (row) => row.isPaused),
+      walrus_mirror_copied_bytes_total: counter(
+        "Bytes that this node has fetched from the source.",
+        (row) => row.copiedBytes,
+      ),
+    })],
+    onRegistered() {
+      isActive = true;
+      reconcile();
+    },
+    metadataChanged(change) {
+      if (change === null || change.kind === "mirrors") reconcile();
+    },
+    stop() {
+      isActive = false;
+      reconcile();
+    },
+    report: () =>
+      rows().map(({ isPaused, progress: { lagMs, lagRecords, name, problems } }) => (
+        { name, isPaused, lagMs, lagRecords, problems: mostSevere(problems) }
+      )),
+  };
+}

@@ -1,0 +1,277 @@
+/**
+ * Fetches the partitions that this node leads from one broker of the source, and appends their records.
+ *
+ * @module
+ */
+
+import type { RecordBatchBuilder } from "../../../storage/mod.ts";
+import { sleep } from "../../../world/mod.ts";
+import {
+  type BufferLease,
+  type Reservation,
+  type SerialTasks,
+  TooLargeError,
+  withLimit,
+} from "../../common/mod.ts";
+import type { MirrorContext } from "./context.ts";
+import { CopiedRecords, COPY_BYTES_MAX, type CopyEnd } from "./copied_records.ts";
+import type { CopyRate } from "./copy_rate.ts";
+import type { PartitionCopy } from "./partition_copy.ts";
+import type { OrError, Source, SourcePartition, SourceRecords } from "./source.ts";
+
+/** Duration of a long poll, in milliseconds. A partition that this node takes over waits for its end. */
+const WAIT_MS = 250;
+/** Minimum duration of a round that leaves no backlog, in milliseconds. It bounds the cost of small fetches. */
+const ROUND_MS = { min: 20, perPartition: 0.1 } as const;
+/** Maximum size of a response: in bytes, and as a fraction of the memory pool. Its first batch may exceed both. */
+const RESPONSE_MAX = { bytes: 8 * 1024 * 1024, fraction: 1 / 8 } as const;
+/** Maximum number of partitions in a fetch. Further ones take turns. */
+const PARTITIONS_MAX = 5000;
+/** Maximum number of uncommitted appends per partition. */
+const PENDING_MAX = 2;
+/** Interval at which the source's end of a paused or stopped partition is queried, in milliseconds. */
+const PROBE_INTERVAL_MS = 2000;
+const MEMORY_TIMEOUT_MS = 30_000;
+
+/** What the fetchers of one mirror share. */
+export interface FetcherDeps {
+  readonly context: MirrorContext;
+  readonly source: Source;
+  readonly rate: CopyRate;
+  readonly isPaused: () => boolean;
+  /** The buffer for appends, and the lock for it. */
+  readonly out: RecordBatchBuilder;
+  readonly appends: SerialTasks;
+}
+
+/** A copy as it was when a request was sent. */
+interface Requested {
+  readonly copy: PartitionCopy;
+  readonly source: SourcePartition;
+  readonly from: CopyEnd;
+  readonly offset: number;
+}
+
+/** Owns the requests to one broker. The `Copier` calls {@link round} for as long as that broker leads any partition. */
+export class Fetcher {
+  readonly #deps: FetcherDeps;
+  /** The appends of the last round. They commit during the next fetch. */
+  #committed: Promise<unknown> = Promise.resolve();
+  /** The partitions of an oversized response. They are fetched one by one. */
+  readonly #suspects: Set<PartitionCopy> = new Set();
+
+  constructor(deps: FetcherDeps) {
+    this.#deps = deps;
+  }
+
+  /** Sends one fetch, and all that must precede it. Each failure is recorded in its partitions. */
+  async round(copies: readonly PartitionCopy[]): Promise<void> {
+    const { context: { clock }, isPaused, rate } = this.#deps, startMs = clock.nowMs();
+    const all = copies.flatMap((copy) => {
+      const { end: from, source } = copy;
+      return from && source ? [{ copy, from, source, offset: from.offset }] : [];
+    });
+    const isActive = ({ copy }: Requested) =>
+      !isPaused() && !copy.isStopped && rate.delayMs < WAIT_MS;
+    const isValid = ({ copy, source }: Requested) => copy.validEpoch === source.leaderEpoch;
+    let hasBacklog = false;
+    try {
+      await this.#probe(
+        all.filter((each) => !isActive(each) && startMs - each.copy.heardMs >= PROBE_INTERVAL_MS),
+      );
+      await this.#validate(all.filter((each) => isActive(each) && !isValid(each)));
+      const ready = all.filter((each) =>
+        isActive(each) && isValid(each) && isCurrent(each) && each.copy.pending < PENDING_MAX &&
+        each.copy.segment.writer.isActiveLeader
+      );
+      if (ready.length > 0) hasBacklog = await this.#fetch(this.#select(ready));
+    } catch (error) {
+      for (const { copy } of all.filter(isCurrent)) copy.fail((error as Error).message);
+    }
+    const roundMs = !all.some(isActive)
+      ? WAIT_MS / 2
+      : ROUND_MS.min + ROUND_MS.perPartition * Math.min(all.length, PARTITIONS_MAX);
+    const restMs = startMs + roundMs - clock.nowMs();
+    if (!hasBacklog && restMs > 0) await sleep(clock, restMs);
+  }
+
+  #select(ready: Requested[]): Requested[] {
+    const suspect = ready.find(({ copy }) => this.#suspects.delete(copy));
+    if (suspect !== undefined) return [suspect];
+    this.#suspects.clear();
+    const selected = ready.sort((a, b) => a.copy.servedAt - b.copy.servedAt).slice(
+      0,
+      PARTITIONS_MAX,
+    );
+    if (selected.length < ready.length) {
+      for (const { copy } of selected) copy.servedAt = this.#deps.context.clock.nowMs();
+    }
+    return selected;
+  }
+
+  async #probe(all: readonly Requested[]): Promise<void> {
+    if (all.length === 0) return;
+    const ends = await this.#deps.source.offsets(all.map(({ source }) => source), "highWatermark");
+    for (const [{ copy }, { offset }] of successes(all, ends)) copy.onSourceEnd(offset);
+  }
+
+  async #validate(all: readonly Requested[]): Promise<void> {
+    const hasEpoch = ({ copy, source }: Requested) =>
+      copy.epochToValidate >= 0 && source.leaderEpoch >= 0;
+    const { known = [], unknown = [] } = Object.groupBy(
+      all.filter(isCurrent),
+      (each) => hasEpoch(each) ? "known" : "unknown",
+    );
+    for (const { copy, source } of unknown) copy.validEpoch = source.leaderEpoch;
+    if (known.length === 0) return;
+    const ends = await this.#deps.source.epochEnds(
+      known.map(({ copy, source }) => ({ source, epoch: copy.epochToValidate })),
+    );
+    for (const [{ copy }, end] of successes(known, ends)) copy.onEpochEnd(end);
+  }
+
+  /** Returns whether the next fetch should follow at once. */
+  async #fetch(partitions: readonly Requested[]): Promise<boolean> {
+    const { context: { clock, config, memory }, rate, source } = this.#deps;
+    // A mirror takes the place of producers, so it uses their pool.
+    const pool = memory.pool("largeRequests");
+    const maxBytes = Math.ceil(
+      Math.min(RESPONSE_MAX.bytes, RESPONSE_MAX.fraction * pool.capacityBytes, rate.burstBytes),
+    );
+    const reservations: Reservation[] = [], leases: BufferLease[] = [], commits: unknown[] = [];
+    const allocate = async (lengthBytes: number) => {
+      if (lengthBytes > config.maxFrameBytes + RESPONSE_MAX.bytes) {
+        throw new TooLargeError(`its ${lengthBytes} bytes exceed socket.request.max.bytes`);
+      }
+      reservations.pop()?.release();
+      reservations.push(
+        await pool.reserve(lengthBytes, { owner: null, timeoutMs: MEMORY_TIMEOUT_MS }),
+      );
+      leases.push(memory.buffers.lease(lengthBytes));
+      return leases.at(-1)!.bytes;
+    };
+    try {
+      const waitMs = this.#suspects.size > 0 ? 0 : WAIT_MS,
+        partitionMaxBytes = Math.min(maxBytes, COPY_BYTES_MAX);
+      const results = await source.fetch({
+        partitions,
+        maxBytes,
+        partitionMaxBytes,
+        waitMs,
+        allocate,
+      });
+      const isOutOfRange = (_: unknown, at: number) => results[at]!.error === "OFFSET_OUT_OF_RANGE";
+      let hasBacklog = this.#suspects.size > 0;
+      for (const [each, fetched] of successes(partitions, results, isOutOfRange)) {
+        if (fetched.records.length > 0) {
+          commits.push((await this.#appendFetched(each, fetched)).committed);
+        }
+        if (each.copy.source === each.source) each.copy.onFetched(fetched);
+        const { offset } = each.copy.end ?? each;
+        hasBacklog ||= offset > each.offset &&
+          (offset < fetched.lastStableOffset || 2 * leases[0]!.bytes.length > maxBytes);
+      }
+      await this.#onOutOfRange(partitions.filter(isOutOfRange));
+      return hasBacklog;
+    } catch (error) {
+      if (!(error instanceof TooLargeError)) throw error;
+      await this.#onOversized(partitions, error);
+      return false;
+    } finally {
+      for (const { release } of leases) release();
+      const previous = this.#committed;
+      this.#committed = Promise.all(commits).then(() => reservations.pop()?.release());
+      // A partition without a write quorum must not delay the others for long.
+      await withLimit(clock, WAIT_MS, previous);
+    }
+  }
+
+  #appendFetched(
+    requested: Requested,
+    fetched: SourceRecords,
+  ): ReturnType<PartitionCopy["append"]> {
+    const { context: { clock }, rate } = this.#deps, { copy, offset } = requested;
+    return this.#append(requested, async (copied) => {
+      await copied.add(fetched, { skipsUnreadable: copy.stop?.cause === "unreadable" });
+      rate.add({ bytes: fetched.records.length, records: copied.end.offset - offset });
+      if (copied.end.offset > offset) copy.servedAt = clock.nowMs();
+      if (copied.unreadable !== null) copy.onUnreadable(copied.unreadable);
+    });
+  }
+
+  #append(
+    requested: Requested,
+    fill: (copied: CopiedRecords) => unknown,
+  ): ReturnType<PartitionCopy["append"]> {
+    const {
+      appends,
+      context: { clock: { scheduler }, config, crc32c, routes: { decompression } },
+      isPaused,
+      out,
+    } = this.#deps;
+    const { copy, from } = requested;
+    return appends.run(async () => {
+      if (scheduler.isTimeUp || scheduler.isSpent("receive")) await scheduler.next("receive");
+      if (!isCurrent(requested) || copy.isStopped || isPaused()) return {};
+      const copied = new CopiedRecords(from, {
+        out,
+        crc32c,
+        decompression,
+        batchBytesMax: config.maxFrameBytes,
+      });
+      await fill(copied);
+      return await copy.append(copied, from);
+    }).catch((error) => {
+      copy.fail(error.message);
+      return {};
+    });
+  }
+
+  async #onOutOfRange(all: readonly Requested[]): Promise<void> {
+    if (all.length === 0) return;
+    const { source } = this.#deps, partitions = all.map((each) => each.source);
+    const starts = await source.offsets(partitions, "logStartOffset");
+    const ends = await source.offsets(partitions, "highWatermark");
+    const ranges = starts.map((start, at) => {
+      const end = ends[at]!;
+      if (start.error !== null) return start;
+      return end.error !== null
+        ? end
+        : { error: null, logStartOffset: start.offset, highWatermark: end.offset };
+    });
+    for (
+      const [each, range] of successes<Parameters<PartitionCopy["onOutOfRange"]>[0]>(all, ranges)
+    ) {
+      if (each.copy.onOutOfRange(range)) {
+        await this.#append(each, (copied) => copied.skipTo(range.logStartOffset));
+      }
+    }
+  }
+
+  async #onOversized(all: readonly Requested[], { message }: Error): Promise<void> {
+    if (all.length > 1) return all.forEach(({ copy }) => this.#suspects.add(copy));
+    const only = all[0]!, text = `the batch at offset ${only.offset} can't be copied: ${message}`;
+    if (only.copy.onUnreadable(text)) {
+      await this.#append(only, (copied) => copied.skipTo(only.offset + 1));
+    }
+  }
+}
+
+/** Whether a response still applies. The source's leader may have changed, or an append may have failed. */
+function isCurrent({ copy, from, source }: Requested): boolean {
+  return copy.source === source && copy.end === from;
+}
+
+/** Yields the results that still apply. Records the errors in their partitions, except the expected ones. */
+function* successes<Result>(
+  all: readonly Requested[],
+  results: readonly OrError<Result>[],
+  isExpected?: (each: Requested, at: number) => boolean,
+): Generator<[Requested, Result]> {
+  for (const [at, each] of all.entries()) {
+    const result = results[at]!;
+    if (!isCurrent(each) || isExpected?.(each, at)) continue;
+    if (result.error === null) yield [each, result];
+    else each.copy.fail(result.error);
+  }
+}

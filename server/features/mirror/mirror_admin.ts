@@ -1,0 +1,237 @@
+/**
+ * The operator's calls. Any node serves them.
+ *
+ * @module
+ */
+
+import { forEachConcurrently, RejectedError, withLimit } from "../../common/mod.ts";
+import {
+  isSkippable,
+  type MirrorInfo,
+  type MirrorSpec,
+  requireFormat,
+  type TopicInfo,
+  topicsOfMirror,
+} from "../../metadata/mod.ts";
+import { defineService, rpc, serve } from "../../rpc/mod.ts";
+import { addressOf, COMMAND_LIMIT, commandOf, type MirrorContext } from "./context.ts";
+import type { MirrorPlan, Mirrors, MirrorStatus } from "./mirror_api.ts";
+import { planOf } from "./plan.ts";
+import { type NodeProgress, statusOf } from "./progress.ts";
+import type { Source, SourceAddress } from "./source.ts";
+import { TopicSync } from "./topic_sync.ts";
+
+const MIRRORS = { name: "A mirror", format: 2 };
+const NAME = /^\w[\w.-]{0,63}$/;
+const TEXT_CHARS_MAX = 8192;
+/** Time for which `start` waits for its topics, in milliseconds. The Raft leader creates the rest. */
+const CREATION_MS_MAX = 10_000;
+
+const MIRROR_RPC = defineService("mirror", {
+  /** Returns why the node can't use the source, or `null`. */
+  probe: rpc<SourceAddress, string | null>({ timeoutMs: 30_000 }),
+  progress: rpc<null, NodeProgress[]>({ timeoutMs: 3000 }),
+  /** Resolves when the node has the current metadata, and its earlier copies are committed. */
+  drain: rpc<null, null>(),
+});
+
+/** What the calls need from this node's running mirrors. */
+export interface LocalMirrors {
+  readonly progress: () => NodeProgress[];
+  readonly drain: () => Promise<null>;
+}
+
+/** Implements {@link Mirrors}, which documents the calls. */
+export class MirrorAdmin implements Mirrors {
+  readonly endpoints = serve(MIRROR_RPC, {
+    probe: (address) =>
+      this.#withSource(address, (source) => source.metadata([])).then(
+        () => null,
+        (error) => error.message,
+      ),
+    progress: () => this.#local.progress(),
+    drain: () => this.#local.drain(),
+  });
+  readonly #context: MirrorContext;
+  readonly #local: LocalMirrors;
+
+  constructor(context: MirrorContext, local: LocalMirrors) {
+    this.#context = context;
+    this.#local = local;
+  }
+
+  async plan(spec: MirrorSpec): Promise<MirrorPlan> {
+    const { metadata, peers } = this.#context;
+    validateSpec(spec);
+    await metadata.refresh();
+    requireFormat(metadata.state, MIRRORS);
+    const plan = await this.#withSource(
+      addressOf({ spec, clusterId: "" }),
+      (source) => planOf(this.#context, { source, spec }),
+    );
+    await Promise.all(this.#peers.map(async (node) => {
+      const problem = await MIRROR_RPC.probe.call(peers, node, addressOf({ spec, ...plan }));
+      if (problem !== null) {
+        throw new RejectedError(`node ${node} can't use the source: ${problem}`);
+      }
+    }));
+    return plan;
+  }
+
+  async start(spec: MirrorSpec): Promise<MirrorPlan> {
+    const { clock, metadata } = this.#context, plan = await this.plan(spec);
+    const { clusterId, skipped: [skipped], topics } = plan;
+    if (topics.length === 0 && skipped !== undefined && !metadata.state.mirrors.has(spec.name)) {
+      throw new RejectedError(`no topic can be copied. For ${skipped.topic}: ${skipped.reason}`);
+    }
+    await metadata.propose({ kind: "putMirror", spec, clusterId });
+    await withLimit(clock, CREATION_MS_MAX, this.#createTopics({ spec, clusterId }));
+    return plan;
+  }
+
+  /** Otherwise a status would show no lag at first, and a consumer could create a topic before the mirror does. */
+  #createTopics(mirror: Pick<MirrorInfo, "clusterId" | "spec">): Promise<void> {
+    return this.#withSource(addressOf(mirror), async (source) => {
+      const sync = new TopicSync(this.#context, { source, spec: mirror.spec });
+      await sync.update(
+        sync.select((await source.metadata(null)).topics).filter(sync.isIncomplete),
+      );
+    }).catch(() => {}); // The Raft leader retries, and reports the failure.
+  }
+
+  async list(): Promise<MirrorStatus[]> {
+    const { metadata, peers } = this.#context;
+    await metadata.refresh();
+    if (metadata.state.mirrors.size === 0) return [];
+    const others = this.#peers.map((node) =>
+      MIRROR_RPC.progress.call(peers, node, null).catch(() => [])
+    );
+    const all = [this.#local.progress(), ...await Promise.all(others)].flat(), { state } = metadata;
+    return Array.from(
+      state.mirrors,
+      ([name, info]) => statusOf(info, { state, nodes: all.filter((each) => each.name === name) }),
+    );
+  }
+
+  async pause(mirror: string): Promise<void> {
+    await this.#mustFind(mirror);
+    await this.#context.metadata.propose({ kind: "pauseMirror", mirror, isPaused: true });
+    await this.#drain();
+  }
+
+  async resume(mirror: string): Promise<void> {
+    await this.#mustFind(mirror);
+    await this.#context.metadata.propose({ kind: "pauseMirror", mirror, isPaused: false });
+  }
+
+  async skip(mirror: string, names: readonly string[] | null): Promise<{ partitions: number }> {
+    await this.#mustFind(mirror);
+    const topics = this.#topicsOf(mirror, names);
+    let partitions = 0;
+    await forEachConcurrently(topics, ({ mirror: copy, name: topic, topicEpoch }) => {
+      const { length } = copy?.stops.filter((stop) => !stop.isSkipping && isSkippable(stop)) ?? [];
+      partitions += length;
+      return length > 0 &&
+        this.#context.metadata.propose({ kind: "skipStops", mirror, topic, topicEpoch });
+    }, COMMAND_LIMIT);
+    const diverged = topics.find((topic) => topic.mirror?.stops.some((stop) => !isSkippable(stop)));
+    if (partitions > 0 || diverged === undefined) return { partitions };
+    throw new RejectedError(
+      `the copy of ${diverged.name} has records that the source no longer has, so it can't continue: run ${
+        commandOf(mirror, `recopy ${diverged.name}`)
+      }`,
+    );
+  }
+
+  async recopy(mirror: string, names: readonly string[]): Promise<void> {
+    const info = await this.#mustFind(mirror);
+    await this.#delete(this.#topicsOf(mirror, names));
+    await withLimit(this.#context.clock, CREATION_MS_MAX, this.#createTopics(info));
+  }
+
+  async remove(mirror: string, topics: "keep" | "delete" | null): Promise<void> {
+    await this.#mustFind(mirror);
+    const { length } = this.#topicsOf(mirror, null);
+    if (topics === null && length > 0) {
+      throw new RejectedError(
+        `the mirror ${mirror} still copies topics (${length}): pass --keep-topics to make them writable as they are, or --delete-topics`,
+      );
+    }
+    await this.pause(mirror);
+    if (topics === "delete") await this.#delete(this.#topicsOf(mirror, null));
+    await this.#context.metadata.propose({ kind: "removeMirror", mirror });
+    await this.#drain();
+  }
+
+  get #peers(): number[] {
+    const { isLive, metadata, nodeId } = this.#context;
+    return [...metadata.state.nodes.keys()].filter((node) => node !== nodeId && isLive(node));
+  }
+
+  /** Waits until the reachable nodes act on the last command. */
+  async #drain(): Promise<void> {
+    const others = this.#peers.map((node) =>
+      MIRROR_RPC.drain.call(this.#context.peers, node, null)
+    );
+    await Promise.allSettled([this.#local.drain(), ...others]);
+  }
+
+  #delete(topics: readonly TopicInfo[]): Promise<void> {
+    return forEachConcurrently(
+      topics,
+      ({ mirror, name: topic, topicEpoch }) =>
+        mirror &&
+        this.#context.metadata.propose({
+          kind: "deleteCopy",
+          mirror: mirror.name,
+          topic,
+          topicEpoch,
+        }),
+      COMMAND_LIMIT,
+    );
+  }
+
+  async #mustFind(name: string): Promise<MirrorInfo> {
+    const { metadata } = this.#context;
+    await metadata.refresh();
+    const mirror = metadata.state.mirrors.get(name);
+    if (mirror !== undefined) return mirror;
+    throw new RejectedError(`there is no mirror named ${name}: walrus cli mirror status lists all`);
+  }
+
+  #topicsOf(mirror: string, names: readonly string[] | null): TopicInfo[] {
+    const { state } = this.#context.metadata;
+    if (names === null) return topicsOfMirror(state, mirror);
+    return [...new Set(names)].map((name) => {
+      const topic = state.topics.get(name);
+      if (topic?.mirror?.name === mirror) return topic;
+      throw new RejectedError(`the mirror ${mirror} doesn't copy a topic named ${name}`);
+    });
+  }
+
+  async #withSource<T>(address: SourceAddress, use: (source: Source) => Promise<T>): Promise<T> {
+    const source = this.#context.openSource(address);
+    try {
+      return await use(source);
+    } finally {
+      source.close();
+    }
+  }
+}
+
+function validateSpec(spec: MirrorSpec): void {
+  if (!NAME.test(spec.name)) {
+    throw new RejectedError(
+      `invalid mirror name ${spec.name}: use 1 to 64 letters, digits, ".", "_" and "-"`,
+    );
+  }
+  if (!Number.isSafeInteger(spec.bytesPerSecond) || spec.bytesPerSecond < 0) {
+    throw new RejectedError(
+      `invalid rate ${spec.bytesPerSecond}: expected bytes per second, or 0 for no limit`,
+    );
+  }
+  const [long] = Object.entries(spec).find(([, value]) => `${value}`.length > TEXT_CHARS_MAX) ?? [];
+  if (long !== undefined) {
+    throw new RejectedError(`${long} exceeds the limit of ${TEXT_CHARS_MAX} characters`);
+  }
+}

@@ -1,0 +1,292 @@
+/**
+ * The copy of one partition, while this node leads its open segment. All durable state is in the log and in metadata.
+ *
+ * @module
+ */
+
+import { valueOf } from "../../common/mod.ts";
+import {
+  isCompacted,
+  logStartOffsetOf,
+  type MirrorStop,
+  type PartitionInfo,
+  TOPIC_SETTINGS,
+} from "../../metadata/mod.ts";
+import { fetchPartition } from "../../partitions/mod.ts";
+import type { OpenSegment } from "../../replication/mod.ts";
+import { explain, isRecreated, type MirrorContext } from "./context.ts";
+import { type CopiedRecords, type CopyEnd, copyEndOf } from "./copied_records.ts";
+import type { MirrorLag } from "./mirror_api.ts";
+import type { SourcePartition, SourceRecords, SourceTopic } from "./source.ts";
+
+/** Minimum interval between two changes of the log start offset, in milliseconds. Each is a metadata command. */
+const TRIM_INTERVAL_MS = 5000;
+/** An interruption that is shorter than this is never reported as a risk to tombstones, in milliseconds. */
+const INTERRUPTION_MS_MIN = 3600 * 1000;
+/** Time for which a response shows the source's current end, in milliseconds. */
+const FRESH_MS = 15_000;
+
+/** Owns the position of one copy, and decides when it must stop. Called by the `Copier` and its fetchers. */
+export class PartitionCopy {
+  /** The end of the accepted appends, or `null` until it is read from the log. */
+  end: CopyEnd | null = null;
+  /** `null` until the source's metadata is known, and after each failure. */
+  source: SourcePartition | null = null;
+  /** The source's leader epoch in which {@link end} was last found to be a part of its log. */
+  validEpoch: number | null = null;
+  /** Number of appends that are not committed yet. */
+  pending = 0;
+  /** The last failure, and the time of the first one since the last success. */
+  failure: { readonly text: string; readonly sinceMs: number } | null = null;
+  /** When the source last reported its end. */
+  heardMs = -Infinity;
+  /** Since when an open transaction of the source has held the copy at its end, or `null`. */
+  blockedMs: number | null = null;
+  /** Fetches list the partitions with the lowest values first, so a full response starves none. */
+  servedAt = 0;
+  readonly #context: MirrorContext;
+  #info: PartitionInfo;
+  #sourceEnd = 0;
+  /** Wall-clock times at which the copy last had all of the source's records, and last received a response. */
+  #caughtUpMs = 0;
+  #copiedMs = 0;
+  #trimmedMs = -Infinity;
+  #isLoading = false;
+  #isProposing = false;
+  /** ⛔ MR4. A stop that is not in metadata yet. */
+  #newStop: MirrorStop | null = null;
+
+  constructor(context: MirrorContext, info: PartitionInfo, readonly segment: OpenSegment) {
+    this.#context = context;
+    this.#info = info;
+  }
+
+  /** The partition's current metadata, or its last if it was deleted. */
+  get info(): PartitionInfo {
+    const current = this.#context.routes.partitionNow(this.#info.name);
+    return current?.topicEpoch === this.#info.topicEpoch ? this.#info = current : this.#info;
+  }
+
+  get stop(): MirrorStop | undefined {
+    const { index, topic } = this.info;
+    return this.#newStop ?? topic.mirror?.stops.find((stop) => stop.index === index);
+  }
+
+  get isStopped(): boolean {
+    return this.stop?.isSkipping === false;
+  }
+
+  get lag(): MirrorLag {
+    const { clock } = this.#context, isFresh = clock.nowMs() - this.heardMs < FRESH_MS;
+    const lagRecords = isFresh ? Math.max(0, this.#sourceEnd - this.segment.highWatermark) : null;
+    if (lagRecords === 0 && this.failure === null && !this.isStopped) {
+      return { lagRecords, lagMs: 0 };
+    }
+    const wallMs = clock.wallMs(), { timestampMs = -1 } = this.end ?? {};
+    const asOfMs = Math.max(this.#caughtUpMs, timestampMs <= wallMs ? timestampMs : 0) ||
+      this.#createdMs;
+    return { lagRecords, lagMs: Math.max(0, Math.round(wallMs - asOfMs)) };
+  }
+
+  get #createdMs(): number {
+    return this.info.topic.mirror?.createdMs ?? 0;
+  }
+
+  /** Reads the end from the log, and records a new stop. Call it periodically. It never rejects. */
+  async maintain(): Promise<void> {
+    if (this.#newStop !== null) return await this.#propose(this.#newStop);
+    if (this.end !== null || this.#isLoading || this.pending > 0) return;
+    this.#isLoading = true;
+    try {
+      await this.segment.writer.allCommitted();
+      const { info } = this, offset = this.segment.highWatermark;
+      const spec = { offset: offset - 1, count: 1, maxBytes: 1, isUncommitted: true };
+      const last = offset > logStartOffsetOf(info)
+        ? await fetchPartition(this.#context.routes, info.name, spec)
+        : null;
+      this.end = copyEndOf(offset, last?.bytes ?? new Uint8Array(0));
+      last?.release?.();
+    } catch (error) {
+      this.fail(`failed to read the end of the copy: ${(error as Error).message}`);
+    } finally {
+      this.#isLoading = false;
+    }
+  }
+
+  /** Records a failure. The next attempt begins with the source's metadata. */
+  fail(error: string): void {
+    const sinceMs = this.failure?.sinceMs ?? this.#context.clock.nowMs();
+    this.failure = { text: explain(error), sinceMs };
+    this.source = null;
+  }
+
+  onMetadata(topic: SourceTopic): void {
+    const { index, topic: { mirror } } = this.info, partition = topic.partitions[index];
+    if (mirror === undefined) return;
+    if (topic.error !== null) return this.fail(topic.error);
+    if (isRecreated(mirror, topic)) {
+      this.source = null;
+      return void this.#mayLose("recreated", "the source has deleted and re-created the topic");
+    }
+    if (partition === undefined || partition.leader < 0) {
+      return this.fail("the partition has no leader in the source");
+    }
+    const { leader, leaderEpoch } = partition;
+    if (this.source?.leader === leader && this.source.leaderEpoch === leaderEpoch) return;
+    this.source = { topic: topic.name, topicId: topic.id, index, leader, leaderEpoch };
+  }
+
+  /** The epoch whose end in the source shows whether it still has all that was copied, or -1 if there is none. */
+  get epochToValidate(): number {
+    return this.end!.epoch >= 0 ? this.end!.epoch : this.validEpoch ?? -1;
+  }
+
+  /** ⛔ MR4. Receives the end of {@link epochToValidate} from the source's current leader (KIP-320). */
+  onEpochEnd({ endOffset, epoch }: { epoch: number; endOffset: number }): void {
+    const end = this.end!, { leaderEpoch } = this.source!;
+    if (leaderEpoch >= 0 && leaderEpoch < end.epoch) {
+      return this.fail(
+        `the source's leader epoch has gone back from ${end.epoch} to ${leaderEpoch}`,
+      );
+    }
+    const hasDiverged = endOffset >= 0 && (endOffset < end.offset || epoch < end.epoch);
+    if (hasDiverged) this.#onTruncated(Math.min(endOffset, end.offset - 1));
+    else this.validEpoch = leaderEpoch;
+  }
+
+  #onTruncated(offset: number): void {
+    this.#mayLose(
+      "truncated",
+      `the source has lost offsets ${offset} to ${this.end!.offset - 1}, which the copy has`,
+    );
+  }
+
+  /** Receives the source's range after it has rejected the copy's end. Returns whether to skip to its start. */
+  onOutOfRange(
+    { highWatermark, logStartOffset }: { logStartOffset: number; highWatermark: number },
+  ): boolean {
+    const { offset } = this.end!, { info } = this;
+    if (offset < logStartOffset) {
+      const isUnused = offset === logStartOffsetOf(info) && info.deleteRecordsOffset === 0 &&
+        this.segment.number === info.topicEpoch && this.#copiedMs === 0;
+      return isUnused ||
+        this.#mayLose(
+          "deleted",
+          `the source has deleted offsets ${offset} to ${
+            logStartOffset - 1
+          } before they were copied`,
+        );
+    }
+    if (offset > highWatermark) this.#onTruncated(highWatermark);
+    else this.fail("OFFSET_OUT_OF_RANGE");
+    return false;
+  }
+
+  /** Returns whether to skip the batch at the copy's end. */
+  onUnreadable(text: string): boolean {
+    return this.#mayLose("unreadable", text);
+  }
+
+  /** Receives the source's high watermark. */
+  onSourceEnd(highWatermark: number): void {
+    const { clock } = this.#context;
+    this.#sourceEnd = highWatermark;
+    this.heardMs = clock.nowMs();
+    this.failure = null;
+    if (this.end?.offset === highWatermark) this.#caughtUpMs = clock.wallMs();
+  }
+
+  /** Receives the offsets of a response, after its records were appended. */
+  onFetched({ highWatermark, lastStableOffset, logStartOffset, records }: SourceRecords): void {
+    const { clock } = this.#context,
+      { failure } = this,
+      isAtEnd = (this.end?.offset ?? -1) >= lastStableOffset;
+    this.onSourceEnd(highWatermark);
+    // An append that fails again and again is one failure.
+    if (this.pending > 0 || this.end === null) this.failure = failure;
+    if (isAtEnd || records.length > 0) this.#copiedMs = clock.wallMs();
+    const isBlocked = isAtEnd && records.length === 0 && lastStableOffset < highWatermark;
+    this.blockedMs = isBlocked ? this.blockedMs ?? clock.nowMs() : null;
+    if (isAtEnd && this.pending === 0 && this.stop?.isSkipping) void this.#propose(null);
+    this.#maybeTrim(Math.min(logStartOffset, this.segment.highWatermark));
+  }
+
+  /** Resolves when the log has accepted the records. `committed` never rejects. */
+  async append(copied: CopiedRecords, from: CopyEnd): Promise<{ committed?: Promise<void> }> {
+    if (copied.end.offset === from.offset) return {};
+    if (copied.wasCompacted && !this.#mayPassCompacted(from)) return {};
+    const onError = (error: Error) => {
+      this.end = null;
+      this.fail(`failed to append: ${error.message}`);
+    };
+    this.pending++;
+    const accepted = await this.segment.batches.appendAt(from.offset, copied.finish()).catch(
+      onError,
+    );
+    if (accepted && this.end === from) this.end = copied.end;
+    const done = accepted?.committed.then(
+      () => void (this.source !== null && (this.failure = null)),
+      onError,
+    );
+    return { committed: Promise.resolve(done).then(() => void this.pending--) };
+  }
+
+  /** After a long interruption, the source may have removed a tombstone whose key the copy still has. */
+  #mayPassCompacted({ offset, timestampMs }: CopyEnd): boolean {
+    const { info } = this;
+    if (!isCompacted(info.topic) || offset === logStartOffsetOf(info)) return true;
+    const retentionMs = valueOf(TOPIC_SETTINGS.deleteRetentionMs, info.topic.settings);
+    const idleMs = this.#context.clock.wallMs() -
+      Math.max(this.#copiedMs, this.#createdMs, timestampMs);
+    return idleMs <= Math.max(retentionMs, INTERRUPTION_MS_MIN) ||
+      this.#mayLose(
+        "compacted",
+        `the copy is more than delete.retention.ms behind, so it may miss tombstones after offset ${
+          offset - 1
+        }`,
+      );
+  }
+
+  /** ⛔ MR4. Returns whether an operator has accepted such a loss. Otherwise stops the copy. */
+  #mayLose(cause: MirrorStop["cause"], text: string): boolean {
+    const { stop, info: { index, name: partition } } = this;
+    if (stop?.isSkipping === false) return false;
+    const isAccepted = stop?.cause === cause;
+    const message = isAccepted ? "mirror skipped records" : "mirror stopped a partition";
+    this.#context.logger.log(isAccepted ? "debug" : "warn", message, { partition, reason: text });
+    if (!isAccepted) void this.#propose(this.#newStop = { index, cause, text, isSkipping: false });
+    return isAccepted;
+  }
+
+  async #propose(stop: MirrorStop | null): Promise<void> {
+    const { index, topic: { mirror, name: topic }, topicEpoch } = this.info;
+    if (this.#isProposing || mirror === undefined) return;
+    this.#isProposing = true;
+    try {
+      await this.#context.metadata.propose({
+        kind: "stopCopy",
+        mirror: mirror.name,
+        topic,
+        topicEpoch,
+        index,
+        stop,
+      });
+      if (this.#newStop === stop) this.#newStop = null;
+    } catch (error) {
+      this.fail((error as Error).message);
+    } finally {
+      this.#isProposing = false;
+    }
+  }
+
+  #maybeTrim(offset: number): void {
+    const { broker, clock, routes } = this.#context, { info } = this;
+    if (offset <= logStartOffsetOf(info) || clock.nowMs() - this.#trimmedMs < TRIM_INTERVAL_MS) {
+      return;
+    }
+    if (info.topic.mirror === undefined || this.isStopped) return;
+    this.#trimmedMs = clock.nowMs();
+    broker().mirroredTopics.deleteRecords(info.name, offset, routes.topicIds.of(info.topic))
+      .catch((error) => this.fail(`failed to advance the log start offset: ${error.message}`));
+  }
+}

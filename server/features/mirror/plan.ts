@@ -1,0 +1,122 @@
+/**
+ * The dry run: what a mirror would copy, and what would be different afterwards. It changes nothing.
+ *
+ * @module
+ */
+
+import { RejectedError, TooLargeError } from "../../common/mod.ts";
+import type { MirrorSpec } from "../../metadata/mod.ts";
+import { type MirrorContext, partitionsOf } from "./context.ts";
+import type { MirrorPlan } from "./mirror_api.ts";
+import type { Source, SourcePartition } from "./source.ts";
+import { type DescribedTopic, TopicSync } from "./topic_sync.ts";
+
+/** Maximum size of a response to the fetch that tests the right to read, in bytes. */
+const PROBE_BYTES_MAX = 4 * 1024 * 1024;
+const PROBED_PARTITIONS_MAX = 5000;
+
+const ALWAYS_DIFFERENT = [
+  "Aborted messages are not copied, and open transactions only once they end. So read_uncommitted reads as read_committed does.",
+  "Users, passwords, quotas, broker settings, producer ids and transactional ids are not copied.",
+  "The copies have this cluster's default replication factor. Its retention counts from the time of the copy, but records that the source deletes are deleted here too.",
+];
+
+/** Lists the first names, as in `a, b, c and 7 more`. */
+export function sampleOf(names: readonly string[]): string {
+  return names.slice(0, 3).join(", ") + (names.length > 3 ? ` and ${names.length - 3} more` : "");
+}
+
+/** Examines the source. @throws {RejectedError | UnavailableError} if it can't be mirrored at all. */
+export async function planOf(
+  context: MirrorContext,
+  { source, spec }: { source: Source; spec: MirrorSpec },
+): Promise<MirrorPlan> {
+  const sync = new TopicSync(context, { source, spec }), { broker, metadata } = context;
+  const { clusterId, topics: all } = await source.metadata(null);
+  if (clusterId === context.clusterId) {
+    throw new RejectedError(
+      `${spec.bootstrap} belongs to this cluster: give the address of the source`,
+    );
+  }
+  const described = await sync.describe(sync.select(all));
+  const rows = await rowsOf(source, described.flatMap(({ topic }) => partitionsOf(topic)));
+  const byTopic = Map.groupBy(rows, ({ source }) => source.topic);
+  let added = 0;
+  const topics = described.flatMap(({ topic }) => {
+    const { name } = topic, own = byTopic.get(name) ?? [], partitions = own.length;
+    try {
+      const failed = own.find(({ error }) => error !== null);
+      if (failed !== undefined) throw new RejectedError(failed.error!);
+      if (!metadata.state.topics.has(name)) {
+        broker().mirroredTopics.validateMirrored(name, { partitions, after: added });
+        added += partitions;
+      }
+    } catch (error) {
+      sync.skip(topic, (error as Error).message);
+      return [];
+    }
+    const bytes = own.reduce((sum, row) => sum + (row.bytes ?? NaN), 0);
+    const records = own.reduce((sum, row) => sum + row.records, 0);
+    return [{ name, partitions, records, bytes: Number.isNaN(bytes) ? null : bytes }];
+  });
+  const differences = [...settingDifferences(described), ...ALWAYS_DIFFERENT];
+  if (topics.length + sync.skipped.length === 0) {
+    differences.unshift(
+      "No topic is selected yet. The source lists only those on which its user has the Describe right.",
+    );
+  }
+  return {
+    clusterId,
+    topics: topics.sort((a, b) => a.name < b.name ? -1 : 1),
+    skipped: sync.skipped,
+    differences,
+  };
+}
+
+async function rowsOf(source: Source, partitions: readonly SourcePartition[]) {
+  const starts = await source.offsets(partitions, "logStartOffset");
+  const ends = await source.offsets(partitions, "highWatermark"),
+    sizes = await source.sizes(partitions);
+  const rows = partitions.map((partition, at) => {
+    const start = starts[at]!, end = ends[at]!, offset = end.error === null ? end.offset : 0;
+    const records = start.error === null ? Math.max(0, offset - start.offset) : 0;
+    return {
+      source: partition,
+      offset,
+      records,
+      bytes: sizes[at]!,
+      error: start.error ?? end.error,
+    };
+  });
+  // Only a fetch needs the Read right. One at the end returns next to nothing.
+  const firsts = rows.filter((row) => row.source.index === 0 && row.error === null).slice(
+    0,
+    PROBED_PARTITIONS_MAX,
+  );
+  const allocate = (bytes: number) =>
+    bytes > PROBE_BYTES_MAX
+      ? Promise.reject(new TooLargeError(""))
+      : Promise.resolve(new Uint8Array(bytes));
+  for (const led of Map.groupBy(firsts, (row) => row.source.leader).values()) {
+    const request = { partitions: led, maxBytes: 1, partitionMaxBytes: 1, waitMs: 0, allocate };
+    for (const [at, { error }] of (await source.fetch(request).catch(() => [])).entries()) {
+      if (error?.endsWith("AUTHORIZATION_FAILED")) led[at]!.error = error;
+    }
+  }
+  return rows;
+}
+
+function settingDifferences(topics: readonly DescribedTopic[]): string[] {
+  const all = topics.flatMap(({ omitted, settings, topic: { name } }) => {
+    const texts = omitted.map((setting) => `The setting ${setting} is not copied`);
+    const codec = settings["compression.type"] ?? "producer";
+    if (codec !== "producer") {
+      texts.push(`compression.type=${codec} doesn't recompress new messages`);
+    }
+    return texts.map((text) => ({ name, text }));
+  });
+  return Array.from(
+    Map.groupBy(all, ({ text }) => text),
+    ([text, same]) => `${text}: ${sampleOf(same.map(({ name }) => name))}.`,
+  );
+}

@@ -1,0 +1,158 @@
+/**
+ * Reports how far a mirror is, and what stands still. Each node reports the partitions that it leads.
+ *
+ * @module
+ */
+
+import {
+  isSkippable,
+  logStartOffsetOf,
+  type MetadataState,
+  type MirrorInfo,
+  topicsOfMirror,
+} from "../../metadata/mod.ts";
+import { commandOf } from "./context.ts";
+import type { Copier } from "./copier.ts";
+import type { MirroredTopicStatus, MirrorLag, MirrorProblem, MirrorStatus } from "./mirror_api.ts";
+import type { PartitionCopy } from "./partition_copy.ts";
+import { sampleOf } from "./plan.ts";
+
+const PROBLEMS_MAX = 100;
+const KINDS: readonly MirrorProblem["kind"][] = ["stopped", "failing", "waiting"];
+/** Time after which a retried failure or an open transaction is reported, in milliseconds. */
+const REPORTED_AFTER_MS = 2000;
+
+/** A problem, and how long it has lasted in milliseconds. */
+export interface NodeProblem extends MirrorProblem {
+  readonly forMs: number;
+}
+
+/** One node's part of a {@link MirrorStatus}. */
+export interface NodeProgress extends MirrorLag {
+  readonly name: string;
+  readonly bytesPerSecond: number;
+  readonly recordsPerSecond: number;
+  readonly topics: readonly MirroredTopicStatus[];
+  readonly problems: readonly NodeProblem[];
+}
+
+/** Reports the partitions of a copier. */
+export function progressOf(
+  { copies, rate }: Copier,
+  at: { name: string; nowMs: number },
+): NodeProgress {
+  const all = [...copies.values()];
+  const topics = Array.from(Map.groupBy(all, ({ info }) => info.topic.name), ([name, own]) => ({
+    name,
+    partitions: own.length,
+    stoppedPartitions: own.filter(({ isStopped }) => isStopped).length,
+    records: sumOf(
+      own,
+      ({ info, segment }) => Math.max(0, segment.highWatermark - logStartOffsetOf(info)),
+    ),
+    ...totalLag(own.map(({ lag }) => lag)),
+  }));
+  const found = all.flatMap((copy) => {
+    const problem = problemOf(copy, at);
+    return problem === null
+      ? []
+      : [{ ...problem, partition: `${copy.info.topic.name}/${copy.info.index}` }];
+  });
+  const problems = [
+    ...Map.groupBy(found, ({ advice, kind, text }) => kind === "stopped" ? text + advice : text)
+      .values(),
+  ].map((same) => {
+    const { advice, forMs, kind, text } = same.reduce((a, b) => a.forMs >= b.forMs ? a : b);
+    return {
+      kind,
+      advice,
+      forMs,
+      text: `${sampleOf(same.map(({ partition }) => partition))}: ${text}`,
+    };
+  });
+  return {
+    name: at.name,
+    ...rate.recent,
+    ...totalLag(topics),
+    topics,
+    problems: mostSevere(problems),
+  };
+}
+
+function problemOf(
+  { blockedMs, failure, info, segment, stop }: PartitionCopy,
+  { name, nowMs }: { name: string; nowMs: number },
+): NodeProblem | null {
+  const topic = info.topic.name, recopy = commandOf(name, `recopy ${topic}`);
+  if (stop?.isSkipping === false) {
+    const advice = !isSkippable(stop)
+      ? `To delete the copy and copy the topic again, run: ${recopy}`
+      : `To continue without these records, run: ${commandOf(name, `skip ${topic}`)}`;
+    return { kind: "stopped", text: stop.text, advice, forMs: 0 };
+  }
+  if (failure !== null && nowMs - failure.sinceMs >= REPORTED_AFTER_MS) {
+    const advice = /^UNKNOWN_TOPIC|has gone back|jumps from/.test(failure.text)
+      ? `If that is permanent, delete the copy: ${recopy}`
+      : `It is retried. To change the address, run: ${commandOf(name, "start --from HOST:PORT")}`;
+    return { kind: "failing", text: failure.text, advice, forMs: nowMs - failure.sinceMs };
+  }
+  if (blockedMs === null || nowMs - blockedMs < REPORTED_AFTER_MS) return null;
+  const text = `the source has an open transaction at offset ${segment.highWatermark}`;
+  const advice =
+    "The copy continues when it ends. If it hangs, abort it with kafka-transactions.sh";
+  return { kind: "waiting", text, advice, forMs: nowMs - blockedMs };
+}
+
+/** Combines the reports of the nodes that have responded. */
+export function statusOf(
+  { isPaused, spec }: MirrorInfo,
+  { nodes, state }: { nodes: readonly NodeProgress[]; state: MetadataState },
+): MirrorStatus {
+  const byTopic = Map.groupBy(nodes.flatMap(({ topics }) => topics), ({ name }) => name);
+  const topics = topicsOfMirror(state, spec.name).map(
+    ({ mirror, name, partitions: { length } }) => {
+      const parts = byTopic.get(name) ?? [], { lagMs, lagRecords } = totalLag(parts);
+      return {
+        name,
+        partitions: length,
+        stoppedPartitions: mirror!.stops.filter(({ isSkipping }) => !isSkipping).length,
+        records: sumOf(parts, ({ records }) => records),
+        // A lower bound is never reported as the value.
+        lagRecords: sumOf(parts, ({ partitions }) => partitions) === length ? lagRecords : null,
+        lagMs,
+      };
+    },
+  );
+  return {
+    ...spec,
+    ...totalLag(topics),
+    state: isPaused ? "paused" : "running",
+    copiedBytesPerSecond: Math.round(sumOf(nodes, (node) => node.bytesPerSecond)),
+    copiedRecordsPerSecond: Math.round(sumOf(nodes, (node) => node.recordsPerSecond)),
+    topics: topics.sort((a, b) => a.name < b.name ? -1 : 1),
+    problems: mostSevere(nodes.flatMap(({ problems }) => problems)).map((
+      { forMs: _, ...problem },
+    ) => problem),
+  };
+}
+
+/** Returns the first problems by severity. */
+export function mostSevere(problems: readonly NodeProblem[]): NodeProblem[] {
+  return KINDS.flatMap((kind) => problems.filter((each) => each.kind === kind)).slice(
+    0,
+    PROBLEMS_MAX,
+  );
+}
+
+/** Combines the lags of partitions, topics or nodes. */
+export function totalLag(lags: readonly MirrorLag[]): MirrorLag {
+  const records = sumOf(lags, ({ lagRecords }) => lagRecords ?? NaN);
+  return {
+    lagRecords: Number.isNaN(records) ? null : records,
+    lagMs: lags.reduce((max, { lagMs }) => Math.max(max, lagMs), 0),
+  };
+}
+
+function sumOf<Item>(items: readonly Item[], valueOf: (item: Item) => number): number {
+  return items.reduce((sum, item) => sum + valueOf(item), 0);
+}

@@ -1,0 +1,145 @@
+/**
+ * Creates the copies of a source's topics, and follows their partition counts and settings. The Raft leader runs it.
+ *
+ * @module
+ */
+
+import { RE2JS } from "re2js";
+import { forEachConcurrently, RejectedError, type SettingChanges } from "../../common/mod.ts";
+import type { MirrorSpec } from "../../metadata/mod.ts";
+import {
+  COMMAND_LIMIT,
+  explain,
+  isRecreated,
+  type MirrorContext,
+  partitionsOf,
+} from "./context.ts";
+import type { SkippedTopic } from "./mirror_api.ts";
+import { mirroredSettingsOf } from "./mirrored_settings.ts";
+import type { Source, SourceTopic } from "./source.ts";
+
+/** Kafka's own state. Not every source marks these topics as internal. */
+const INTERNAL_TOPICS = [
+  "__consumer_offsets",
+  "__transaction_state",
+  "__share_group_state",
+  "__remote_log_metadata",
+  "__cluster_metadata",
+];
+
+/** A source topic that can be copied. */
+export interface DescribedTopic extends ReturnType<typeof mirroredSettingsOf> {
+  readonly topic: SourceTopic;
+}
+
+/** One pass over the topics of a source. */
+export class TopicSync {
+  /** The selected topics that can't be copied or updated now. */
+  readonly skipped: SkippedTopic[] = [];
+  readonly #context: MirrorContext;
+  readonly #source: Source;
+  readonly #spec: MirrorSpec;
+
+  constructor(context: MirrorContext, { source, spec }: { source: Source; spec: MirrorSpec }) {
+    this.#context = context;
+    this.#source = source;
+    this.#spec = spec;
+  }
+
+  /** Returns the topics that the mirror copies or should copy. @throws {RejectedError} if a pattern is invalid. */
+  select(topics: readonly SourceTopic[]): SourceTopic[] {
+    const include = compile(this.#spec.include), exclude = compile(this.#spec.exclude);
+    return topics.filter((topic) => {
+      const { error, isInternal, name } = topic,
+        local = this.#context.metadata.state.topics.get(name);
+      // The partitions report these faults.
+      if (local?.mirror?.name === this.#spec.name) {
+        return error === null && !isRecreated(local.mirror, topic);
+      }
+      if (isInternal || INTERNAL_TOPICS.includes(name)) return false;
+      if (!include.matches(name) || exclude.matches(name)) return false;
+      const reason = local === undefined ? error : "this cluster already has a topic of that name";
+      if (reason !== null) this.skip(topic, reason);
+      return reason === null;
+    });
+  }
+
+  skip({ name }: SourceTopic, reason: string): void {
+    this.skipped.push({ topic: name, reason: explain(reason) });
+  }
+
+  async describe(topics: readonly SourceTopic[]): Promise<DescribedTopic[]> {
+    const { clock, config } = this.#context, described: DescribedTopic[] = [];
+    const results = topics.length === 0
+      ? []
+      : await this.#source.settings(topics.map(({ name }) => name));
+    await clock.scheduler.forEach(topics.entries(), ([at, topic]) => {
+      const result = results[at]!;
+      if (result.error !== null) return this.skip(topic, result.error);
+      try {
+        described.push({ topic, ...mirroredSettingsOf(result, config.maxFrameBytes) });
+      } catch (error) {
+        this.skip(topic, (error as Error).message);
+      }
+    });
+    return described;
+  }
+
+  /** Whether the copy lacks partitions of the topic. */
+  readonly isIncomplete = (topic: SourceTopic): boolean =>
+    this.#countOf(topic) < topic.partitions.length;
+
+  #countOf({ name }: SourceTopic): number {
+    return this.#context.metadata.state.topics.get(name)?.partitions.length ?? 0;
+  }
+
+  /** Brings the copies of selected topics up to date. */
+  async update(topics: readonly SourceTopic[]): Promise<void> {
+    const described = await this.describe(topics);
+    const added = described.flatMap(({ topic }) => partitionsOf(topic).slice(this.#countOf(topic)));
+    const starts = added.length === 0 ? [] : await this.#source.offsets(added, "logStartOffset");
+    const byTopic = Map.groupBy(starts, (_, at) => added[at]!.topic);
+    await forEachConcurrently(described, async ({ settings, topic }) => {
+      try {
+        const startOffsets = (byTopic.get(topic.name) ?? []).map((start) => {
+          if (start.error !== null) throw new RejectedError(start.error);
+          return start.offset;
+        });
+        await this.#put(topic, { settings, startOffsets });
+      } catch (error) {
+        this.skip(topic, (error as Error).message);
+      }
+    }, COMMAND_LIMIT);
+  }
+
+  async #put(
+    { id: sourceId, name, partitions }: SourceTopic,
+    { settings, startOffsets }: { settings: SettingChanges; startOffsets: number[] },
+  ): Promise<void> {
+    const { broker, metadata } = this.#context,
+      { mirroredTopics } = broker(),
+      mirror = this.#spec.name;
+    if (startOffsets.length > 0) {
+      const from = partitions.length - startOffsets.length;
+      await mirroredTopics.addMirrored(name, { mirror, sourceId, from, settings, startOffsets });
+    }
+    const local = metadata.state.topics.get(name);
+    if (local?.mirror?.name !== mirror) return;
+    const isSame = Object.entries(settings).every(([key, value]) =>
+      (local.ownSettings[key] ?? null) === value
+    );
+    if (!isSame) await mirroredTopics.changeSettings(name, settings);
+  }
+}
+
+function compile(pattern: string): RE2JS {
+  try {
+    return RE2JS.compile(pattern);
+  } catch (error) {
+    throw new RejectedError(
+      `invalid topic pattern ${pattern}: ${
+        (error as Error).message
+      }. Use a regular expression, such as orders.*|payments`,
+    );
+  }
+}

@@ -1,0 +1,87 @@
+/**
+ * The metadata of mirrors, and its encoding. It needs metadata version 2.
+ *
+ * @module
+ */
+
+import { bool, type Field, list, oneOf, string, struct, u32, u64 } from "../../world/mod.ts";
+
+/** What to mirror. ⛔ MR6: it contains no secret, because metadata reaches the backup. */
+export interface MirrorSpec {
+  /** Up to 64 letters, digits, ".", "_" and "-". */
+  readonly name: string;
+  /** See `SourceAddress`. */
+  readonly bootstrap: string;
+  readonly configFile: string;
+  /** RE2 patterns for the entire name of a topic. They select new topics only. `exclude` may be "". */
+  readonly include: string;
+  readonly exclude: string;
+  /** Limit for the cluster, of which each node gets an equal part. 0 means none. */
+  readonly bytesPerSecond: number;
+}
+
+/** A mirror. Copy on write. */
+export interface MirrorInfo {
+  readonly spec: MirrorSpec;
+  /** The id of the source cluster. */
+  readonly clusterId: string;
+  readonly isPaused: boolean;
+}
+
+/** What the source has done to a partition. Metadata stores the index. */
+const STOP_CAUSES = ["deleted", "compacted", "unreadable", "truncated", "recreated"] as const;
+
+/** Why a partition's copy has stopped. */
+export interface MirrorStop {
+  readonly index: number;
+  readonly cause: typeof STOP_CAUSES[number];
+  readonly text: string;
+  /** Whether an operator has accepted such losses, until the partition has caught up. */
+  readonly isSkipping: boolean;
+}
+
+/** Marks a topic as a copy. Copy on write. */
+export interface TopicMirror {
+  /** The name of the mirror. */
+  readonly name: string;
+  /** The topic's id in the source, or "" if it has none. */
+  readonly sourceId: string;
+  /** When the copy began, in Unix milliseconds. */
+  readonly createdMs: number;
+  readonly stops: readonly MirrorStop[];
+}
+
+/** ⛔ MR4. Whether the copy is still a part of the source's log, so that it may continue after a gap. */
+export function isSkippable({ cause }: Pick<MirrorStop, "cause">): boolean {
+  return cause !== "truncated" && cause !== "recreated";
+}
+
+/** Encodes a {@link MirrorSpec}. */
+export const mirrorSpec: Field<MirrorSpec> = struct<MirrorSpec>({
+  name: string,
+  bootstrap: string,
+  configFile: string,
+  include: string,
+  exclude: string,
+  bytesPerSecond: u64,
+});
+/** Encodes a {@link MirrorInfo}. */
+export const mirrorInfo: Field<MirrorInfo> = struct<MirrorInfo>({
+  spec: mirrorSpec,
+  clusterId: string,
+  isPaused: bool,
+});
+/** Encodes a {@link MirrorStop}. */
+export const mirrorStop: Field<MirrorStop> = struct<MirrorStop>({
+  index: u32,
+  cause: oneOf(STOP_CAUSES),
+  text: string,
+  isSkipping: bool,
+});
+/** Encodes a {@link TopicMirror}. */
+export const topicMirror: Field<TopicMirror> = struct<TopicMirror>({
+  name: string,
+  sourceId: string,
+  createdMs: u64,
+  stops: list(mirrorStop),
+});

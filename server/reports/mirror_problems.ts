@@ -1,0 +1,43 @@
+/**
+ * Reports mirrors that stand still or lag.
+ *
+ * @module
+ */
+
+import { mirrorCommandOf, mostSevere, totalLag } from "../features/mirror/mod.ts";
+import type { NodeStatus } from "./node_status.ts";
+import { type ClusterProblem, NAMED_MAX, spanText } from "./problem.ts";
+
+/** Time after which a retried failure fails `check`, in milliseconds. It exceeds a failover in the source. */
+const GRACE_MS = 15_000;
+/** Lag from which on it is noted, in milliseconds. */
+const NOTED_LAG_MS = 5000;
+
+/** Returns the first problems of each mirror, and its lag. */
+export function mirrorProblems(statuses: readonly NodeStatus[]): ClusterProblem[] {
+  const byName = Map.groupBy(statuses.flatMap(({ mirrors = [] }) => mirrors), ({ name }) => name);
+  return [...byName].flatMap(([name, nodes]) => {
+    const { isPaused } = nodes[0]!, { lagMs, lagRecords } = totalLag(nodes);
+    const found = mostSevere(
+      nodes.flatMap(({ problems }) => problems).sort((a, b) => b.forMs - a.forMs),
+    );
+    const problems = found.slice(0, NAMED_MAX).map(
+      ({ advice, forMs, kind, text }): ClusterProblem => {
+        const isLasting = kind === "failing" && forMs >= GRACE_MS && !isPaused;
+        const severity = kind === "stopped" ? "error" : isLasting ? "warning" : "note";
+        return { severity, text: `mirror ${name}: ${text}`, advice };
+      },
+    );
+    if (!isPaused && lagMs < NOTED_LAG_MS && found.length <= NAMED_MAX) return problems;
+    const records = lagRecords === null ? "" : `${lagRecords} records and `;
+    return [...problems, {
+      severity: "note",
+      text: `mirror ${name} is ${isPaused ? "paused, and " : ""}${records}${
+        spanText(lagMs)
+      } behind`,
+      advice: isPaused
+        ? `To continue, run: ${mirrorCommandOf(name, "resume")}`
+        : `For all details, run: ${mirrorCommandOf(name, "status")}`,
+    }];
+  });
+}
