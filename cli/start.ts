@@ -9,6 +9,7 @@ import { ignoreDebuggerSignal } from "./debugger_signal.ts";
 import { whyUnsupportedDeno, whyUnsupportedSystem } from "./prerequisites.ts";
 import type { ProgramOptions } from "./program.ts";
 import { VERSION } from "./version.ts";
+import { maybeRestartWithV8Flags } from "./v8_flags.ts";
 
 /** Runs one command line and returns the exit code. Never throws: an error becomes one line on stderr. */
 export async function start(
@@ -26,6 +27,7 @@ export async function start(
     Deno.stderr.writeSync(new TextEncoder().encode(`walrus: ${unsupported}\n`));
     return 1;
   }
+  if (args[0] === "serve") maybeRestartWithV8Flags();
   const { runProgram } = await import("./program.ts");
   return await runProgram(args, options);
 }

@@ -24,6 +24,8 @@
 static const char *const FLAGS[] = {
     "run",           "--quiet",       "--allow-all", "--no-config", "--no-lock", "--no-prompt",
     "--cached-only", "--no-remote",   "--no-npm",
+    /* See cli/v8_flags.ts. */
+    "--v8-flags=--no-memory-reducer,--initial-old-space-size=128",
 };
 #define FLAG_COUNT (sizeof(FLAGS) / sizeof(FLAGS[0]))
 

@@ -12,6 +12,8 @@ import { promisify } from "node:util";
 
 /** These flags make Deno ignore the configuration of the user's project. */
 const FLAGS = ["--quiet", "--allow-all", "--no-config", "--no-lock", "--no-remote", "--no-npm"];
+/** See cli/v8_flags.ts. */
+const V8_FLAGS = "--v8-flags=--no-memory-reducer,--initial-old-space-size=128";
 /** Deno must not read variables that are meant for other programs. See packaging/launcher/launcher.c. */
 const RUNTIME_PREFIXES = ["DENO_", "NODE_", "OTEL_"];
 const NETWORK_VARIABLES = [
@@ -43,7 +45,7 @@ const entry = fileURLToPath(new URL("deno_entry.js", import.meta.url));
 const inherited = Object.fromEntries(
   Object.entries(process.env).filter(([name]) => isInherited(name)),
 );
-const child = spawn(deno, ["run", ...FLAGS, entry, ...args], {
+const child = spawn(deno, ["run", ...FLAGS, V8_FLAGS, entry, ...args], {
   stdio: "inherit",
   detached: isDetached,
   env: { ...inherited, DENO_NO_UPDATE_CHECK: "1", WALRUS_LAUNCHER_PID: `${process.pid}` },
