@@ -4,13 +4,12 @@
  * @module
  */
 
-import type { RecordBatchBuilder } from "../../../storage/mod.ts";
+import { type RecordBatchBuilder, TooLargeError } from "../../../storage/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import {
   type BufferLease,
   type Reservation,
   type SerialTasks,
-  TooLargeError,
   withLimit,
 } from "../../common/mod.ts";
 import type { MirrorContext } from "./context.ts";

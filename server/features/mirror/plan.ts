@@ -4,12 +4,13 @@
  * @module
  */
 
-import { RejectedError, TooLargeError } from "../../common/mod.ts";
+import { RejectedError } from "../../common/mod.ts";
 import type { MirrorSpec } from "../../metadata/mod.ts";
 import { type MirrorContext, partitionsOf } from "./context.ts";
 import type { MirrorPlan } from "./mirror_api.ts";
 import type { Source, SourcePartition } from "./source.ts";
 import { type DescribedTopic, TopicSync } from "./topic_sync.ts";
+import { TooLargeError } from "../../../storage/mod.ts";
 
 /** Maximum size of a response to the fetch that tests the right to read, in bytes. */
 const PROBE_BYTES_MAX = 4 * 1024 * 1024;
