@@ -19,6 +19,7 @@ import {
   bootId,
   LineLogger,
   LogFile,
+  readConfigFile,
   RealClock,
   RealNetwork,
   RealRandom,
@@ -178,6 +179,7 @@ async function serveFrom(
     crc32c: disk.crc32c,
     bootId: bootId(),
     scratch: scratchIn(dataDir),
+    readConfigFile,
     startCleaner: () => startCleanerThread(worker),
     ...(objectStore &&
       { objectStore, buildObject: objectStore.buildObject, sha256: sha256InBackground }),

@@ -62,6 +62,8 @@ export interface NodeWorld extends World, BucketWorld {
   beforeBootstrap?: (hasCluster: () => Promise<boolean>) => Promise<void>;
   /** Temporary files for idle groups and transactional ids. By default they are in memory. */
   scratch?: Scratch;
+  /** Reads a small file with the credentials of a mirror's source. Its errors omit the path and the content. */
+  readConfigFile?: (path: string) => Promise<string>;
   /** Describes the process for a bug report. */
   describeProcess?: () => ProcessReport;
 }

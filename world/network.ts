@@ -94,12 +94,28 @@ export interface Network {
    * means that all of the host's addresses refused it.
    */
   connect(address: Address, options: ConnectOptions): Promise<Connection>;
+  /**
+   * Connects to another system with TLS. The network's own TLS settings don't apply. Absent if TLS is unavailable.
+   *
+   * @throws {NetworkError}
+   */
+  connectTls?(address: Address, options: OutboundTls & { timeoutMs: number }): Promise<Connection>;
+}
+
+/** The TLS settings of one connection. Certificates and keys are in PEM format. */
+export interface OutboundTls {
+  /** Trusted certificate authorities. If empty, the public CAs are trusted. */
+  readonly authorities: readonly string[];
+  /** The client certificate. `passphrase` decrypts an encrypted key. */
+  readonly identity: { certificate: string; key: string; passphrase: string } | null;
+  /** Whether the peer's certificate must list the host. Its chain is always verified. */
+  readonly verifiesHost: boolean;
 }
 
 /** Options of {@link Network.connect}. */
 export interface ConnectOptions {
   timeoutMs: number;
-  /** Skips TLS, so that the remote kernel alone can accept the connection. Do not send data on such a connection. */
+  /** Skips TLS, for a port probe or a plaintext connection to another system. Do not send data to a node this way. */
   isPlain?: boolean;
 }
 
@@ -113,6 +129,8 @@ export class NetworkError extends Error {
       | "Refused"
       | "Timeout"
       | "NoTls"
+      | "PeerCertificate"
+      | "OwnCertificate"
       | "Other",
     message: string,
     options?: ErrorOptions,

@@ -14,7 +14,7 @@ import {
 } from "../common/mod.ts";
 import { ANONYMOUS, EVERYONE, MetadataState, type UserCommand } from "../metadata/mod.ts";
 import { type Access, AccessControl, AuditLog, CLUSTER_OWNER, LOCAL_OWNER } from "./mod.ts";
-import { ScramClient } from "../../tests/helpers/users/mod.ts";
+import { ScramClient } from "./scram.ts";
 
 const READ: AclBinding = { operation: "read", resource: "topic", name: "logs", isPrefix: false };
 const ALTER: AclBinding = { operation: "alter", resource: "cluster", name: "", isPrefix: false };
@@ -113,14 +113,19 @@ Deno.test("An open cluster serves all clients, but only its owner can create the
 Deno.test("An open cluster rejects all logins with the same error, and counts none as a failed login", async () => {
   const world = new World();
   const scram = world.open().startScram("SCRAM-SHA-256");
-  const client = new ScramClient("SCRAM-SHA-256", { user: "alice", password: "sesame" });
+  const client = new ScramClient("SCRAM-SHA-256", {
+    nonce: "abc",
+    iterationsMin: 1,
+    user: "alice",
+    password: "sesame",
+  });
   const challenge = new TextDecoder().decode(await scram.next(bytes(client.first())));
   const attempts = [
     () => world.open().logInWith(bytes("the cluster's password")),
     () => world.open().logInWith(bytes("alice sesame")),
     () => world.open().logIn("alice", bytes("sesame")),
     () => world.open().logIn("", bytes("the cluster's password")),
-    () => scram.next(bytes(client.final(challenge))),
+    async () => scram.next(bytes(await client.final(challenge))),
   ];
   for (const attempt of attempts) {
     await assert.rejects(attempt, (error: Error) => {
@@ -158,10 +163,17 @@ Deno.test("A user can authenticate with AUTH, with a username and password, and 
   assert.equal(plain.user, "alice");
   const scram = world.open();
   const exchange = scram.startScram("SCRAM-SHA-256");
-  const client = new ScramClient("SCRAM-SHA-256", { user: "alice", password: "two words" });
+  const client = new ScramClient("SCRAM-SHA-256", {
+    nonce: "abc",
+    iterationsMin: 1,
+    user: "alice",
+    password: "two words",
+  });
   const challenge = await exchange.next(bytes(client.first()));
   assert.equal(scram.user, null);
-  const response = await exchange.next(bytes(client.final(new TextDecoder().decode(challenge))));
+  const response = await exchange.next(
+    bytes(await client.final(new TextDecoder().decode(challenge))),
+  );
   client.mustBeServer(new TextDecoder().decode(response));
   assert.deepEqual([scram.user, exchange.isDone], ["alice", true]);
 });

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
-import { memoryUsers, ScramClient } from "../../tests/helpers/users/mod.ts";
+import { ScramClient } from "./scram.ts";
+import { memoryUsers } from "../../tests/helpers/users/mod.ts";
 import { unavailableBroker } from "../broker/mod.ts";
 import { type AclBinding, SCRAM_MECHANISMS, UnauthenticatedError } from "../common/mod.ts";
 import type { Access } from "./mod.ts";
@@ -21,9 +22,9 @@ async function setUp() {
     await resumed.resume(await plain.issueToken(bytes(password), 60_000), 0);
     for (const mechanism of SCRAM_MECHANISMS) {
       const access = open(), scram = access.startScram(mechanism);
-      const client = new ScramClient(mechanism, { user: "alice", password });
+      const client = new ScramClient(mechanism, { user: "alice", password, nonce: "abc" });
       const challenge = new TextDecoder().decode(await scram.next(bytes(client.first())));
-      await scram.next(bytes(client.final(challenge)));
+      await scram.next(bytes(await client.final(challenge)));
       all.push(access);
     }
     return all;

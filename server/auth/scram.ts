@@ -1,5 +1,5 @@
 /**
- * The server side of SCRAM (RFC 5802, RFC 7677), in which a client proves that it knows a password without sending it.
+ * Both sides of SCRAM (RFC 5802, RFC 7677), in which a client proves that it knows a password without sending it.
  * This module does no I/O and has no access to the user table.
  *
  * | message | from | content |
@@ -29,10 +29,12 @@ import type { ScramCredential } from "../metadata/mod.ts";
 /** The hash function of each mechanism. */
 const HASHES = { "SCRAM-SHA-256": "sha256", "SCRAM-SHA-512": "sha512" } as const;
 const NONCE_LENGTH_MAX = 1024;
+/** Maximum iteration count that a client accepts. Kafka allows 16,384. */
+const CLIENT_ITERATIONS_MAX = 100_000;
 const DECODER = new TextDecoder();
 const ENCODER = new TextEncoder();
 
-/** The client's SCRAM message is malformed, or its proof is invalid. */
+/** The peer's SCRAM message is malformed, or its proof is invalid. */
 export class ScramError extends UnauthenticatedError {}
 
 /** Derives a credential from a salted password, which is what Kafka's admin tools send. */
@@ -179,6 +181,71 @@ export class ScramServer {
     if (matching === undefined) throw new ScramError("invalid password");
     const { mechanism, serverKey } = this.#verified = matching;
     return `v=${hmac(mechanism, serverKey, authMessage).toBase64()}`;
+  }
+}
+
+/** Options of {@link ScramClient}. */
+export interface ScramClientOptions {
+  readonly user: string;
+  readonly password: string;
+  /** Random printable ASCII without commas. */
+  readonly nonce: string;
+  /** Default: 4096. With a low count, a false server could guess the password from the proof cheaply. */
+  readonly iterationsMin?: number;
+}
+
+/** The client side of one exchange. A mirror uses it to log in to its source. */
+export class ScramClient {
+  readonly #mechanism: ScramMechanism;
+  readonly #options: ScramClientOptions;
+  readonly #firstBare: string;
+  #serverFinal: string | null = null;
+
+  constructor(mechanism: ScramMechanism, options: ScramClientOptions) {
+    this.#mechanism = mechanism;
+    this.#options = options;
+    const name = options.user.replaceAll("=", "=3D").replaceAll(",", "=2C");
+    this.#firstBare = `n=${name},r=${options.nonce}`;
+  }
+
+  /** Returns the client-first message. */
+  first(): string {
+    return `n,,${this.#firstBare}`;
+  }
+
+  /** Returns the client-final message. Takes milliseconds, off the main thread. @throws {ScramError} */
+  async final(serverFirst: string): Promise<string> {
+    const mechanism = this.#mechanism, { password } = this.#options;
+    const { iterations, nonce, salt } = this.#parse(serverFirst);
+    const keyBytes = hash(mechanism, salt).length;
+    const salted = await promisify(pbkdf2)(password, salt, iterations, keyBytes, HASHES[mechanism]);
+    const credential = credentialOfSalted(salted, { iterations, mechanism, salt });
+    const withoutProof = `c=biws,r=${nonce}`;
+    const authMessage = `${this.#firstBare},${serverFirst},${withoutProof}`;
+    this.#serverFinal = `v=${hmac(mechanism, credential.serverKey, authMessage).toBase64()}`;
+    const proof = proofOf(credential, hmac(mechanism, salted, "Client Key"), authMessage);
+    return `${withoutProof},p=${proof.toBase64()}`;
+  }
+
+  /** Verifies that the server has the user's keys. @throws {ScramError} */
+  mustBeServer(serverFinal: string): void {
+    if (serverFinal.split(",", 1)[0] === this.#serverFinal) return;
+    throw new ScramError("invalid SCRAM server signature");
+  }
+
+  #parse(serverFirst: string) {
+    const { iterationsMin = SCRAM_ITERATIONS, nonce: clientNonce } = this.#options;
+    const [, nonce, salt, count] = /^r=([^,]+),s=([^,]+),i=(\d+)(?:,|$)/.exec(serverFirst) ?? [];
+    if (!nonce?.startsWith(clientNonce) || nonce === clientNonce) {
+      throw new ScramError("invalid SCRAM server-first message");
+    }
+    const iterations = Number(count);
+    if (iterations < iterationsMin || iterations > CLIENT_ITERATIONS_MAX) {
+      throw new ScramError(
+        `SCRAM iteration count ${iterations} is outside ${iterationsMin} to ${CLIENT_ITERATIONS_MAX}`,
+      );
+    }
+    return { iterations, nonce, salt: Buffer.from(salt!, "base64") };
   }
 }
 

@@ -2,14 +2,16 @@ import assert from "node:assert/strict";
 import { pbkdf2Sync } from "node:crypto";
 import { SCRAM_MECHANISMS, scramKeys, type ScramMechanism } from "../common/mod.ts";
 import {
+  clientKeyOf,
   credentialOfSalted,
   isPasswordOf,
+  proofOf,
+  ScramClient,
   ScramError,
   ScramServer,
   unknownUserCredential,
 } from "./mod.ts";
 import type { ScramCredential } from "../metadata/mod.ts";
-import { ScramClient } from "../../tests/helpers/users/mod.ts";
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 const text = (message: Uint8Array) => new TextDecoder().decode(message);
@@ -44,18 +46,18 @@ for (const mechanism of SCRAM_MECHANISMS) {
   Deno.test(`ScramServer accepts only the correct password with ${mechanism}`, async () => {
     const credential = await credentialOf(mechanism, "pass wörd");
     const user = "a,b=c é";
-    for (const repeatsNonce of [false, true]) {
-      const client = new ScramClient(mechanism, { user, password: "pass wörd" });
+    {
+      const client = new ScramClient(mechanism, { user, nonce: "xyz", password: "pass wörd" });
       const server = serverWith(credential);
-      const final = client.final(server.next(client.first()), { repeatsNonce });
+      const final = await client.final(server.next(client.first()));
       client.mustBeServer(server.next(final));
       assert.deepEqual(server.lookups, [user]);
       assert.ok(server.exchange.isDone);
       assert.throws(() => server.next(final), ScramError);
     }
-    const client = new ScramClient(mechanism, { user, password: "pass word" });
+    const client = new ScramClient(mechanism, { user, nonce: "xyz", password: "pass word" });
     const server = serverWith(credential);
-    const final = client.final(server.next(client.first()));
+    const final = await client.final(server.next(client.first()));
     assert.throws(() => server.next(final), /invalid password/);
     assert.equal(server.exchange.isDone, false);
   });
@@ -76,14 +78,14 @@ Deno.test("ScramServer rejects malformed messages, mismatched users and mismatch
   for (const first of impossible) {
     assert.throws(() => serverWith(credential).next(first), ScramError, first);
   }
-  const change = (what: RegExp, by: string) => {
-    const client = new ScramClient("SCRAM-SHA-256", { user: "user", password: "p" });
+  const change = async (what: RegExp, by: string) => {
+    const client = new ScramClient("SCRAM-SHA-256", { user: "user", password: "p", nonce: "xyz" });
     const server = serverWith(credential);
-    return server.next(client.final(server.next(client.first())).replace(what, by));
+    return server.next((await client.final(server.next(client.first()))).replace(what, by));
   };
-  assert.match(change(/^$/, ""), /^v=/);
+  assert.match(await change(/^$/, ""), /^v=/);
   for (const [what, by] of [[/r=[^,]+/, "r=abc"], [/r=/, "r=x"], [/biws/, "eSws"], [/,p=.*/, ""]]) {
-    assert.throws(() => change(what as RegExp, by as string), ScramError, by as string);
+    await assert.rejects(() => change(what as RegExp, by as string), ScramError, by as string);
   }
 });
 
@@ -106,4 +108,21 @@ Deno.test("unknownUserCredential() returns a stable, distinct salt for each name
   assert.deepEqual(ofName("a"), ofName("a"));
   assert.notDeepEqual(ofName("a").salt, ofName("b").salt);
   assert.equal(ofName("a").storedKey.length, 32);
+});
+
+Deno.test("ScramServer accepts the repeated nonce of librdkafka before 2.6.1", async () => {
+  const credential = await credentialOf("SCRAM-SHA-256", "p");
+  const server = serverWith(credential, "def"), final = "c=biws,r=abcabcdef";
+  const signed = `n=user,r=abc,${server.next("n,,n=user,r=abc")},${final}`;
+  const proof = proofOf(credential, await clientKeyOf(credential, bytes("p")), signed);
+  assert.match(server.next(`${final},p=${proof.toBase64()}`), /^v=/);
+});
+
+Deno.test("ScramClient refuses a foreign nonce, an extreme iteration count and a wrong signature", async () => {
+  const client = new ScramClient("SCRAM-SHA-256", { user: "u", password: "p", nonce: "abc" });
+  for (const [nonce, count] of [["xabc", 4096], ["abc", 4096], ["abcd", 1], ["abcd", 1e9]]) {
+    await assert.rejects(client.final(`r=${nonce},s=AAAA,i=${count}`), ScramError);
+  }
+  await client.final("r=abcd,s=AAAA,i=4096");
+  for (const final of ["", "v=AAAA"]) assert.throws(() => client.mustBeServer(final), ScramError);
 });

@@ -15,7 +15,7 @@ const REQUEST_CODE =
   /^server\/(protocols|broker|auth|features\/(compaction\/key_lookup|queues|groups|transactions)|records|reports|quotas)\//;
 /** Codecs and helpers that requests call with client-supplied values. */
 const HELPERS = /^(world|client)\//;
-/** Code that belongs to one connection. The Kafka client is excluded, because it doesn't run in a node. */
+/** Code that belongs to one connection. The Kafka client is excluded, because it serves no client. */
 const SESSION_CODE = /^server\/protocols\/(?!kafka\/client\/)/;
 /** The files that may convert an error into a response message. They log or rethrow unexpected errors. */
 const ERROR_TRANSLATORS: readonly string[] = [

@@ -8,6 +8,7 @@
 
 export { sha256InBackground } from "./background_sha256.ts";
 export * from "./clock.ts";
+export { readConfigFile } from "./config_file.ts";
 export { LazyTimers } from "./lazy_timers.ts";
 export { openLibc } from "./libc.ts";
 export { IS_NODE, loadNodeFfi } from "./node_ffi.ts";

@@ -14,10 +14,12 @@ import {
   formatAddress,
   type Listener,
   type Network,
+  type OutboundTls,
   type PacketMac,
 } from "../network.ts";
 import { READ_BYTES_MAX } from "./ciphertext_stream.ts";
 import { HandshakeQueue } from "./handshake_queue.ts";
+import { connectOutboundTls } from "./outbound_tls.ts";
 import { ProxiedListener, type TrustedProxies } from "./proxies.ts";
 import { secureContextOf, SecuredConnection, type TlsIdentity } from "./secured_connection.ts";
 import { connectSocket } from "./socket_connection.ts";
@@ -99,6 +101,10 @@ export class RealNetwork implements Network {
       authorities,
       unreadBytesMax: UNREAD_BYTES_MAX,
     });
+  }
+
+  connectTls(address: Address, options: OutboundTls & { timeoutMs: number }): Promise<Connection> {
+    return connectOutboundTls(address, { ...options, unreadBytesMax: UNREAD_BYTES_MAX });
   }
 }
 

@@ -5,7 +5,7 @@
  */
 
 import { connect, isIP, type Socket } from "node:net";
-import { connect as connectTls } from "node:tls";
+import { connect as connectTls, type ConnectionOptions } from "node:tls";
 import {
   type Address,
   type Connection,
@@ -42,6 +42,8 @@ export interface SocketOptions {
   unreadBytesMax: number;
   /** Trusted CA certificates in PEM format. If empty, the public CAs are trusted. `null` disables TLS. */
   authorities: readonly string[] | null;
+  /** The client certificate, and the check of the host name. */
+  tls?: Pick<ConnectionOptions, "cert" | "key" | "checkServerIdentity">;
 }
 
 /** @throws {NetworkError} on any failure, including an untrusted certificate or a host name mismatch. */
@@ -51,7 +53,7 @@ export function connectSocket(address: Address, options: SocketOptions): Promise
   return new Promise((resolve, reject) => {
     const keepAlive = { keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS };
     const tcp = connect({ ...address, noDelay: true, ...keepAlive });
-    const socket = authorities === null ? tcp : securedSocket(tcp, address.host, authorities);
+    const socket = authorities === null ? tcp : securedSocket(tcp, { ...options, ...address });
     const timer = setTimeout(() => {
       tcp.destroy();
       socket.destroy();
@@ -72,12 +74,13 @@ export function connectSocket(address: Address, options: SocketOptions): Promise
   });
 }
 
-function securedSocket(tcp: Socket, host: string, authorities: readonly string[]): Socket {
+function securedSocket(tcp: Socket, { authorities, host, tls }: SocketOptions & Address): Socket {
   return connectTls({
+    ...tls,
     socket: tcp,
     host,
     ...(isIP(host) === 0 && { servername: host }),
-    ...(authorities.length > 0 && { ca: [...authorities] }),
+    ...(authorities?.length && { ca: [...authorities] }),
   });
 }
 

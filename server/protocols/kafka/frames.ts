@@ -136,7 +136,7 @@ export const SUPPORTED_APIS: readonly SupportedApi[] = Object.values(APIS).map((
 ) => ({ apiKey, minVersion: apiKey === APIS.Produce.key ? 0 : first, maxVersion }));
 
 /** An empty schema, used to skip the header's tagged fields. */
-const NO_FIELDS = {};
+export const NO_FIELDS = {};
 
 /** The API, version and correlation id of a response. */
 export interface ResponseHeader<N extends ApiName> {

@@ -5,4 +5,3 @@
  */
 
 export * from "./memory_users.ts";
-export * from "./scram_client.ts";

@@ -2,11 +2,12 @@ import assert from "node:assert/strict";
 import { SCRAM_MECHANISMS, type ScramMechanism } from "../../../common/mod.ts";
 import { UnauthenticatedError } from "../../../common/mod.ts";
 import { producedBatch } from "../../../../tests/helpers/records/mod.ts";
-import { memoryUsers, ScramClient } from "../../../../tests/helpers/users/mod.ts";
+import { ScramClient } from "../../../auth/mod.ts";
+import { memoryUsers } from "../../../../tests/helpers/users/mod.ts";
 import { ERROR_CODES } from "../codec/mod.ts";
 import { MemoryBroker, TestClient } from "../../../../tests/helpers/kafka/mod.ts";
 
-const USER = { user: "alice", password: "sesame" };
+const USER = { user: "alice", password: "sesame", nonce: "abc" };
 const bytes = (text: string) => new TextEncoder().encode(text);
 const text = (message: Uint8Array) => new TextDecoder().decode(message);
 
@@ -42,7 +43,7 @@ async function logIn(client: TestClient, mechanism: string, messages: readonly s
 async function logInScram(client: TestClient, mechanism: ScramMechanism, password: string) {
   const scram = new ScramClient(mechanism, { ...USER, password });
   const first = await logIn(client, mechanism, [scram.first()]);
-  const authBytes = bytes(scram.final(first.authBytes));
+  const authBytes = bytes(await scram.final(first.authBytes));
   const response = await client.ask("SaslAuthenticate", 2, { authBytes });
   if (response.errorCode === ERROR_CODES.NONE) scram.mustBeServer(text(response.authBytes));
   return response;
@@ -103,7 +104,7 @@ Deno.test("After a version 0 handshake, SASL tokens are sent without request hea
   await client.ask("SaslHandshake", 0, { mechanism: "SCRAM-SHA-256" });
   const scram = new ScramClient("SCRAM-SHA-256", USER);
   const first = text(await client.exchange(bytes(scram.first())));
-  scram.mustBeServer(text(await client.exchange(bytes(scram.final(first)))));
+  scram.mustBeServer(text(await client.exchange(bytes(await scram.final(first)))));
   assert.deepEqual(await topicsOf(client), ["t"]);
 
   const wrong = connect();

@@ -33,9 +33,9 @@ export const ELEMENTS_MAX = 100_000;
 export function decodeFieldsInSteps<F extends Fields>(
   fields: F,
   reader: WireReader,
-  version: MessageVersion,
+  version: MessageVersion & { readonly elementsMax?: number },
 ): Steps<Decoded<F>> {
-  const sized = new SizedReader(reader, version.isFlexible);
+  const sized = new SizedReader(reader, version);
   return decoderOf(fields, version)(reader, sized) as Steps<Decoded<F>>;
 }
 
@@ -102,9 +102,14 @@ function valueCode(type: TypeLayout, { scope, target }: Assignment): string {
 class SizedReader {
   readonly #reader: WireReader;
   readonly #isFlexible: boolean;
+  readonly #elementsMax: number;
   #elements = 0;
 
-  constructor(reader: WireReader, isFlexible: boolean) {
+  constructor(
+    reader: WireReader,
+    { elementsMax = ELEMENTS_MAX, isFlexible }: { elementsMax?: number; isFlexible: boolean },
+  ) {
+    this.#elementsMax = elementsMax;
     this.#reader = reader;
     this.#isFlexible = isFlexible;
   }
@@ -124,8 +129,8 @@ class SizedReader {
   count(): number {
     const count = this.#length(false);
     this.#elements += Math.max(0, count);
-    if (this.#elements <= ELEMENTS_MAX) return count;
-    throw new MalformedError(`Message exceeds the limit of ${ELEMENTS_MAX} array elements.`);
+    if (this.#elements <= this.#elementsMax) return count;
+    throw new MalformedError(`Message exceeds the limit of ${this.#elementsMax} array elements.`);
   }
 
   fail(problem: string): never {

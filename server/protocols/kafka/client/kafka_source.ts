@@ -1,0 +1,338 @@
+/**
+ * Implements a mirror's `Source` with the Kafka protocol.
+ *
+ * @module
+ */
+
+import type { Scheduler } from "../../../../world/mod.ts";
+import { RejectedError, UnavailableError } from "../../../common/mod.ts";
+import type {
+  OpenSource,
+  Source,
+  SourceAddress,
+  SourceFetch,
+  SourceGroup,
+  SourcePartition,
+  SourceTopic,
+} from "../../../features/mirror/mod.ts";
+import { RESOURCE } from "../apis/describe_configs.ts";
+import { READ_COMMITTED } from "../apis/fetch_schema.ts";
+import { ERROR_CODES } from "../codec/mod.ts";
+import { byBroker, callBudget, type Failure, inChunks } from "./fan_out.ts";
+import type { SourceWorld } from "./handshake.ts";
+import { errorName, FETCH_BY_ID } from "./source_apis.ts";
+import { addressText, SourceBrokers } from "./source_brokers.ts";
+import {
+  checked,
+  commitsOf,
+  Entries,
+  partitionKey,
+  recordsOf,
+  settingsOf,
+  topicOf,
+} from "./source_results.ts";
+
+/** Maximum number of items per request. */
+const CHUNK = {
+  topics: 1000,
+  settings: 200,
+  partitions: 2000,
+  coordinators: 1000,
+  commits: 100,
+} as const;
+const GROUPS_MAX = 200_000;
+/** The replica id of a consumer. */
+const CONSUMER = -1;
+const [LATEST, EARLIEST] = [-1, -2] as const;
+/** Matches all values in an ACL filter. */
+const ANY = 1;
+const NO_LEADER = { error: "LEADER_NOT_AVAILABLE" } as const;
+/** The errors that stale metadata causes. */
+const STALE: ReadonlySet<string | null> = new Set([
+  "NOT_LEADER_OR_FOLLOWER",
+  "FENCED_LEADER_EPOCH",
+]);
+
+/** Returns the function that creates clients. A client has no connection or timer until its first call. */
+export function kafkaSources(world: SourceWorld): OpenSource {
+  return (address) => new KafkaSource(world, address);
+}
+
+interface PartitionItem {
+  readonly source: SourcePartition;
+}
+
+/** Translates calls to requests. It retries no error code, because the caller must refresh its metadata first. */
+class KafkaSource implements Source {
+  readonly #brokers: SourceBrokers;
+  readonly #scheduler: Scheduler;
+
+  constructor(world: SourceWorld, address: SourceAddress) {
+    this.#brokers = new SourceBrokers(world, address);
+    this.#scheduler = world.clock.scheduler;
+  }
+
+  async metadata(names: readonly string[] | null) {
+    const allocate = callBudget();
+    let clusterId = "";
+    const send = async (chunk: readonly string[] | null) => {
+      const response = await this.#brokers.metadata(chunk, { allocate });
+      const { topics, version } = response, results: SourceTopic[] = [];
+      const entries = new Entries(topics.values().map((each) => [each.name ?? "", each]));
+      clusterId = response.clusterId;
+      await this.#scheduler.forEach(
+        chunk ?? new Set(topics.map(({ name }) => name ?? "")),
+        (name) => void results.push(topicOf(name, { entries, version })),
+      );
+      return results;
+    };
+    const topics =
+      await (names?.length ? inChunks(names, { size: CHUNK.topics, send }) : send(names));
+    return { clusterId, topics };
+  }
+
+  settings(topics: readonly string[]) {
+    const allocate = callBudget();
+    const send = async (chunk: string[]) => {
+      const resources = chunk.map((resourceName) => (
+        { resourceType: RESOURCE.topic, resourceName, configurationKeys: null }
+      ));
+      const body = { resources };
+      const { results } = await this.#brokers.askAny({ api: "DescribeConfigs", body, allocate });
+      const entries = new Entries(results.map((each) => [each.resourceName, each]));
+      return chunk.map((name) => entries.result(name, settingsOf));
+    };
+    return inChunks(topics, { size: CHUNK.settings, send });
+  }
+
+  offsets(...[partitions, which]: Parameters<Source["offsets"]>) {
+    const allocate = callBudget(), timestamp = which === "logStartOffset" ? EARLIEST : LATEST;
+    const isolationLevel = which === "lastStableOffset" ? READ_COMMITTED : 0;
+    return this.#askLeaders(partitions.map((source) => ({ source })), async (address, chunk) => {
+      const topics = byTopic(chunk, ({ source }) => (
+        { partitionIndex: source.index, currentLeaderEpoch: source.leaderEpoch, timestamp }
+      ));
+      const body = { replicaId: CONSUMER, isolationLevel, topics };
+      const response = await this.#brokers.ask(address, { api: "ListOffsets", body, allocate });
+      const entries = new Entries(
+        response.topics.flatMap(({ name, partitions }) =>
+          partitions.map((each) => [partitionKey(name, each.partitionIndex), each] as const)
+        ),
+      );
+      return chunk.map((item) =>
+        entries.result(
+          keyOf(item),
+          ({ offset }) =>
+            offset === -1 ? { error: "OFFSET_NOT_AVAILABLE" } : checked({ offset }, [offset]),
+        )
+      );
+    });
+  }
+
+  epochEnds(partitions: readonly (PartitionItem & { readonly epoch: number })[]) {
+    const allocate = callBudget(), api = "OffsetForLeaderEpoch";
+    return this.#askLeaders(partitions, async (address, chunk) => {
+      const topics = byTopic(chunk, ({ epoch, source }) => (
+        { partition: source.index, currentLeaderEpoch: source.leaderEpoch, leaderEpoch: epoch }
+      ));
+      const body = { replicaId: CONSUMER, topics };
+      const response = await this.#brokers.ask(address, { api, body, allocate });
+      const entries = new Entries(
+        response.topics.flatMap(({ partitions, topic }) =>
+          partitions.map((each) => [partitionKey(topic, each.partition), each] as const)
+        ),
+      );
+      return chunk.map((item) => {
+        const result = entries.result(
+          keyOf(item),
+          ({ endOffset, leaderEpoch: epoch }) => checked({ epoch, endOffset }, [epoch, endOffset]),
+        );
+        // Before Kafka 2.3, an authorizer allows this request only to brokers.
+        const isUnknown = response.version < 3 && result.error === "CLUSTER_AUTHORIZATION_FAILED";
+        return isUnknown ? { error: null, epoch: -1, endOffset: -1 } : result;
+      });
+    });
+  }
+
+  fetch({ allocate, maxBytes, partitionMaxBytes, partitions, waitMs }: SourceFetch) {
+    return this.#byLeader(partitions, async (address, items) => {
+      const topics = topicRuns(items, ({ offset: fetchOffset, source }) => (
+        {
+          partition: source.index,
+          currentLeaderEpoch: source.leaderEpoch,
+          fetchOffset,
+          partitionMaxBytes,
+        }
+      ));
+      const { errorCode, responses, throttleTimeMs, version } = await this.#brokers.ask(address, {
+        api: "Fetch",
+        body: { maxWaitMs: waitMs, minBytes: 1, maxBytes, isolationLevel: READ_COMMITTED, topics },
+        versionMax: topics.every(({ topicId }) => topicId !== "") ? FETCH_BY_ID : FETCH_BY_ID - 1,
+        waitMs,
+        allocate,
+      });
+      if (errorCode !== ERROR_CODES.NONE) return items.map(() => ({ error: errorName(errorCode) }));
+      if (responses.length === 0 && throttleTimeMs > 0) {
+        return items.map(() => ({ error: "THROTTLING_QUOTA_EXCEEDED" }));
+      }
+      const field = version >= FETCH_BY_ID ? "topicId" : "topic";
+      const entries = new Entries(
+        responses.flatMap(({ partitions, [field]: topic }) =>
+          partitions.map((each) => [partitionKey(topic, each.partitionIndex), each] as const)
+        ),
+      );
+      return items.map(({ source }) =>
+        entries.result(partitionKey(source[field], source.index), recordsOf)
+      );
+    });
+  }
+
+  async sizes(partitions: readonly SourcePartition[]) {
+    const allocate = callBudget(), api = "DescribeLogDirs";
+    const items = partitions.map((source) => ({ source }));
+    const sizes = await this.#askLeaders(items, async (address, chunk) => {
+      const body = { topics: byTopic(chunk, ({ source }) => source.index) };
+      const { results } = await this.#brokers.ask(address, { api, body, allocate }).catch(
+        (error) => {
+          if (error instanceof RejectedError) return { results: [] }; // hosted services lack this API
+          throw error;
+        },
+      );
+      const found = new Map(
+        results.flatMap(({ topics }) => topics).flatMap(({ name, partitions }) =>
+          partitions.filter(({ isFutureKey }) => !isFutureKey)
+            .map((each) => [partitionKey(name, each.partitionIndex), each.partitionSize] as const)
+        ),
+      );
+      return chunk.map((item) => found.get(keyOf(item)) ?? -1).map((bytes) =>
+        checked({ bytes }, [bytes])
+      );
+    });
+    return sizes.map((size) => size.error === null && size.bytes >= 0 ? size.bytes : null);
+  }
+
+  async groups() {
+    const allocate = callBudget(), groups = new Map<string, SourceGroup>();
+    for (const address of new Set((await this.#brokers.metadata([])).brokers.map(addressText))) {
+      const response = await this.#brokers.ask(address, { api: "ListGroups", body: {}, allocate });
+      mustSucceed(response.errorCode, "list its groups");
+      for (const { groupId: name, groupState: state, protocolType } of response.groups) {
+        groups.set(name, { name, protocolType, state });
+      }
+      if (groups.size > GROUPS_MAX) {
+        throw new RejectedError(`the source has over ${GROUPS_MAX} groups; delete unused groups`);
+      }
+    }
+    return [...groups.values()];
+  }
+
+  async commits(groups: readonly string[]) {
+    const allocate = callBudget();
+    const send = async (address: string, chunk: string[]) => {
+      const all = chunk.map((groupId) => ({ groupId, topics: null })), first = all[0]!;
+      const body = { ...first, groups: all, requireStable: true };
+      const response = await this.#brokers.ask(address, { api: "OffsetFetch", body, allocate });
+      const isBatch = response.version >= 8;
+      const found = isBatch ? response.groups : [{ ...first, ...response }];
+      const entries = new Entries(found.map((each) => [each.groupId, each]));
+      return (isBatch ? chunk : [first.groupId]).map((name) => entries.result(name, commitsOf));
+    };
+    return await byBroker(groups, {
+      routes: await this.#coordinators(groups),
+      send: (address, names) =>
+        inChunks(names, { size: CHUNK.commits, send: (chunk) => send(address, chunk) }),
+    });
+  }
+
+  async acls() {
+    const body = {
+      resourceTypeFilter: ANY,
+      resourceNameFilter: null,
+      patternTypeFilter: ANY,
+      principalFilter: null,
+      hostFilter: null,
+      operation: ANY,
+      permissionType: ANY,
+    };
+    const allocate = callBudget();
+    const response = await this.#brokers.askAny({ api: "DescribeAcls", body, allocate });
+    if (errorName(response.errorCode) === "SECURITY_DISABLED") return null;
+    mustSucceed(response.errorCode, "list its ACLs");
+    return response.resources.flatMap(({ acls, ...resource }) =>
+      acls.map((acl) => ({ ...resource, ...acl }))
+    );
+  }
+
+  close(): void {
+    this.#brokers.close();
+  }
+
+  /** ⛔ MR5: it sends nothing without groups, because the first FindCoordinator creates `__consumer_offsets`. */
+  #coordinators(groups: readonly string[]): Promise<(string | Failure)[]> {
+    const allocate = callBudget();
+    const send = async (chunk: string[]) => {
+      const key = chunk[0]!, body = { key, coordinatorKeys: chunk };
+      const response = await this.#brokers.askAny({ api: "FindCoordinator", body, allocate });
+      const isBatch = response.version >= 4;
+      const found = isBatch ? response.coordinators : [{ ...response, key }];
+      const entries = new Entries(found.map((each) => [each.key, each]));
+      return (isBatch ? chunk : [key]).map((name) => entries.result(name, addressText));
+    };
+    return inChunks(groups, { size: CHUNK.coordinators, send });
+  }
+
+  /** Calls `send` for each chunk of each leader's partitions. */
+  #askLeaders<Item extends PartitionItem, Result extends { error: string | null }>(
+    items: readonly Item[],
+    send: (address: string, chunk: Item[]) => Promise<Result[]>,
+  ): Promise<(Result | Failure)[]> {
+    return this.#byLeader(
+      items,
+      (address, share) =>
+        inChunks(share, { size: CHUNK.partitions, send: (chunk) => send(address, chunk) }),
+    );
+  }
+
+  /** Calls `send` once for each leader. */
+  async #byLeader<Item extends PartitionItem, Result extends { error: string | null }>(
+    items: readonly Item[],
+    send: (address: string, items: Item[]) => Promise<Result[]>,
+  ): Promise<(Result | Failure)[]> {
+    const leaders = items.map(({ source }) => source.leader);
+    const addresses = await this.#brokers.addresses(leaders);
+    const routes = leaders.map((leader) => addresses.get(leader) ?? NO_LEADER);
+    const results = await byBroker(items, { routes, send });
+    if (results.some(({ error }) => STALE.has(error))) this.#brokers.suspectMetadata();
+    return results;
+  }
+}
+
+function keyOf({ source }: PartitionItem): string {
+  return partitionKey(source.topic, source.index);
+}
+
+/** Builds the topics of a request. Depending on the API, the name is in `name` or in `topic`. */
+function byTopic<Item extends PartitionItem, Sent>(items: Item[], convert: (item: Item) => Sent) {
+  return Array.from(
+    Map.groupBy(items, ({ source }) => source.topic),
+    ([name, each]) => ({ name, topic: name, partitions: each.map(convert) }),
+  );
+}
+
+/** Builds the topics of a Fetch request. It keeps the order of the partitions, so a topic may occur several times. */
+function topicRuns<Item extends PartitionItem, Sent>(items: Item[], convert: (item: Item) => Sent) {
+  const runs: { topic: string; topicId: string; partitions: Sent[] }[] = [];
+  for (const item of items) {
+    const { topic, topicId } = item.source, last = runs.at(-1);
+    if (last?.topic === topic && last.topicId === topicId) last.partitions.push(convert(item));
+    else runs.push({ topic, topicId, partitions: [convert(item)] });
+  }
+  return runs;
+}
+
+function mustSucceed(errorCode: number, action: string): void {
+  if (errorCode === ERROR_CODES.NONE) return;
+  const problem = `the source did not ${action} (${errorName(errorCode)})`;
+  if (errorCode !== ERROR_CODES.CLUSTER_AUTHORIZATION_FAILED) throw new UnavailableError(problem);
+  throw new RejectedError(`${problem}; grant the mirror's user Describe on the cluster`);
+}
