@@ -55,6 +55,8 @@ export interface DirectedCluster {
 /** See {@link directedCluster}. */
 export interface DirectedClusterOptions {
   nodes?: number;
+  /** Makes it a second cluster in the same simulation. */
+  beside?: Pick<DirectedCluster, "clock" | "network"> & { hostPrefix: string };
   onBytes?: MachineEnvironment["onBytes"];
   diskLatencyMs?: Shape["diskLatencyMs"];
   /** The nodes use this instead of `bucket`. */
@@ -72,9 +74,10 @@ export function directedCluster(
   options: DirectedClusterOptions = {},
 ): DirectedCluster {
   const { nodes = 3, onBytes = (_machine, _remote, bytes) => bytes } = options;
-  const clock = new SimClock();
+  const { clock = new SimClock(), hostPrefix = "n" } = options.beside ?? {},
+    firstHost = `${hostPrefix}1`;
   const random = new SeededRandom(seed);
-  const network = new SimNetwork(clock, random.fork("network"), {
+  const network = options.beside?.network ?? new SimNetwork(clock, random.fork("network"), {
     latencyMsMin: 0.1,
     latencyMsMax: 0.2,
   });
@@ -94,6 +97,7 @@ export function directedCluster(
   const stopListening = onBrokenInvariant((error) => failures.push(`uncaught: ${error.stack}`));
   const bucket = new SimBucket({ clock, random: random.fork("bucket") });
   const environment = {
+    hostPrefix,
     bucket: options.objectStore ? { store: options.objectStore } : bucket,
     clock,
     network,
@@ -106,9 +110,9 @@ export function directedCluster(
     onDisk: () => {},
   };
   const machines = Array.from({ length: nodes }, (_, i) => i + 1).map((id) =>
-    new Machine(id, id === 1 ? null : { host: "n1", port: RAFT_PORT }, environment)
+    new Machine(id, id === 1 ? null : { host: firstHost, port: RAFT_PORT }, environment)
   );
-  const administer = <T>(call: (broker: Broker) => Promise<T>, host = "n1") =>
+  const administer = <T>(call: (broker: Broker) => Promise<T>, host = firstHost) =>
     clock.settle(call(machines.find((machine) => machine.host === host)!.node!.broker));
   return {
     administer,
@@ -131,7 +135,7 @@ export function directedCluster(
       const client = await clock.settle(SimClient.connect({ clock, network }, "client", host));
       return (text: string) => clock.settle(client.ask((out) => out.addTextFrame(text)));
     },
-    connectKafka: async (host = "n1") => {
+    connectKafka: async (host = firstHost) => {
       const client = await clock.settle(SimKafkaClient.connect({ clock, network }, "client", host));
       return {
         fetch: (...all) => clock.settle(client.fetch(...all)),

@@ -56,6 +56,8 @@ export interface MachineEnvironment {
   readonly random: SeededRandom;
   readonly shape: Shape;
   readonly transcript: Transcript;
+  /** A host's name is this, and its node id. Default: "n". */
+  readonly hostPrefix?: string;
   /** Nodes use this bucket if the shape has bucket settings. */
   readonly bucket?: Pick<SimBucket, "store">;
   /** Overrides for parts of the backup code. */
@@ -123,7 +125,7 @@ export class Machine {
 
   constructor(nodeId: number, join: Address | null, environment: MachineEnvironment) {
     this.nodeId = nodeId;
-    this.host = `n${nodeId}`;
+    this.host = `${environment.hostPrefix ?? "n"}${nodeId}`;
     this.#in = environment;
     this.#trace = new SegmentTrace(nodeId, (event) => environment.onSpecEvent(event));
     this.#join = join;
