@@ -136,7 +136,7 @@ export const SUPPORTED_APIS: readonly SupportedApi[] = Object.values(APIS).map((
 ) => ({ apiKey, minVersion: apiKey === APIS.Produce.key ? 0 : first, maxVersion }));
 
 /** An empty schema, used to skip the header's tagged fields. */
-export const NO_FIELDS = {};
+export const NO_FIELDS = {} as const;
 
 /** The API, version and correlation id of a response. */
 export interface ResponseHeader<N extends ApiName> {
@@ -168,6 +168,7 @@ export function* encodeInSteps<N extends ApiName>(
   writer.int32(0);
   writer.int32(correlationId);
   if (isFlexible && api !== "ApiVersions") writer.unsigned(0);
+  // Unchecked cast: the body's type is derived from the same schema as the fields.
   yield* encodeFieldsInSteps(schema.response, body as never, writer, { version, isFlexible });
   const parts = writer.parts();
   const [first] = parts;

@@ -91,7 +91,9 @@ async function connect(target: Target, { tls }: Security): Promise<Connection> {
           `${problem} Set ssl.truststore.location to the source's CA, and use a host name that its certificate lists.`,
         );
       case "OwnCertificate":
-        throw new RejectedError(`${problem} Check the keystore and ssl.key.password.`);
+        throw new RejectedError(
+          `${problem} Check the keystore and ssl.key.password. Convert a key with a legacy cipher: openssl pkcs8 -topk8 -v2 aes256 -in old.key -out new.key`,
+        );
       case "NoTls":
         throw new BrokerError(
           `${problem} If the listener has no TLS, set security.protocol to PLAINTEXT or SASL_PLAINTEXT.`,
