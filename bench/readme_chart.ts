@@ -78,7 +78,7 @@ function section(workload: Workload, index: number): string[] {
     ...panel(workload, { metric, x: LABELS_PX, widthPx: 240 }),
     ...panel(workload, { metric: CPU, x: 476, widthPx: 110 }),
     ...panel(workload, { metric: MEMORY, x: 660, widthPx: 110 }),
-    `<path d="M0 ${WORKLOAD_PX}H${WIDTH_PX}" class="frame"/>`,
+    `<path d="M 0 ${WORKLOAD_PX}H${WIDTH_PX}" class="frame"/>`,
     "</g>",
   ];
 }

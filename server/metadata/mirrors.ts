@@ -8,7 +8,8 @@ import { RejectedError } from "../common/mod.ts";
 import type { CommandOf } from "./command.ts";
 import { isSkippable, type MirrorStop } from "./mirror_info.ts";
 import type { Change } from "./outcome.ts";
-import type { MetadataState, TopicInfo } from "./state.ts";
+import type { MetadataState } from "./state.ts";
+import type { TopicInfo } from "./partition_info.ts";
 
 /** Maximum number of mirrors. Each has connections from every node to every broker of its source. */
 export const MIRRORS_MAX = 8;

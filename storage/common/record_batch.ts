@@ -300,7 +300,7 @@ export class RecordReader {
     return joinHalves(getU32(this.bytes, at), wrapInt32(getU32(this.bytes, at + 4)));
   }
   set largestTimestampMs(timestampMs: number) {
-    assertLocal(this.isBatch, "the record must be a batch");
+    assertLocal(this.isBatch || this.isBlank, "the record must be a batch or a gap");
     const at = this.start - TIMESTAMP_BYTES;
     putU32(this.bytes, at, wrapU32(timestampMs));
     putU32(this.bytes, at + 4, wrapU32(asInt32(Math.floor(timestampMs / 2 ** 32))));

@@ -33,6 +33,7 @@ import { PLANTED_TAIL_CACHE_BUGS } from "./planted_tail_cache_bugs.ts";
 import { PLANTED_MEMORY_BUGS } from "./planted_memory_bugs.ts";
 import { PLANTED_REQUEST_BUGS } from "./planted_request_bugs.ts";
 import type { ScenarioName } from "./simulation.ts";
+import { PLANTED_MIRROR_BUGS } from "./planted_mirror_bugs.ts";
 
 /** One planted bug. */
 export interface PlantedBug {
@@ -97,6 +98,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   ...PLANTED_DISK_BUGS,
   ...PLANTED_FAILOVER_BUGS,
   ...PLANTED_FETCH_SESSION_BUGS,
+  ...PLANTED_MIRROR_BUGS,
   ...PLANTED_ZONE_READ_BUGS,
   ...PLANTED_COMPACTION_BUGS,
   ...PLANTED_FORMAT_BUGS,

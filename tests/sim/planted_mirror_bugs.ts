@@ -1,0 +1,61 @@
+/**
+ * Planted bugs in mirrors. docs/internals/mirror.md defines the rules.
+ *
+ * @module
+ */
+
+import type { PlantedBug } from "./planted_bugs.ts";
+
+const MIRROR = "server/features/mirror/", APPENDER = "server/replication/leader/batch_appender.ts";
+const HISTORIES = { file: "tests/sim/mirror/histories_test.ts", filter: "despite faults" };
+const COPY = "tests/sim/mirror/copy_test.ts";
+
+function foundBy(
+  test: NonNullable<PlantedBug["test"]>,
+  { rule, ...edit }: Record<"file" | "from" | "rule" | "to", string>,
+): PlantedBug {
+  return { rule, edits: [edit], scenario: null, seedsMax: 1, test };
+}
+
+/** The planted bugs of this file, by name. */
+export const PLANTED_MIRROR_BUGS: Readonly<Record<string, PlantedBug>> = {
+  mirrorTakesWrites: foundBy(HISTORIES, {
+    rule: "MR1: a mirrored topic takes no other write",
+    file: APPENDER,
+    from: "requireUnmirrored(this.#deps.topic?.());",
+    to: "",
+  }),
+  mirrorClosesGaps: foundBy(HISTORIES, {
+    rule: "MR2: missing offsets become gap records",
+    file: `${MIRROR}copied_records.ts`,
+    from: "gap: baseOffset - this.#firstOffset - out.entryCount",
+    to: "gap: 0",
+  }),
+  mirrorCopiesAborted: foundBy({
+    file: `${MIRROR}copied_records_test.ts`,
+    filter: "exactly the committed",
+  }, {
+    rule: "MR3: only committed records are copied",
+    file: `${MIRROR}copied_records.ts`,
+    from: "!this.#producers.has(header.producerId)",
+    to: "true",
+  }),
+  mirrorIgnoresEpochs: foundBy({ file: COPY, filter: "lost its end" }, {
+    rule: "MR4: a truncated source stops the copy",
+    file: `${MIRROR}partition_copy.ts`,
+    from: "if (hasDiverged)",
+    to: "if (false)",
+  }),
+  mirrorIgnoresTopicId: foundBy({ file: COPY, filter: "re-created" }, {
+    rule: "MR4: a re-created topic stops the copy",
+    file: `${MIRROR}context.ts`,
+    from: "id !== sourceId",
+    to: "false",
+  }),
+  mirrorSkipsSilently: foundBy({ file: COPY, filter: "has deleted" }, {
+    rule: "MR4: only an operator accepts a loss",
+    file: `${MIRROR}partition_copy.ts`,
+    from: "stop?.cause === cause",
+    to: "true",
+  }),
+};
