@@ -7,7 +7,12 @@
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { resolve } from "node:path";
 import type { WalrusClient } from "../../client/mod.ts";
-import type { Mirror, MirrorList, MirrorPlan } from "../../server/protocols/http/api.ts";
+import type {
+  Mirror,
+  MirrorList,
+  MirrorPlan,
+  MirrorPromotion,
+} from "../../server/protocols/http/api.ts";
 import { listNames } from "../../server/reports/problem.ts";
 import { formatAddress } from "../../world/mod.ts";
 import { counted } from "../../world/units.ts";
@@ -39,6 +44,7 @@ interface StartFlags extends AllFlag, JsonFlag, NameFlag {
   topics?: string;
   exclude?: string;
   maxRate?: number;
+  acls?: boolean;
   dryRun?: boolean;
 }
 
@@ -61,6 +67,7 @@ export function mirrorCommand(deps: ShellDeps): Command {
     .addCommand(stateCommand(deps, { name: "resume", summary: "Resume a paused mirror." }))
     .addCommand(skipCommand(deps))
     .addCommand(recopyCommand(deps))
+    .addCommand(promoteCommand(deps))
     .addCommand(removeCommand(deps));
 }
 
@@ -81,6 +88,8 @@ function startCommand(deps: ShellDeps): Command {
       "bytes per second for the cluster; 0 is unlimited",
       bytesBetween(0, Number.MAX_SAFE_INTEGER),
     )
+    .option("--acls", "also follow the source's ACLs")
+    .option("--no-acls", "stop following them")
     .option("--dry-run", "only show what would be copied")
     .option("--all", "list all topics")
     .option("--json", "print JSON")
@@ -92,6 +101,7 @@ function startCommand(deps: ShellDeps): Command {
         include: flags.topics,
         exclude: flags.exclude,
         bytesPerSecond: flags.maxRate,
+        copiesAcls: flags.acls,
       }, SLOW_REQUEST);
       const table = (_: MirrorPlan, columns?: number) => [...planLines(plan, { all, columns }), ""];
       printTable(deps, plan, { json, table });
@@ -174,6 +184,52 @@ function recopyCommand(deps: ShellDeps): Command {
       await client.http(`POST /v1/mirrors/${name}/recopy`, { topics }, SLOW_REQUEST);
       printOk(deps.output);
     });
+}
+
+function promoteCommand(deps: ShellDeps): Command {
+  return commandForOneMirror(deps, {
+    name: "promote",
+    summary: "End the copying of topics, and make them writable.",
+    note: "Stop the source's producers first. Nothing changes unless the source stands\n" +
+      "still and is fully copied. --force skips that rule, and prompts for confirmation.",
+    examples: [
+      "mirror promote orders payments",
+      "mirror promote --all",
+    ],
+  }).argument("[topic...]")
+    .option("--all", "all topics of the mirror")
+    .option("--force", "promote even if the source is down or ahead")
+    .option("-y, --yes", "don't prompt for confirmation")
+    .option("--json", "print JSON")
+    .clientAction(
+      async (
+        client,
+        names: string[],
+        flags: AllFlag & JsonFlag & NameFlag & YesFlag & { force?: boolean },
+      ) => {
+        const { all = false, force = false, json, name, yes } = flags;
+        if (all === (names.length > 0)) throw new UsageError("Specify either topics or --all.");
+        const question = "Records that are not copied yet will never be copied. Promote anyway?";
+        if (force) await requireConfirmation(deps, { question, yes });
+        const body = { topics: all ? null : names.map(topicName), force };
+        const result = await client.http<MirrorPromotion>(
+          `POST /v1/mirrors/${name}/promote`,
+          body,
+          SLOW_REQUEST,
+        );
+        printTable(deps, result, {
+          json,
+          table: ({ warnings }) => warnings.map((text) => `Warning: ${text}`),
+        });
+        if (json) return;
+        printOk(
+          deps.output,
+          ` promoted ${counted(result.topics.length, "topic")}, with the final offsets of ${
+            counted(result.groups, "group")
+          }`,
+        );
+      },
+    );
 }
 
 function removeCommand(deps: ShellDeps): Command {

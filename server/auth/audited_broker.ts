@@ -131,6 +131,12 @@ function auditedMirrors(mirrors: Mirrors, audit: Audit): Mirrors {
     resume: (name) => audit(() => mirrors.resume(name), ["resume mirror", name]),
     skip: (name, topics) =>
       audit(() => mirrors.skip(name, topics), ["skip mirrored records", name, topics?.join(" ")]),
+    promote: (request) =>
+      audit(() => mirrors.promote(request), [
+        "promote topics",
+        request.name,
+        textOf({ topics: request.topics?.join() ?? "all", isForced: request.isForced }),
+      ]),
     recopy: (name, topics) =>
       audit(() => mirrors.recopy(name, topics), ["recopy topics", name, topics.join(" ")]),
     remove: (name, topics) =>

@@ -221,6 +221,7 @@ export function authorizedMirrors({ cluster }: Authorizer): Mirrors {
     pause: async (...args) => await cluster("alter").mirrors.pause(...args),
     resume: async (...args) => await cluster("alter").mirrors.resume(...args),
     skip: async (...args) => await cluster("alter").mirrors.skip(...args),
+    promote: async (request) => await cluster("alter").mirrors.promote(request),
     recopy: async (...args) => await cluster("alter").mirrors.recopy(...args),
     remove: async (...args) => await cluster("alter").mirrors.remove(...args),
   };

@@ -56,6 +56,6 @@ export function createFeatures(
   });
   const tables = new Tables({ ...context, keyBytesMax: context.config.bounds?.tableBytes });
   const keyLookup = { calls: { tables }, endpoints: [], metrics: [] };
-  const mirror = mirrorFeature({ ...context, openSource });
+  const mirror = mirrorFeature({ ...context, groups, openSource });
   return { groups, transactions, queues, backup, salvage, compaction, keyLookup, mirror };
 }

@@ -603,6 +603,14 @@ const COMMANDS = {
   stopCopy: struct({ ...COPY, index: u32, stop: orNull(mirrorStop) }),
   /** Lets the topic's stopped partitions continue, unless they have diverged from the source. */
   skipStops: struct(COPY),
+  /** Replaces the ACLs that a mirror grants to a user. It leaves those that an operator has granted. */
+  mirrorAcls: struct({ mirror: string, user: string, acls }),
+  /** Makes all of these copies writable, or none. With `isAll`, they must be all that the mirror has. */
+  promoteTopics: struct({
+    mirror: string,
+    isAll: bool,
+    topics: list(struct({ topic: string, topicEpoch: u32, ends: list(u64) })),
+  }),
 };
 
 /** The command type for the given kinds. */
@@ -617,7 +625,7 @@ const KINDS = Object.keys(COMMANDS) as Command["kind"][];
 const kind: Field<Command["kind"]> = oneOf(KINDS);
 
 /** The last command of each metadata version, from version 1 on. New commands go at the end of the table. */
-const LAST_KINDS: readonly Command["kind"][] = ["unfoldSegments", "skipStops"];
+const LAST_KINDS: readonly Command["kind"][] = ["unfoldSegments", "promoteTopics"];
 
 /** Returns the metadata version that introduced a command. */
 export function formatOfCommand(name: Command["kind"]): number {

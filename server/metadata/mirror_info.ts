@@ -5,6 +5,7 @@
  */
 
 import { bool, type Field, list, oneOf, string, struct, u32, u64 } from "../../world/mod.ts";
+import type { AclBinding } from "../common/mod.ts";
 
 /** What to mirror. ⛔ MR6: it contains no secret, because metadata reaches the backup. */
 export interface MirrorSpec {
@@ -18,14 +19,22 @@ export interface MirrorSpec {
   readonly exclude: string;
   /** Limit for the cluster, of which each node gets an equal part. 0 means none. */
   readonly bytesPerSecond: number;
+  /** Whether the source's ACLs are followed. */
+  readonly copiesAcls: boolean;
 }
 
-/** A mirror. Copy on write. */
+/** A mirror. */
 export interface MirrorInfo {
   readonly spec: MirrorSpec;
   /** The id of the source cluster. */
   readonly clusterId: string;
   readonly isPaused: boolean;
+  /** Whether all topics were promoted. The mirror then only watches the source for late records. */
+  readonly isPromoted: boolean;
+  /** The promoted topics, with the ends of their partitions at that time. They are never copied again. */
+  readonly promoted: Map<string, { sourceId: string; ends: readonly number[] }>;
+  /** The ACLs that exist only because this mirror has granted them, by user. */
+  readonly acls: Map<string, readonly AclBinding[]>;
 }
 
 /** What the source has done to a partition. Metadata stores the index. */
@@ -64,12 +73,7 @@ export const mirrorSpec: Field<MirrorSpec> = struct<MirrorSpec>({
   include: string,
   exclude: string,
   bytesPerSecond: u64,
-});
-/** Encodes a {@link MirrorInfo}. */
-export const mirrorInfo: Field<MirrorInfo> = struct<MirrorInfo>({
-  spec: mirrorSpec,
-  clusterId: string,
-  isPaused: bool,
+  copiesAcls: bool,
 });
 /** Encodes a {@link MirrorStop}. */
 export const mirrorStop: Field<MirrorStop> = struct<MirrorStop>({

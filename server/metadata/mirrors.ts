@@ -6,10 +6,11 @@
 
 import { RejectedError } from "../common/mod.ts";
 import type { CommandOf } from "./command.ts";
-import { isSkippable, type MirrorStop } from "./mirror_info.ts";
+import { isSkippable, type MirrorInfo, type MirrorStop } from "./mirror_info.ts";
 import type { Change } from "./outcome.ts";
 import type { MetadataState } from "./state.ts";
 import type { TopicInfo } from "./partition_info.ts";
+import { aclKeyOf } from "./users.ts";
 
 /** Maximum number of mirrors. Each has connections from every node to every broker of its source. */
 export const MIRRORS_MAX = 8;
@@ -33,50 +34,140 @@ export function requireUnmirrored(topic: Pick<TopicInfo, "mirror" | "name"> | un
   if (topic?.mirror === undefined) return;
   throw new RejectedError(
     `topic ${topic.name} is a read-only copy, made by the mirror ${topic.mirror.name}: ` +
-      "send this request to the source cluster",
+      `send this request to the source cluster, or run walrus cli mirror promote`,
   );
 }
+
+type MirrorCommand = CommandOf<
+  | "putMirror"
+  | "pauseMirror"
+  | "removeMirror"
+  | "mirrorTopic"
+  | "stopCopy"
+  | "skipStops"
+  | "deleteCopy"
+  | "mirrorAcls"
+  | "promoteTopics"
+>;
 
 /** Returns the rejection reason, or `null` on success. */
 export function applyMirrorCommand(
   state: MetadataState,
-  command: CommandOf<
-    | "putMirror"
-    | "pauseMirror"
-    | "removeMirror"
-    | "mirrorTopic"
-    | "stopCopy"
-    | "skipStops"
-    | "deleteCopy"
-  >,
+  command: MirrorCommand,
   changes: Change[],
 ): string | null {
-  const { mirrors } = state;
-  const name = command.kind === "putMirror" ? command.spec.name : command.mirror,
-    mirror = mirrors.get(name);
-  if (command.kind === "putMirror") {
-    const { clusterId, spec } = command;
-    if (mirror === undefined && mirrors.size >= MIRRORS_MAX) {
-      return `the cluster has reached its limit of ${MIRRORS_MAX} mirrors: remove one`;
-    }
-    if (mirror !== undefined && mirror.clusterId !== clusterId) {
-      return `the mirror ${name} copies another cluster: choose another name with --name`;
-    }
-    mirrors.set(name, { isPaused: false, ...mirror, clusterId, spec });
-  } else if (command.kind === "removeMirror") {
-    for (const topic of topicsOfMirror(state, name)) delete topic.mirror;
-    mirrors.delete(name);
-  } else if (mirror === undefined) return `there is no mirror named ${name}`;
-  else if (command.kind === "pauseMirror") {
-    mirrors.set(name, { ...mirror, isPaused: command.isPaused });
-  } else if (command.kind === "mirrorTopic") {
-    const problem = mirror.isPaused ? null : mirrorTopic(state, command, changes);
-    if (problem !== null) return problem;
-  } else if (command.kind === "deleteCopy") {
-    const isCopy = state.topics.get(command.topic)?.mirror?.name === name;
-    if (isCopy) state.apply({ ...command, kind: "deleteTopic" }, changes);
-  } else changeStops(state.topics.get(command.topic), command);
-  changes.push({ kind: "mirrors" });
+  const problem = command.kind === "putMirror"
+    ? putMirror(state, command)
+    : changeMirror(state, command, changes);
+  if (problem === null) changes.push({ kind: "mirrors" });
+  return problem;
+}
+
+function putMirror(
+  { mirrors }: MetadataState,
+  { clusterId, spec }: CommandOf<"putMirror">,
+): string | null {
+  const { name } = spec, mirror = mirrors.get(name);
+  if (mirror === undefined && mirrors.size >= MIRRORS_MAX) {
+    return `the cluster has reached its limit of ${MIRRORS_MAX} mirrors: remove one`;
+  }
+  if (mirror !== undefined && mirror.clusterId !== clusterId) {
+    return `the mirror ${name} copies another cluster: choose another name with --name`;
+  }
+  if (mirror?.isPromoted) {
+    return `the mirror ${name} is promoted: remove it, or choose another name with --name`;
+  }
+  mirrors.set(name, {
+    isPaused: false,
+    isPromoted: false,
+    promoted: new Map(),
+    acls: new Map(),
+    ...mirror,
+    clusterId,
+    spec,
+  });
+  return null;
+}
+
+function changeMirror(
+  state: MetadataState,
+  command: Exclude<MirrorCommand, { kind: "putMirror" }>,
+  changes: Change[],
+): string | null {
+  const { mirrors, topics } = state, { mirror: name } = command, mirror = mirrors.get(name);
+  if (mirror === undefined) {
+    return command.kind === "removeMirror" ? null : `there is no mirror named ${name}`;
+  }
+  switch (command.kind) {
+    case "pauseMirror":
+      mirrors.set(name, { ...mirror, isPaused: command.isPaused });
+      return null;
+    case "removeMirror":
+      for (const topic of topicsOfMirror(state, name)) delete topic.mirror;
+      mirrors.delete(name);
+      return null;
+    case "mirrorTopic":
+      if (mirror.isPaused || mirror.isPromoted || mirror.promoted.has(command.topic)) return null;
+      return mirrorTopic(state, command, changes);
+    case "deleteCopy":
+      if (topics.get(command.topic)?.mirror?.name === name) {
+        state.apply({ ...command, kind: "deleteTopic" }, changes);
+      }
+      return null;
+    case "stopCopy":
+    case "skipStops":
+      changeStops(topics.get(command.topic), command);
+      return null;
+    case "mirrorAcls":
+      return mirror.isPromoted || !mirror.spec.copiesAcls
+        ? null
+        : mirrorAcls(state, { ...command, mirror }, changes);
+    case "promoteTopics":
+      return promote(state, { ...command, mirror });
+  }
+}
+
+/** A command with the mirror that it names. */
+type Resolved<Kind extends MirrorCommand["kind"]> = Omit<CommandOf<Kind>, "mirror"> & {
+  mirror: MirrorInfo;
+};
+
+function mirrorAcls(
+  { users }: MetadataState,
+  { acls, mirror, user }: Resolved<"mirrorAcls">,
+  changes: Change[],
+): string | null {
+  const remove = mirror.acls.get(user) ?? [];
+  const others = new Set(users.acls.get(user)?.map(aclKeyOf)).difference(
+    new Set(remove.map(aclKeyOf)),
+  );
+  const add = acls.filter((acl) => !others.has(aclKeyOf(acl)));
+  const problem = users.apply({ kind: "alterAcls", user, add, remove }, changes);
+  if (problem !== null) return problem;
+  if (add.length > 0) mirror.acls.set(user, add);
+  else mirror.acls.delete(user);
+  return null;
+}
+
+function promote(
+  state: MetadataState,
+  { isAll, mirror, topics }: Resolved<"promoteTopics">,
+): string | null {
+  const { name } = mirror.spec, left = topics.filter(({ topic }) => !mirror.promoted.has(topic));
+  const isUnchanged = left.every(({ ends, topic, topicEpoch }) => {
+    const info = state.topics.get(topic);
+    return info?.mirror?.name === name && info.topicEpoch === topicEpoch &&
+      info.partitions.length === ends.length;
+  });
+  if (!isUnchanged || (isAll && topicsOfMirror(state, name).length !== left.length)) {
+    return "nothing was promoted, because the mirrored topics have just changed: retry";
+  }
+  for (const { ends, topic } of left) {
+    const info = state.topics.get(topic)!;
+    mirror.promoted.set(topic, { sourceId: info.mirror?.sourceId ?? "", ends });
+    delete info.mirror;
+  }
+  if (isAll) state.mirrors.set(name, { ...mirror, isPaused: false, isPromoted: true });
   return null;
 }
 

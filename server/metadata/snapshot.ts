@@ -58,7 +58,7 @@ import type { QueueInfo, QueueSettingsInfo } from "./queues.ts";
 import type { BackupHistory } from "./backup_history.ts";
 import type { DeletedQueue } from "./deleted_queues.ts";
 import type { UserInfo } from "./users.ts";
-import { mirrorInfo, topicMirror } from "./mirror_info.ts";
+import { type MirrorInfo, mirrorSpec, topicMirror } from "./mirror_info.ts";
 
 const STATE_OPEN = 0;
 const STATE_SEALING = 1;
@@ -131,7 +131,19 @@ const TOPIC: Field<Omit<TopicInfo, "leads" | "mirror" | "partitions" | "settings
 });
 
 /** From version 2 on, these follow {@link QUEUES} and each {@link TOPIC}. */
-const MIRRORS = struct({ mirrors: keyedBy(({ spec }) => spec.name, mirrorInfo) });
+const MIRRORS = struct({
+  mirrors: keyedBy(
+    ({ spec }) => spec.name,
+    struct<MirrorInfo>({
+      spec: mirrorSpec,
+      clusterId: string,
+      isPaused: bool,
+      isPromoted: bool,
+      promoted: mapOf(string, struct({ sourceId: string, ends: list(u64) })),
+      acls: mapOf(string, acls),
+    }),
+  ),
+});
 const TOPIC_MIRROR = orNull(topicMirror);
 
 const EPOCH_STARTS = list(struct<EpochStart>({ leaderEpoch: u32, offset: u64 }));

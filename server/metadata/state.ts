@@ -210,6 +210,8 @@ export class MetadataState {
       case "deleteCopy":
       case "stopCopy":
       case "skipStops":
+      case "mirrorAcls":
+      case "promoteTopics":
         return applyMirrorCommand(this, command, changes);
       case "rotateSecret":
         return applyRotation(this, command, changes);

@@ -134,9 +134,9 @@ export class UserTable {
       return `invalid ACL resource name: expected 1 to ${RESOURCE_CHARS_MAX} characters, or none for the cluster`;
     }
     const before = this.acls.get(user) ?? [];
-    const acls = new Map(before.map((acl) => [keyOf(acl), acl]));
-    for (const acl of remove) acls.delete(keyOf(acl));
-    for (const acl of add) acls.set(keyOf(acl), acl);
+    const acls = new Map(before.map((acl) => [aclKeyOf(acl), acl]));
+    for (const acl of remove) acls.delete(aclKeyOf(acl));
+    for (const acl of add) acls.set(aclKeyOf(acl), acl);
     const count = this.aclCount + acls.size - before.length;
     if (count > ACLS_MAX && acls.size > before.length) {
       return `the limit of ${ACLS_MAX} ACLs is reached: use prefixed ACLs, such as logs*`;
@@ -147,11 +147,13 @@ export class UserTable {
   }
 }
 
-function isValidAcl({ isPrefix, name, resource }: AclBinding): boolean {
+/** Whether metadata accepts the ACL. */
+export function isValidAcl({ isPrefix, name, resource }: AclBinding): boolean {
   if (resource === "cluster") return name === "" && !isPrefix;
   return name.length <= RESOURCE_CHARS_MAX && (name !== "" || isPrefix);
 }
 
-function keyOf({ operation, resource, ...pattern }: AclBinding): string {
+/** Returns a text that only equal ACLs share. */
+export function aclKeyOf({ operation, resource, ...pattern }: AclBinding): string {
   return `${operation} ${resource} ${pattern.isPrefix} ${pattern.name}`;
 }

@@ -24,7 +24,11 @@ export function mirrorProblems(statuses: readonly NodeStatus[]): ClusterProblem[
     const problems = found.slice(0, NAMED_MAX).map(
       ({ advice, forMs, kind, text }): ClusterProblem => {
         const isLasting = kind === "failing" && forMs >= GRACE_MS && !isPaused;
-        const severity = kind === "stopped" ? "error" : isLasting ? "warning" : "note";
+        const severity = kind === "stopped"
+          ? "error"
+          : isLasting || kind === "diverged"
+          ? "warning"
+          : "note";
         return { severity, text: `mirror ${name}: ${text}`, advice };
       },
     );

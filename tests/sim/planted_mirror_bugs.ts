@@ -8,6 +8,7 @@ import type { PlantedBug } from "./planted_bugs.ts";
 
 const MIRROR = "server/features/mirror/", APPENDER = "server/replication/leader/batch_appender.ts";
 const HISTORIES = { file: "tests/sim/mirror/histories_test.ts", filter: "despite faults" };
+const PROMOTION = "tests/sim/mirror/promotion_test.ts";
 const COPY = "tests/sim/mirror/copy_test.ts";
 
 function foundBy(
@@ -51,6 +52,36 @@ export const PLANTED_MIRROR_BUGS: Readonly<Record<string, PlantedBug>> = {
     file: `${MIRROR}context.ts`,
     from: "id !== sourceId",
     to: "false",
+  }),
+  mirrorDoesNotClamp: foundBy({ file: PROMOTION, filter: "follows the source" }, {
+    rule: "MR8: a copied offset is within the copy",
+    file: `${MIRROR}group_sync.ts`,
+    from: "Math.min(commit.offset, end.offset)",
+    to: "commit.offset",
+  }),
+  mirrorDoesNotVerify: foundBy({ file: PROMOTION, filter: "re-created" }, {
+    rule: "MR8: no offset is copied for a partition that has diverged",
+    file: `${MIRROR}copier.ts`,
+    from: "verifiedMs > startMs",
+    to: "true",
+  }),
+  mirrorOverwritesGroup: foundBy({ file: PROMOTION, filter: "follows the source" }, {
+    rule: "MR9: a commit of the copied offset also moves a group",
+    file: "server/features/groups/offsets/offset_writer.ts",
+    from: "current.commitMetadata.isMirrored ||",
+    to: "",
+  }),
+  mirrorCopiesLate: foundBy({ file: PROMOTION, filter: "cut off" }, {
+    rule: "MR7: a promotion waits for the leaders",
+    file: `${MIRROR}promotion.ts`,
+    from: "await this.#drain(promoted);",
+    to: "",
+  }),
+  mirrorIgnoresDenies: foundBy({ file: `${MIRROR}mirrored_acls_test.ts`, filter: "never grants" }, {
+    rule: "MR10: no denied right is granted",
+    file: `${MIRROR}mirrored_acls.ts`,
+    from: "isDenied ?",
+    to: "false ?",
   }),
   mirrorSkipsSilently: foundBy({ file: COPY, filter: "has deleted" }, {
     rule: "MR4: only an operator accepts a loss",

@@ -79,6 +79,7 @@ const BODIES: Readonly<Record<string, unknown>> = {
   "POST /v1/imports": { name: "imported" },
   "PUT /v1/mirrors/{name}": { bootstrap: "nowhere:9092" },
   "POST /v1/mirrors/{name}/skip": { topics: null },
+  "POST /v1/mirrors/{name}/promote": { topics: null },
   "POST /v1/mirrors/{name}/recopy": { topics: ["busy"] },
   "POST /v1/imports/{id}/records": "x".repeat(200),
   "PUT /v1/cluster/expected-nodes": { count: 3 },

@@ -130,7 +130,7 @@ export class GroupCoordinator implements GroupApi {
   /** The groups with members. An empty group is only in the offset table, once its state is persisted. */
   readonly #groups: Map<string, LoadedGroup> = new Map();
   readonly #topics: TopicCatalog;
-  readonly #quotas: GroupQuotas;
+  readonly quotas: GroupQuotas;
   /** The transaction coordinator shares `log` and `writer`. */
   readonly log: SegmentOwner;
   readonly writer: OffsetWriter;
@@ -166,7 +166,7 @@ export class GroupCoordinator implements GroupApi {
       },
       onExpired: (name) => this.#removeGroup(name),
     });
-    this.#quotas = new GroupQuotas({
+    this.quotas = new GroupQuotas({
       ...deps,
       liveOwnerOf: (name) => this.#groups.get(name)?.owner,
     });
@@ -175,7 +175,7 @@ export class GroupCoordinator implements GroupApi {
   get metrics(): Metrics {
     return [
       ...this.#topics.metrics,
-      ...this.#quotas.metrics,
+      ...this.quotas.metrics,
       memberLimit(() => this.#groups.values()),
     ];
   }
@@ -291,7 +291,7 @@ export class GroupCoordinator implements GroupApi {
     const found = await this.#commitsOf(groupId, offsets);
     const commits = found.filter((each): each is OffsetCommit => !(each instanceof Error));
     return await this.#serveGroup(groupId, caller, async (_, owner) => {
-      await this.#quotas.write(owner, commits, () => Promise.resolve());
+      await this.quotas.write(owner, commits, () => Promise.resolve());
       return { found, owner };
     });
   }
@@ -346,7 +346,7 @@ export class GroupCoordinator implements GroupApi {
     validateNames(groupId);
     return this.#serveGroup(groupId, caller, (_, owner) => {
       const write = () => this.writer.commit(commits, { owner, quotaOwner: "" });
-      return this.#quotas.write(owner, commits, write);
+      return this.quotas.write(owner, commits, write);
     }, segment);
   }
 
@@ -364,7 +364,7 @@ export class GroupCoordinator implements GroupApi {
       const errors = this.#commitErrorsOf({ groupId, member }, commits, nowMs);
       const allowed = commits.filter((_, i) => errors[i] === null);
       const countSkipped = this.skipped.prepare(allowed);
-      await this.#quotas.write(
+      await this.quotas.write(
         owner,
         allowed,
         () => this.writer.commit(allowed, { owner, quotaOwner: caller }),
@@ -404,9 +404,9 @@ export class GroupCoordinator implements GroupApi {
     task: (nowMs: number, owner: string) => T | Promise<T>,
     segment: number | null = null,
   ): Promise<T> {
-    return this.log.serve((nowMs) => task(nowMs, this.#quotas.ownerOf(groupId, caller)), segment)
+    return this.log.serve((nowMs) => task(nowMs, this.quotas.ownerOf(groupId, caller)), segment)
       .catch((error) => {
-        this.#quotas.onFailed(error, { caller, groupId });
+        this.quotas.onFailed(error, { caller, groupId });
         throw error;
       });
   }
@@ -552,7 +552,7 @@ export class GroupCoordinator implements GroupApi {
     if (loaded === undefined) return;
     loaded.timer?.cancel();
     this.#groups.delete(groupId);
-    this.#quotas.release(loaded);
+    this.quotas.release(loaded);
   }
 
   /** Unloads all groups. Pending requests fail, so that their members rediscover the coordinator. */
@@ -590,9 +590,9 @@ export class GroupCoordinator implements GroupApi {
       groupId,
       caller,
       (nowMs, owner) =>
-        this.#quotas.withRequestMemory(owner, held, () => {
+        this.quotas.withRequestMemory(owner, held, () => {
           if (mayCreate && !this.#groups.has(groupId)) {
-            this.#quotas.admit(groupId, { hasQueue, owner });
+            this.quotas.admit(groupId, { hasQueue, owner });
           }
           const entry = mayCreate
             ? this.#findOrCreate(groupId, kind, owner)
@@ -649,7 +649,7 @@ export class GroupCoordinator implements GroupApi {
   #findOrCreate(groupId: string, kind: GroupKind, owner: string): LoadedGroup {
     const loaded = this.#find(groupId);
     if (loaded !== undefined && !this.#groups.has(groupId)) this.#addGroup(loaded);
-    if (loaded !== undefined) this.#quotas.transfer(loaded, owner);
+    if (loaded !== undefined) this.quotas.transfer(loaded, owner);
     // A share group has no persisted state, so it can't replace a group that has persisted state.
     const keepsKind = loaded?.group.kind === kind || !loaded?.group.isUnused || kind === "share";
     if (loaded !== undefined && keepsKind) return loaded;
@@ -668,7 +668,7 @@ export class GroupCoordinator implements GroupApi {
 
   #addGroup(entry: LoadedGroup): LoadedGroup {
     this.#removeGroup(entry.group.id);
-    this.#quotas.charge(entry);
+    this.quotas.charge(entry);
     this.#groups.set(entry.group.id, entry);
     return entry;
   }
@@ -676,7 +676,7 @@ export class GroupCoordinator implements GroupApi {
   /** Updates the memory charged for the group's members. @throws {GroupError} */
   #resize(groupId: string, memberBytes: number): void {
     const loaded = this.#groups.get(groupId);
-    if (loaded !== undefined) this.#quotas.resize(loaded, memberBytes);
+    if (loaded !== undefined) this.quotas.resize(loaded, memberBytes);
   }
 
   /** Returns the dependencies for a group of any kind. */
@@ -693,7 +693,7 @@ export class GroupCoordinator implements GroupApi {
       onResize: (bytes: number) => this.#resize(groupId, bytes),
       save: (state: SavedClassic | SavedConsumers, done: SaveCallback) => {
         const entry = this.#groups.get(groupId);
-        if (entry !== undefined && state.kind === "consumer") this.#quotas.onAssigned(entry, state);
+        if (entry !== undefined && state.kind === "consumer") this.quotas.onAssigned(entry, state);
         void this.#save(groupId, JSON.stringify(state), done);
       },
     };

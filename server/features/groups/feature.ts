@@ -45,6 +45,7 @@ export interface GroupsFeature extends Feature<GroupFeatureCalls> {
   readonly ensureOffsetsTopic: () => Promise<void>;
   readonly members: GroupCalls["members"];
   readonly importOffsets: GroupCalls["importOffsets"];
+  readonly mirrorOffsets: GroupCalls["mirrorOffsets"];
 }
 
 /** Creates the group coordinator, and the calls that reach it from any node. */
@@ -79,7 +80,7 @@ export function groupsFeature(context: GroupsNeeds): GroupsFeature {
   });
   return {
     calls: { groups, committedOffsets, admin: calls },
-    endpoints: [serveGroups(() => groups)],
+    endpoints: [serveGroups({ ...deps, coordinator: () => groups })],
     metrics: groups.metrics,
     expire: () => {
       if (!committedOffsets.table.hasFailed) health.onIntact();
@@ -89,5 +90,6 @@ export function groupsFeature(context: GroupsNeeds): GroupsFeature {
     ensureOffsetsTopic,
     members: (group) => calls.members(group),
     importOffsets: (group, offsets) => calls.importOffsets(group, offsets),
+    mirrorOffsets: (group, commits) => calls.mirrorOffsets(group, commits),
   };
 }

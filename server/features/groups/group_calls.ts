@@ -23,6 +23,7 @@ import type { DescribedGroup } from "./described_group.ts";
 import { GroupError, groupNotFound } from "./group_error.ts";
 import { type MembersReport, notEmptyMessage } from "./member_report.ts";
 import type { FeatureBroker } from "../contract/mod.ts";
+import { storeMirroredOffsets } from "./mirrored_offsets.ts";
 
 /** Declares an RPC for the named coordinator method. The method's first parameter must be the segment. */
 function groupRpc<Name extends keyof GroupCoordinator>(options: { isIdempotent: boolean }) {
@@ -37,17 +38,33 @@ const GROUP_RPC = defineService("groups", {
   describe: groupRpc<"describe">({ isIdempotent: true }),
   commitAsNonMember: groupRpc<"commitAsNonMember">({ isIdempotent: false }),
   importOffsets: groupRpc<"importOffsets">({ isIdempotent: true }),
+  mirrorOffsets: coordinatorRpc<[groupId: string, commits: readonly OffsetCommit[]], void>({
+    isIdempotent: true,
+  }),
   reportMembers: groupRpc<"reportMembers">({ isIdempotent: true }),
 });
 
 /** Serves the group RPCs with the local coordinator. */
-export function serveGroups(coordinator: () => GroupCoordinator): LocalEndpoints<typeof GROUP_RPC> {
+export function serveGroups(
+  { committedOffsets, coordinator, routes }: Pick<
+    GroupCallsDeps,
+    "committedOffsets" | "coordinator" | "routes"
+  >,
+): LocalEndpoints<typeof GROUP_RPC> {
   return serve(GROUP_RPC, {
     delete: (request) => coordinator().delete(...request),
     deleteOffsets: (request) => coordinator().deleteOffsets(...request),
     describe: (request) => coordinator().describe(...request),
     commitAsNonMember: (request) => coordinator().commitAsNonMember(...request),
     importOffsets: (request) => coordinator().importOffsets(...request),
+    mirrorOffsets: ([segment, groupId, commits]) =>
+      storeMirroredOffsets(coordinator(), {
+        commits,
+        groupId,
+        routes,
+        segment,
+        table: committedOffsets.table,
+      }),
     reportMembers: (request) => coordinator().reportMembers(...request),
   });
 }
@@ -69,7 +86,7 @@ export class GroupCalls {
   readonly #rpc: ReturnType<typeof serveGroups>;
 
   constructor(deps: GroupCallsDeps) {
-    this.#rpc = serveGroups(deps.coordinator);
+    this.#rpc = serveGroups(deps);
     this.#deps = deps;
   }
 
@@ -102,6 +119,18 @@ export class GroupCalls {
     for (let at = 0; at < commits.length; at += APPEND_BATCH_MESSAGES) {
       const some = commits.slice(at, at + APPEND_BATCH_MESSAGES);
       await this.#call(this.#rpc.importOffsets, group, some, owner);
+    }
+  }
+
+  /** See {@link storeMirroredOffsets}. */
+  async mirrorOffsets(group: string, commits: readonly OffsetCommit[]): Promise<void> {
+    await this.#deps.ensureOffsetsTopic();
+    for (let at = 0; at < commits.length; at += APPEND_BATCH_MESSAGES) {
+      await this.#call(
+        this.#rpc.mirrorOffsets,
+        group,
+        commits.slice(at, at + APPEND_BATCH_MESSAGES),
+      );
     }
   }
 

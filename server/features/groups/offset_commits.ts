@@ -10,7 +10,7 @@ import type { Routes } from "../../partitions/mod.ts";
 import { GroupError } from "./group_error.ts";
 
 /** Maximum length of the metadata string of a commit, in characters. This is Kafka's default. */
-const METADATA_CHARS_MAX = 4096;
+export const METADATA_CHARS_MAX = 4096;
 
 /** The fields of a commit that deletes an offset. */
 export const DELETED = { offset: null, commitMetadata: null } as const;

@@ -7,6 +7,7 @@
 import type { MirrorInfo } from "../../metadata/mod.ts";
 import type { NodeContext } from "../contract/mod.ts";
 import type { OpenSource, SourceAddress, SourcePartition, SourceTopic } from "./source.ts";
+import type { GroupsFeature } from "../groups/feature.ts";
 
 /** Dependencies of the mirror feature. */
 export interface MirrorContext extends
@@ -25,10 +26,12 @@ export interface MirrorContext extends
     | "metadata"
     | "nodeId"
     | "peers"
+    | "raft"
     | "routes"
     | "segments"
   > {
   readonly openSource: OpenSource;
+  readonly groups: Pick<GroupsFeature, "calls" | "mirrorOffsets">;
 }
 
 /** Limit of concurrent metadata commands. They share the syncs of the Raft log. */
@@ -72,4 +75,10 @@ export function explain(error: string): string {
   return error.startsWith("UNKNOWN_TOPIC")
     ? `${error}: the source no longer has this topic`
     : error;
+}
+
+/** Lists the first names, as in `a, b, c and 7 more`. They may be a stranger's input. */
+export function sampleOf(names: readonly string[]): string {
+  const shown = names.slice(0, 3).map((name) => name.slice(0, 500).replace(/\p{C}/gu, "?"));
+  return shown.join(", ") + (names.length > 3 ? ` and ${names.length - 3} more` : "");
 }

@@ -13,11 +13,15 @@ import { CopyRate } from "./copy_rate.ts";
 import { Fetcher, type FetcherDeps } from "./fetcher.ts";
 import { PartitionCopy } from "./partition_copy.ts";
 import type { Source } from "./source.ts";
+import { sleep } from "../../../world/mod.ts";
 
 /** Bounds of the interval between requests for the source's metadata, in milliseconds. It grows during a failure. */
 const METADATA_MS = { min: 100, failing: 2000, max: 10_000 } as const;
 /** Maximum number of concurrent passes that read the ends of copies. One slow read doesn't delay later partitions. */
 const LOADS_MAX = 4;
+
+/** Maximum wait for the fetches that verify all copies, and the interval of its checks, in milliseconds. */
+const VERIFY_MS = { max: 2000, step: 25 } as const;
 
 /** Owns the copies of the partitions that this node leads, and one fetcher for each of their source brokers. */
 export class Copier {
@@ -78,6 +82,19 @@ export class Copier {
         copies.filter((copy) => copy.source === null || due.length === copies.length),
       );
     }
+  }
+
+  /** ⛔ MR8. Returns the copies whose ends the source has accepted in a fetch that was sent after this call. */
+  async verify(): Promise<PartitionCopy[]> {
+    const { clock } = this.#deps.context, startMs = clock.nowMs();
+    const isVerified = ({ verifiedMs }: PartitionCopy) => verifiedMs > startMs;
+    const isPending = (copy: PartitionCopy) => !isVerified(copy) && !copy.isStopped;
+    while (clock.nowMs() - startMs < VERIFY_MS.max && this.copies.values().some(isPending)) {
+      await sleep(clock, VERIFY_MS.step);
+    }
+    return this.copies.values().filter((copy) =>
+      isVerified(copy) && copy.info.topic.mirror !== undefined
+    ).toArray();
   }
 
   /** Ends the fetchers after their current round. */

@@ -12,6 +12,7 @@ import { MirrorAdmin } from "./mirror_admin.ts";
 import type { MirrorLag, Mirrors } from "./mirror_api.ts";
 import { mostSevere, type NodeProblem } from "./progress.ts";
 import { RunningMirror } from "./running_mirror.ts";
+import { MirrorNodes } from "./mirror_nodes.ts";
 
 /** Interval at which a node looks for partitions that it has come to lead, in milliseconds. */
 const TICK_MS = 100;
@@ -47,7 +48,7 @@ export function mirrorFeature(context: MirrorContext): MirrorFeature {
       running.delete(name);
     }
     for (const [name, info] of wanted ?? []) {
-      if (!running.has(name)) running.set(name, new RunningMirror(context, info));
+      if (!running.has(name)) running.set(name, new RunningMirror(context, info, nodes));
     }
     if ((job !== null) === (running.size > 0)) return;
     job?.stop();
@@ -63,16 +64,30 @@ export function mirrorFeature(context: MirrorContext): MirrorFeature {
         isPaused: metadata.state.mirrors.get(mirror)?.isPaused ?? true,
       }
     ));
-  const mirrors = new MirrorAdmin(context, {
+  const nodes = new MirrorNodes(context, {
     progress: () => rows().map(({ progress }) => progress),
     async drain() {
       await metadata.refresh();
-      await Promise.allSettled(
-        segments.allLeaderSegments.values().map(({ writer }) => writer.allCommitted()),
+      const drained = Array.from(
+        segments.allLeaderSegments,
+        ([name, { number, writer }]) =>
+          writer.allCommitted().then(
+            () => writer.isAbandoned ? [] : [`${name} ${number}` as const],
+            () => [],
+          ),
       );
-      return null;
+      return (await Promise.all(drained)).flat();
+    },
+    async verify(mirror) {
+      const copies = await running.get(mirror)?.copier.verify() ?? [];
+      return copies.map(({ info, segment }) => ({
+        partition: info.name,
+        topicEpoch: info.topicEpoch,
+        offset: segment.highWatermark,
+      }));
     },
   });
+  const mirrors = new MirrorAdmin(context, { nodes, running });
   return {
     calls: { mirrors },
     endpoints: [mirrors.endpoints],
@@ -88,6 +103,10 @@ export function mirrorFeature(context: MirrorContext): MirrorFeature {
       walrus_mirror_stopped_partitions: gauge(
         "Partitions that this node leads and that wait for an operator. See `walrus cli mirror status`.",
         (row) => row.progress.topics.reduce((sum, topic) => sum + topic.stoppedPartitions, 0),
+      ),
+      walrus_mirror_diverged: gauge(
+        "1 if the source has records that came too late for a promotion. Only the Raft leader reports that.",
+        (row) => row.progress.problems.some(({ kind }) => kind === "diverged"),
       ),
       walrus_mirror_paused: gauge("1 if the mirror is paused.", (row) => row.isPaused),
       walrus_mirror_copied_bytes_total: counter(

@@ -152,6 +152,7 @@ export class Fetcher {
     try {
       const waitMs = this.#suspects.size > 0 ? 0 : WAIT_MS,
         partitionMaxBytes = Math.min(maxBytes, COPY_BYTES_MAX);
+      const sentMs = clock.nowMs();
       const results = await source.fetch({
         partitions,
         maxBytes,
@@ -162,6 +163,7 @@ export class Fetcher {
       const isOutOfRange = (_: unknown, at: number) => results[at]!.error === "OFFSET_OUT_OF_RANGE";
       let hasBacklog = this.#suspects.size > 0;
       for (const [each, fetched] of successes(partitions, results, isOutOfRange)) {
+        each.copy.verifiedMs = sentMs;
         if (fetched.records.length > 0) {
           commits.push((await this.#appendFetched(each, fetched)).committed);
         }

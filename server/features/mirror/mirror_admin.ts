@@ -4,7 +4,12 @@
  * @module
  */
 
-import { forEachConcurrently, RejectedError, withLimit } from "../../common/mod.ts";
+import {
+  forEachConcurrently,
+  RejectedError,
+  UnavailableError,
+  withLimit,
+} from "../../common/mod.ts";
 import {
   isSkippable,
   type MirrorInfo,
@@ -13,33 +18,27 @@ import {
   type TopicInfo,
   topicsOfMirror,
 } from "../../metadata/mod.ts";
-import { defineService, rpc, serve } from "../../rpc/mod.ts";
+import { serve } from "../../rpc/mod.ts";
 import { addressOf, COMMAND_LIMIT, commandOf, type MirrorContext } from "./context.ts";
-import type { MirrorPlan, Mirrors, MirrorStatus } from "./mirror_api.ts";
+import type {
+  MirrorPlan,
+  Mirrors,
+  MirrorStatus,
+  Promotion,
+  PromotionRequest,
+} from "./mirror_api.ts";
 import { planOf } from "./plan.ts";
-import { type NodeProgress, statusOf } from "./progress.ts";
+import { statusOf } from "./progress.ts";
 import type { Source, SourceAddress } from "./source.ts";
 import { TopicSync } from "./topic_sync.ts";
+import { MIRROR_RPC, type MirrorNodes } from "./mirror_nodes.ts";
+import type { RunningMirror } from "./running_mirror.ts";
 
 const MIRRORS = { name: "A mirror", format: 2 };
 const NAME = /^\w[\w.-]{0,63}$/;
 const TEXT_CHARS_MAX = 8192;
 /** Time for which `start` waits for its topics, in milliseconds. The Raft leader creates the rest. */
 const CREATION_MS_MAX = 10_000;
-
-const MIRROR_RPC = defineService("mirror", {
-  /** Returns why the node can't use the source, or `null`. */
-  probe: rpc<SourceAddress, string | null>({ timeoutMs: 30_000 }),
-  progress: rpc<null, NodeProgress[]>({ timeoutMs: 3000 }),
-  /** Resolves when the node has the current metadata, and its earlier copies are committed. */
-  drain: rpc<null, null>(),
-});
-
-/** What the calls need from this node's running mirrors. */
-export interface LocalMirrors {
-  readonly progress: () => NodeProgress[];
-  readonly drain: () => Promise<null>;
-}
 
 /** Implements {@link Mirrors}, which documents the calls. */
 export class MirrorAdmin implements Mirrors {
@@ -49,15 +48,22 @@ export class MirrorAdmin implements Mirrors {
         () => null,
         (error) => error.message,
       ),
-    progress: () => this.#local.progress(),
-    drain: () => this.#local.drain(),
+    progress: () => this.#nodes.local.progress(),
+    verify: (mirror) => this.#nodes.local.verify(mirror),
+    promote: (request) => this.#promote(request),
+    drain: () => this.#nodes.local.drain(),
   });
   readonly #context: MirrorContext;
-  readonly #local: LocalMirrors;
+  readonly #nodes: MirrorNodes;
+  readonly #running: ReadonlyMap<string, RunningMirror>;
 
-  constructor(context: MirrorContext, local: LocalMirrors) {
+  constructor(
+    context: MirrorContext,
+    { nodes, running }: { nodes: MirrorNodes; running: ReadonlyMap<string, RunningMirror> },
+  ) {
     this.#context = context;
-    this.#local = local;
+    this.#nodes = nodes;
+    this.#running = running;
   }
 
   async plan(spec: MirrorSpec): Promise<MirrorPlan> {
@@ -69,7 +75,7 @@ export class MirrorAdmin implements Mirrors {
       addressOf({ spec, clusterId: "" }),
       (source) => planOf(this.#context, { source, spec }),
     );
-    await Promise.all(this.#peers.map(async (node) => {
+    await Promise.all(this.#nodes.peers.map(async (node) => {
       const problem = await MIRROR_RPC.probe.call(peers, node, addressOf({ spec, ...plan }));
       if (problem !== null) {
         throw new RejectedError(`node ${node} can't use the source: ${problem}`);
@@ -100,13 +106,10 @@ export class MirrorAdmin implements Mirrors {
   }
 
   async list(): Promise<MirrorStatus[]> {
-    const { metadata, peers } = this.#context;
+    const { metadata } = this.#context;
     await metadata.refresh();
     if (metadata.state.mirrors.size === 0) return [];
-    const others = this.#peers.map((node) =>
-      MIRROR_RPC.progress.call(peers, node, null).catch(() => [])
-    );
-    const all = [this.#local.progress(), ...await Promise.all(others)].flat(), { state } = metadata;
+    const all = await this.#nodes.progress(), { state } = metadata;
     return Array.from(
       state.mirrors,
       ([name, info]) => statusOf(info, { state, nodes: all.filter((each) => each.name === name) }),
@@ -116,7 +119,7 @@ export class MirrorAdmin implements Mirrors {
   async pause(mirror: string): Promise<void> {
     await this.#mustFind(mirror);
     await this.#context.metadata.propose({ kind: "pauseMirror", mirror, isPaused: true });
-    await this.#drain();
+    await this.#nodes.drain();
   }
 
   async resume(mirror: string): Promise<void> {
@@ -160,20 +163,22 @@ export class MirrorAdmin implements Mirrors {
     await this.pause(mirror);
     if (topics === "delete") await this.#delete(this.#topicsOf(mirror, null));
     await this.#context.metadata.propose({ kind: "removeMirror", mirror });
-    await this.#drain();
+    await this.#nodes.drain();
   }
 
-  get #peers(): number[] {
-    const { isLive, metadata, nodeId } = this.#context;
-    return [...metadata.state.nodes.keys()].filter((node) => node !== nodeId && isLive(node));
+  async promote(request: PromotionRequest): Promise<Promotion> {
+    const { nodeId, peers, raft } = this.#context;
+    await this.#mustFind(request.name);
+    const leader = raft.status.leader ?? nodeId;
+    return await (leader === nodeId
+      ? this.#promote(request)
+      : MIRROR_RPC.promote.call(peers, leader, request));
   }
 
-  /** Waits until the reachable nodes act on the last command. */
-  async #drain(): Promise<void> {
-    const others = this.#peers.map((node) =>
-      MIRROR_RPC.drain.call(this.#context.peers, node, null)
-    );
-    await Promise.allSettled([this.#local.drain(), ...others]);
+  #promote(request: PromotionRequest): Promise<Promotion> {
+    const mirror = this.#running.get(request.name);
+    if (mirror !== undefined && this.#context.isRaftLeader()) return mirror.promote(request);
+    throw new UnavailableError("nothing was promoted, because the Raft leader has changed: retry");
   }
 
   #delete(topics: readonly TopicInfo[]): Promise<void> {

@@ -40,8 +40,8 @@ export interface MirrorLag {
 
 /** Something that stands still. */
 export interface MirrorProblem {
-  /** `stopped` needs an operator, `failing` is retried, and `waiting` is no fault of the mirror. */
-  readonly kind: "stopped" | "failing" | "waiting";
+  /** `stopped` and `diverged` need an operator, `failing` is retried, and `waiting` is no fault of the mirror. */
+  readonly kind: "stopped" | "diverged" | "failing" | "waiting";
   readonly text: string;
   /** It names the command that goes on. */
   readonly advice: string;
@@ -58,13 +58,31 @@ export interface MirroredTopicStatus extends MirrorLag {
 
 /** The progress of a mirror. */
 export interface MirrorStatus extends MirrorSpec, MirrorLag {
-  readonly state: "running" | "paused";
+  readonly state: "running" | "paused" | "promoted";
+  readonly promotedTopics: number;
   /** Recent rates. */
   readonly copiedBytesPerSecond: number;
   readonly copiedRecordsPerSecond: number;
   readonly topics: readonly MirroredTopicStatus[];
   /** At most 100, the most severe first. */
   readonly problems: readonly MirrorProblem[];
+}
+
+/** What to promote. */
+export interface PromotionRequest {
+  readonly name: string;
+  /** `null` promotes all topics, and ends the copying of new ones. */
+  readonly topics: readonly string[] | null;
+  /** Turns all obstacles into warnings. */
+  readonly isForced: boolean;
+}
+
+/** The outcome of a promotion. */
+export interface Promotion {
+  readonly topics: readonly string[];
+  /** Number of groups whose offsets were copied a last time. */
+  readonly groups: number;
+  readonly warnings: readonly string[];
 }
 
 /** Manages mirrors. A call throws `RejectedError` with advice if its arguments or the source are at fault. */
@@ -81,6 +99,8 @@ export interface Mirrors {
   skip(name: string, topics: readonly string[] | null): Promise<{ partitions: number }>;
   /** Deletes the copies of these topics. The mirror copies them again. */
   recopy(name: string, topics: readonly string[]): Promise<void>;
+  /** Makes copies writable. After an error, all of them are promoted or none, and the call can be repeated. */
+  promote(request: PromotionRequest): Promise<Promotion>;
   /** `keep` makes the mirrored topics writable. `null` is rejected if there are any. */
   remove(name: string, topics: "keep" | "delete" | null): Promise<void>;
 }

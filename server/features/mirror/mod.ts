@@ -2,7 +2,8 @@
  * Mirrors: copies of another cluster's topics, with the same offsets (docs/internals/mirror.md).
  *
  * - `mirror_admin.ts` serves the operator, and `plan.ts` is its dry run. `progress.ts` reports the lag.
- * - `running_mirror.ts` runs on each node. On the Raft leader, `topic_sync.ts` follows topics and settings.
+ * - `running_mirror.ts` runs on each node. On the Raft leader, `topic_sync.ts` follows topics and settings,
+ *   `group_sync.ts` committed offsets, and `mirrored_acls.ts` ACLs. `promotion.ts` makes the copies writable.
  * - `copier.ts` has a `partition_copy.ts` for each partition that the node leads, and a `fetcher.ts` for each broker.
  * - `copied_records.ts` converts the source's batches.
  *

@@ -24,7 +24,7 @@ const TRIM_INTERVAL_MS = 5000;
 /** An interruption that is shorter than this is never reported as a risk to tombstones, in milliseconds. */
 const INTERRUPTION_MS_MIN = 3600 * 1000;
 /** Time for which a response shows the source's current end, in milliseconds. */
-const FRESH_MS = 15_000;
+const FRESH_MS = 5000;
 
 /** Owns the position of one copy, and decides when it must stop. Called by the `Copier` and its fetchers. */
 export class PartitionCopy {
@@ -40,6 +40,8 @@ export class PartitionCopy {
   failure: { readonly text: string; readonly sinceMs: number } | null = null;
   /** When the source last reported its end. */
   heardMs = -Infinity;
+  /** When the last request was sent whose response showed that the copy is a part of the source's log. */
+  verifiedMs = -Infinity;
   /** Since when an open transaction of the source has held the copy at its end, or `null`. */
   blockedMs: number | null = null;
   /** Fetches list the partitions with the lowest values first, so a full response starves none. */

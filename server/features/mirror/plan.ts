@@ -6,11 +6,12 @@
 
 import { RejectedError } from "../../common/mod.ts";
 import type { MirrorSpec } from "../../metadata/mod.ts";
-import { type MirrorContext, partitionsOf } from "./context.ts";
+import { type MirrorContext, partitionsOf, sampleOf } from "./context.ts";
 import type { MirrorPlan } from "./mirror_api.ts";
 import type { Source, SourcePartition } from "./source.ts";
 import { type DescribedTopic, TopicSync } from "./topic_sync.ts";
 import { TooLargeError } from "../../../storage/mod.ts";
+import { type MirroredAcls, mirroredAclsOf } from "./mirrored_acls.ts";
 
 /** Maximum size of a response to the fetch that tests the right to read, in bytes. */
 const PROBE_BYTES_MAX = 4 * 1024 * 1024;
@@ -21,11 +22,6 @@ const ALWAYS_DIFFERENT = [
   "Users, passwords, quotas, broker settings, producer ids and transactional ids are not copied.",
   "The copies have this cluster's default replication factor. Its retention counts from the time of the copy, but records that the source deletes are deleted here too.",
 ];
-
-/** Lists the first names, as in `a, b, c and 7 more`. */
-export function sampleOf(names: readonly string[]): string {
-  return names.slice(0, 3).join(", ") + (names.length > 3 ? ` and ${names.length - 3} more` : "");
-}
 
 /** Examines the source. @throws {RejectedError | UnavailableError} if it can't be mirrored at all. */
 export async function planOf(
@@ -60,7 +56,11 @@ export async function planOf(
     const records = own.reduce((sum, row) => sum + row.records, 0);
     return [{ name, partitions, records, bytes: Number.isNaN(bytes) ? null : bytes }];
   });
-  const differences = [...settingDifferences(described), ...ALWAYS_DIFFERENT];
+  const differences = [
+    ...settingDifferences(described),
+    ...await clientDifferences(source, spec),
+    ...ALWAYS_DIFFERENT,
+  ];
   if (topics.length + sync.skipped.length === 0) {
     differences.unshift(
       "No topic is selected yet. The source lists only those on which its user has the Describe right.",
@@ -120,4 +120,32 @@ function settingDifferences(topics: readonly DescribedTopic[]): string[] {
     Map.groupBy(all, ({ text }) => text),
     ([text, same]) => `${text}: ${sampleOf(same.map(({ name }) => name))}.`,
   );
+}
+
+/** Describes the ACLs that are not copied. */
+export function aclDifferences({ omitted }: MirroredAcls): string[] {
+  return Array.from(
+    omitted,
+    ([reason, principals]) =>
+      `Some ACLs of ${sampleOf([...principals])} are not copied, because ${reason}.`,
+  );
+}
+
+async function clientDifferences(source: Source, { copiesAcls }: MirrorSpec): Promise<string[]> {
+  const texts = copiesAcls
+    ? aclDifferences(mirroredAclsOf(await source.acls() ?? []))
+    : ["ACLs are copied only with --acls."];
+  if (copiesAcls) texts.push("The Describe right on a topic or group also shows its settings.");
+  const groups = await source.groups().catch((error) =>
+    void texts.push(`Groups can't be listed now: ${error.message}.`)
+  );
+  const shared =
+    groups?.filter(({ protocolType }) => protocolType === "share").map(({ name }) => name) ?? [];
+  if (shared.length > 0) texts.push(`Share groups and queues are not copied: ${sampleOf(shared)}.`);
+  if (groups?.length === 0) {
+    texts.push(
+      "The source shows no group. Its user needs the Describe right on all groups that should move.",
+    );
+  }
+  return texts;
 }

@@ -11,14 +11,13 @@ import {
   type MirrorInfo,
   topicsOfMirror,
 } from "../../metadata/mod.ts";
-import { commandOf } from "./context.ts";
+import { commandOf, sampleOf } from "./context.ts";
 import type { Copier } from "./copier.ts";
 import type { MirroredTopicStatus, MirrorLag, MirrorProblem, MirrorStatus } from "./mirror_api.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
-import { sampleOf } from "./plan.ts";
 
 const PROBLEMS_MAX = 100;
-const KINDS: readonly MirrorProblem["kind"][] = ["stopped", "failing", "waiting"];
+const KINDS: readonly MirrorProblem["kind"][] = ["stopped", "diverged", "failing", "waiting"];
 /** Time after which a retried failure or an open transaction is reported, in milliseconds. */
 const REPORTED_AFTER_MS = 2000;
 
@@ -105,7 +104,7 @@ function problemOf(
 
 /** Combines the reports of the nodes that have responded. */
 export function statusOf(
-  { isPaused, spec }: MirrorInfo,
+  { isPaused, isPromoted, promoted, spec }: MirrorInfo,
   { nodes, state }: { nodes: readonly NodeProgress[]; state: MetadataState },
 ): MirrorStatus {
   const byTopic = Map.groupBy(nodes.flatMap(({ topics }) => topics), ({ name }) => name);
@@ -126,7 +125,8 @@ export function statusOf(
   return {
     ...spec,
     ...totalLag(topics),
-    state: isPaused ? "paused" : "running",
+    promotedTopics: promoted.size,
+    state: isPromoted ? "promoted" : isPaused ? "paused" : "running",
     copiedBytesPerSecond: Math.round(sumOf(nodes, (node) => node.bytesPerSecond)),
     copiedRecordsPerSecond: Math.round(sumOf(nodes, (node) => node.recordsPerSecond)),
     topics: topics.sort((a, b) => a.name < b.name ? -1 : 1),

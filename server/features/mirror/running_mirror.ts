@@ -4,18 +4,29 @@
  * @module
  */
 
-import type { MirrorInfo, MirrorSpec } from "../../metadata/mod.ts";
-import { addressOf, commandOf, type MirrorContext } from "./context.ts";
+import { type MirrorInfo, type MirrorSpec, topicsOfMirror } from "../../metadata/mod.ts";
+import { addressOf, commandOf, type MirrorContext, sampleOf } from "./context.ts";
 import { Copier } from "./copier.ts";
-import type { SkippedTopic } from "./mirror_api.ts";
-import { sampleOf } from "./plan.ts";
+import type { Promotion, PromotionRequest, SkippedTopic } from "./mirror_api.ts";
 import { type NodeProblem, type NodeProgress, progressOf } from "./progress.ts";
 import type { Source } from "./source.ts";
 import { TopicSync } from "./topic_sync.ts";
+import { SerialTasks } from "../../common/mod.ts";
+import { GroupSync } from "./group_sync.ts";
+import { syncAcls } from "./mirrored_acls.ts";
+import { findLateRecords, Promoter } from "./promotion.ts";
+import type { MirrorNodes } from "./mirror_nodes.ts";
+import type { MirrorSession } from "./mirror_session.ts";
 
 /** Pauses between the syncs, in milliseconds. A sync that takes long is followed by a longer one. */
-const SYNC_MS = { topics: 2000, settings: 10_000 } as const;
-const PAUSE_PER_SYNC_MS = 10;
+const SYNC_MS = {
+  topics: 2000,
+  settings: 10_000,
+  groups: 1000,
+  acls: 5000,
+  promoted: 2000,
+} as const;
+const PAUSE_PER_SYNC_MS = 4;
 
 /** One of the Raft leader's periodic tasks. */
 class Sync {
@@ -32,25 +43,33 @@ class Sync {
 }
 
 /** Owns all that a node runs for one spec of a mirror. The feature replaces it when the spec changes. */
-export class RunningMirror {
+export class RunningMirror implements MirrorSession {
   readonly spec: MirrorSpec;
   readonly copier: Copier;
-  readonly #context: MirrorContext;
-  readonly #source: Source;
+  readonly context: MirrorContext;
+  readonly source: Source;
+  readonly #groupSyncs = new SerialTasks();
+  readonly #watch = new Sync("promoted topics", SYNC_MS.promoted, () => findLateRecords(this));
   readonly #syncs: readonly Sync[] = [
     new Sync("topics", SYNC_MS.topics, () => this.#syncTopics({ isIncomplete: true })),
     new Sync("settings", SYNC_MS.settings, () => this.#syncTopics({ isIncomplete: false })),
+    new Sync("groups", SYNC_MS.groups, () => this.#groupSyncs.run(() => this.#syncGroups())),
+    new Sync("ACLs", SYNC_MS.acls, async () => {
+      if (this.spec.copiesAcls) await syncAcls(this);
+      return [];
+    }),
+    this.#watch,
   ];
 
-  constructor(context: MirrorContext, info: MirrorInfo) {
+  constructor(context: MirrorContext, info: MirrorInfo, readonly nodes: MirrorNodes) {
     this.spec = info.spec;
-    this.#context = context;
-    this.#source = context.openSource(addressOf(info));
-    this.copier = new Copier(context, { source: this.#source, spec: info.spec });
+    this.context = context;
+    this.source = context.openSource(addressOf(info));
+    this.copier = new Copier(context, { source: this.source, spec: info.spec });
   }
 
   get progress(): NodeProgress {
-    const nowMs = this.#context.clock.nowMs(),
+    const nowMs = this.context.clock.nowMs(),
       progress = progressOf(this.copier, { name: this.spec.name, nowMs });
     const own = this.#syncs.flatMap(({ fineMs, problems }) =>
       problems.map((each) => ({ ...each, forMs: nowMs - fineMs }))
@@ -59,23 +78,27 @@ export class RunningMirror {
   }
 
   tick(): void {
-    const { clock, isRaftLeader, metadata } = this.#context;
+    const { clock, isRaftLeader, metadata } = this.context;
     this.copier.tick();
-    const isSyncing = isRaftLeader() &&
-      metadata.state.mirrors.get(this.spec.name)?.isPaused === false;
+    const info = metadata.state.mirrors.get(this.spec.name),
+      isSyncing = isRaftLeader() && info?.isPaused === false;
     for (const sync of this.#syncs) {
-      if (!isSyncing) sync.problems = [];
+      if (!isSyncing || (info.isPromoted && sync !== this.#watch)) sync.problems = [];
       else if (clock.nowMs() >= sync.dueMs) void this.#run(sync);
     }
   }
 
+  promote(request: PromotionRequest): Promise<Promotion> {
+    return new Promoter(this, request).run(this.#groupSyncs);
+  }
+
   stop(): void {
     this.copier.stop();
-    this.#source.close();
+    this.source.close();
   }
 
   async #run(sync: Sync): Promise<void> {
-    const { clock } = this.#context, startMs = clock.nowMs();
+    const { clock } = this.context, startMs = clock.nowMs();
     if (sync.problems.length === 0) sync.fineMs = startMs;
     sync.dueMs = Infinity;
     try {
@@ -95,9 +118,33 @@ export class RunningMirror {
     }
   }
 
+  async #syncGroups(): Promise<Sync["problems"]> {
+    const topics = topicsOfMirror(this.context.metadata.state, this.spec.name).map(({ name }) =>
+      name
+    );
+    const { failures, findings } = await new GroupSync(this, new Set(topics)).run(),
+      overtaken = findings.get("overtaken");
+    const problems = Array.from(
+      failures,
+      ([reason, names]) => ({
+        kind: "failing" as const,
+        text: `can't copy the offsets of ${sampleOf(names)}: ${reason}`,
+        advice: "Remove the cause, or delete the group on both sides",
+      }),
+    );
+    return overtaken === undefined ? problems : [...problems, {
+      kind: "waiting",
+      text: `groups have run here and no longer follow the source, where they are further: ${
+        sampleOf(overtaken)
+      }`,
+      advice:
+        "To let a group follow the source again, stop its consumers here, and run: walrus cli groups delete GROUP",
+    }];
+  }
+
   async #syncTopics({ isIncomplete }: { isIncomplete: boolean }): Promise<Sync["problems"]> {
-    const sync = new TopicSync(this.#context, { source: this.#source, spec: this.spec });
-    const selected = sync.select((await this.#source.metadata(null)).topics);
+    const sync = new TopicSync(this.context, { source: this.source, spec: this.spec });
+    const selected = sync.select((await this.source.metadata(null)).topics);
     // The other sync reports the selection.
     if (!isIncomplete) sync.skipped.length = 0;
     await sync.update(selected.filter((topic) => sync.isIncomplete(topic) === isIncomplete));

@@ -56,6 +56,9 @@ export class TopicSync {
       if (local?.mirror?.name === this.#spec.name) {
         return error === null && !isRecreated(local.mirror, topic);
       }
+      if (this.#context.metadata.state.mirrors.get(this.#spec.name)?.promoted.has(name)) {
+        return false;
+      }
       if (isInternal || INTERNAL_TOPICS.includes(name)) return false;
       if (!include.matches(name) || exclude.matches(name)) return false;
       const reason = local === undefined ? error : "this cluster already has a topic of that name";

@@ -10,7 +10,14 @@ import { jsonOf, noContent, type Route, route } from "./routes.ts";
 import { count, listOf, only, TopicName } from "./schemas.ts";
 
 const TEXT_CHARS_MAX = 4096;
-const DEFAULTS = { bootstrap: "", configFile: "", include: ".*", exclude: "", bytesPerSecond: 0 };
+const DEFAULTS = {
+  bootstrap: "",
+  configFile: "",
+  include: ".*",
+  exclude: "",
+  bytesPerSecond: 0,
+  copiesAcls: false,
+};
 
 const text = z.string().max(TEXT_CHARS_MAX);
 const spec = {
@@ -19,6 +26,7 @@ const spec = {
   include: text.min(1).describe("RE2 pattern for the entire names of the topics to copy"),
   exclude: text.describe("RE2 pattern for the topics to omit, or empty"),
   bytesPerSecond: count.describe("Rate limit for the cluster. 0 means unlimited"),
+  copiesAcls: z.boolean().describe("Whether the source's ACLs are followed"),
 };
 const lag = {
   lagRecords: count.nullable().describe("Offsets up to the source's high watermark, if known"),
@@ -44,13 +52,16 @@ export type MirrorPlan = z.infer<typeof MirrorPlan>;
 export const Mirror = z.object({
   name: z.string(),
   ...spec,
-  state: z.enum(["running", "paused"]),
+  state: z.enum(["running", "paused", "promoted"]),
+  promotedTopics: count,
   ...lag,
   copiedBytesPerSecond: z.number(),
   copiedRecordsPerSecond: z.number(),
   topics: z.array(z.object({ ...topic, stoppedPartitions: count, ...lag })).readonly(),
   problems: z.array(z.object({
-    kind: z.enum(["stopped", "failing", "waiting"]).describe("Only `stopped` needs an operator"),
+    kind: z.enum(["stopped", "diverged", "failing", "waiting"]).describe(
+      "The first two need an operator",
+    ),
     text: z.string(),
     advice: z.string(),
   })).readonly().describe("At most 100, the most severe first"),
@@ -60,6 +71,14 @@ export type Mirror = z.infer<typeof Mirror>;
 /** All mirrors of the cluster. */
 export const MirrorList = z.object({ mirrors: z.array(Mirror) }).openapi("MirrorList");
 export type MirrorList = z.infer<typeof MirrorList>;
+
+/** The outcome of a promotion. */
+export const MirrorPromotion = z.object({
+  topics: z.array(z.string()).readonly().describe("The requested topics, which are now writable"),
+  groups: count.describe("Number of groups whose offsets were copied a last time"),
+  warnings: z.array(z.string()).readonly(),
+}).openapi("MirrorPromotion");
+export type MirrorPromotion = z.infer<typeof MirrorPromotion>;
 
 const MirrorPath = z.object({
   name: z.string().regex(
@@ -94,6 +113,7 @@ export const MIRROR_ROUTES: readonly Route[] = [
       include: json.include ?? current.include,
       exclude: json.exclude ?? current.exclude,
       bytesPerSecond: json.bytesPerSecond ?? current.bytesPerSecond,
+      copiesAcls: json.copiesAcls ?? current.copiesAcls,
     };
     if (changed.bootstrap === "") {
       throw new RejectedError(
@@ -130,6 +150,23 @@ export const MIRROR_ROUTES: readonly Route[] = [
     json: only({ topics: listOf(TopicName) }).openapi("MirrorRecopy"),
     response: noContent("The copies are deleted. The mirror creates them again"),
   }, ({ broker, json, params }) => broker.mirrors.recopy(params.name, json.topics)),
+
+  route(
+    "POST /v1/mirrors/{name}/promote",
+    {
+      summary: "Make mirrored topics writable",
+      description:
+        "The source must stand still, and be fully copied. All topics are promoted or none, so the request can be repeated.",
+      params: MirrorPath,
+      json: only({
+        topics: listOf(TopicName).nullable().describe("`null` selects all topics"),
+        force: z.boolean().default(false).describe("Promote even if records may be missing"),
+      }).openapi("MirrorPromote"),
+      response: jsonOf(MirrorPromotion, "The topics are promoted"),
+    },
+    ({ broker, json, params: { name } }) =>
+      broker.mirrors.promote({ name, topics: json.topics, isForced: json.force }),
+  ),
 
   route("DELETE /v1/mirrors/{name}", {
     summary: "Remove a mirror",

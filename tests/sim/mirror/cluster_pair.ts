@@ -10,6 +10,8 @@ import { keyedBatch } from "../../helpers/records/mod.ts";
 import { type DirectedCluster, directedCluster, STEP_MS_MAX } from "../directed_cluster.ts";
 import { CLIENT_PORT } from "../machine.ts";
 import type { Shape } from "../shape.ts";
+import type { Broker } from "../../../server/broker/mod.ts";
+import { NON_MEMBER } from "../../../server/features/groups/mod.ts";
 
 /** The name of the mirror. */
 export const MIRROR = "default";
@@ -55,6 +57,7 @@ export class ClusterPair {
       include: ".*",
       exclude: "",
       bytesPerSecond: 0,
+      copiesAcls: false,
     };
   }
 
@@ -126,4 +129,29 @@ export async function readAll(
     offset = fetched.nextOffset;
   }
   return { start, end, messages };
+}
+
+/** Commits an offset of a group, by default `g`, as a consumer without membership does. */
+export async function commit(
+  { groups }: Broker,
+  { group = "g", ...position }: { group?: string; partition: string; offset: number },
+): Promise<void> {
+  await groups.coordinator();
+  assert.deepEqual(
+    await groups.commit(group, NON_MEMBER, [{ ...position, leaderEpoch: -1, metadata: "" }]),
+    [null],
+  );
+}
+
+/** Returns the committed offset of a group. */
+export async function committed(
+  cluster: DirectedCluster,
+  partition: string,
+  group = "g",
+): Promise<number | undefined> {
+  const found = (await cluster.administer(({ groups }) => groups.fetchOffsets(group, null))).get(
+    partition,
+  );
+  if (found instanceof Error) throw found;
+  return found?.offset;
 }

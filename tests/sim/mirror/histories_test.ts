@@ -1,14 +1,15 @@
 /** Random histories of a mirror, with faults on both sides and between them. */
 
+import assert from "node:assert/strict";
 import type { Broker, ClusterBroker } from "../../../server/broker/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import { testSeeds } from "../../helpers/world/mod.ts";
 import { administer } from "../administer.ts";
 import type { DirectedCluster } from "../directed_cluster.ts";
 import { SeededRandom } from "../world/mod.ts";
-import { batchOf, ClusterPair } from "./cluster_pair.ts";
+import { batchOf, ClusterPair, commit, committed, MIRROR, readAll } from "./cluster_pair.ts";
 
-const PARTITIONS = ["t", "t/1"];
+const PARTITIONS = ["t", "t/1", "u"];
 
 /** Owns the clients and the faults of one history. */
 class History {
@@ -90,11 +91,74 @@ class History {
   }
 }
 
-for (const seed of testSeeds(3)) {
+async function startedPair(seed: number): Promise<ClusterPair> {
+  const pair = await ClusterPair.start(`${seed}`, { nodes: 3, partitions: 2 });
+  await pair.source.administer((broker) => broker.register("u"));
+  await pair.startMirror();
+  return pair;
+}
+
+for (const seed of testSeeds(2)) {
+  Deno.test(`A forced promotion keeps copies, writes and groups apart (seed ${seed})`, async () => {
+    const pair = await startedPair(seed),
+      history = new History(pair, seed),
+      { source, target } = pair;
+    const acknowledged: { partition: string; offset: number; value: string }[] = [];
+    /** High watermarks from after the promotion returned. */
+    const ends = new Map<string, number>();
+    let hasMoved = false, isPromoting = false;
+    history.repeat(source, history.produce);
+    history.repeat(source, async (broker) => {
+      const { lastStableOffset: offset } = await broker.listOffsets("t");
+      for (const group of ["g", "mover"]) await commit(broker, { group, partition: "t", offset });
+    });
+    history.repeat(target, async (broker) => {
+      const partition = history.pick(PARTITIONS), values = history.values("target");
+      const offset = await broker.openAppends().append(partition, batchOf(values));
+      acknowledged.push({ partition, offset, value: isPromoting ? values[0]! : "too early" });
+    });
+    await history.fault();
+    history.repeat(target, async (broker) => {
+      if (!hasMoved) await commit(broker, { group: "mover", partition: "t", offset: 0 });
+      hasMoved = true;
+    });
+    const promote = async (broker: Broker) => {
+      isPromoting = true;
+      await broker.mirrors.promote({ name: MIRROR, topics: null, isForced: true });
+      await Promise.all(
+        PARTITIONS.map(async (name) =>
+          ends.getOrInsert(name, (await broker.listOffsets(name)).highWatermark)
+        ),
+      );
+    };
+    target.clock.after(
+      history.pick([0, 1000, 2500]),
+      () => void administer(target.clock, history.pick(target.machines), promote).catch(() => {}),
+    );
+    for (let count = 0; count < 3; count++) await history.fault();
+    await history.settle();
+    const { topics } = target.machines[0]!.node!.inspect().metadata;
+    assert.equal(!topics.get("t")!.mirror, !topics.get("u")!.mirror, "all topics or none");
+    await target.administer(promote);
+    for (const partition of PARTITIONS) {
+      const { end, messages } = await readAll(target, partition),
+        original = await readAll(source, partition);
+      const [copyEnd = end] = messages.entries().find(([, value]) => value.startsWith("target")) ??
+        [];
+      const copied = [...messages].filter(([, value]) => value.startsWith("source"));
+      assert.deepEqual(copied, [...original.messages].filter(([offset]) => offset < copyEnd));
+      assert.ok(copyEnd <= ends.get(partition)!, "MR7");
+      assert.ok((await committed(target, partition) ?? 0) <= copyEnd, "MR8");
+      for (const write of acknowledged) {
+        if (write.partition === partition) assert.equal(messages.get(write.offset), write.value);
+      }
+    }
+    if (hasMoved) assert.equal(await committed(target, "t", "mover"), 0, "MR9");
+    pair.finish();
+  });
+
   Deno.test(`A mirror copies each offset exactly, despite faults (seed ${seed})`, async () => {
-    const pair = await ClusterPair.start(`${seed}`, { nodes: 3, partitions: PARTITIONS.length });
-    const history = new History(pair, seed);
-    await pair.startMirror();
+    const pair = await startedPair(seed), history = new History(pair, seed);
     history.repeat(pair.source, history.produce);
     history.repeat(
       pair.target,

@@ -11,7 +11,7 @@
  *
  * | bytes | value |
  * | ----- | ----- |
- * | 1 | flags. 1: has commit metadata; 2: committed by a transaction |
+ * | 1 | flags. 1: has commit metadata; 2: has `storedAt`; 4: copied by a mirror |
  * | 4, n | owner: the user whose memory quota the group is charged to; empty if unchanged |
  * | 8 | committed offset: the offset of the next message to read |
  * | 8 | only with flag 2: see {@link OffsetCommit.storedAt} |
@@ -43,6 +43,7 @@ import type { PartitionInfo } from "../../../metadata/mod.ts";
 const KIND = { groupId: 0, transactionalId: 1, transactionChange: 2 } as const;
 const HAS_COMMIT_METADATA = 1;
 const IS_FROM_TRANSACTION = 2;
+const IS_MIRRORED = 4;
 
 /** Identifies a partition. The topic epoch distinguishes it from a partition of a re-created topic. */
 export type PartitionIdentity = Pick<PartitionInfo, "name" | "topicEpoch">;
@@ -57,6 +58,8 @@ export interface CommitMetadata {
   readonly committedMs: number;
   /** The client's metadata string. In a group's state record, the state as JSON. */
   readonly metadata: string;
+  /** Whether a mirror has copied the offset from its source. */
+  readonly isMirrored?: true;
 }
 
 /** Identifies the committed offset of one group in one partition. */
@@ -94,7 +97,8 @@ export function encodeOffsetValue(
 ): Uint8Array | null {
   if (offset === null) return null;
   const flags = (commitMetadata === null ? 0 : HAS_COMMIT_METADATA) |
-    (storedAt === undefined ? 0 : IS_FROM_TRANSACTION);
+    (storedAt === undefined ? 0 : IS_FROM_TRANSACTION) |
+    (commitMetadata?.isMirrored ? IS_MIRRORED : 0);
   const writer = new ByteWriter().u8(flags).string(owner).u64(offset);
   if (storedAt !== undefined) writer.u64(storedAt);
   if (commitMetadata !== null) {
@@ -139,6 +143,7 @@ export function decodeOffsetRecord({ key, value }: Pick<Message, "key" | "value"
       leaderEpoch: reader!.u32() - 1,
       committedMs: reader!.u64(),
       metadata: reader!.string(APPEND_BYTES_MAX),
+      ...(flags & IS_MIRRORED) !== 0 && { isMirrored: true },
     },
   };
 }

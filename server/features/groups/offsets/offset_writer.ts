@@ -147,6 +147,15 @@ export class OffsetWriter {
     }
   }
 
+  /** Whether the table lacks a record of the group that is no mirrored offset. */
+  isWriting(groupId: string): boolean {
+    return this.#unapplied.some(({ records }) =>
+      records.some((each) =>
+        each.kind === "offset" && each.groupId === groupId && !each.commitMetadata?.isMirrored
+      )
+    );
+  }
+
   /** Appends commits atomically. */
   appendCommits(
     commits: readonly OffsetCommit[],
@@ -195,6 +204,7 @@ export class OffsetWriter {
       return false;
     }
     if (
+      current.commitMetadata.isMirrored ||
       current.commitMetadata.metadata !== commitMetadata.metadata ||
       current.commitMetadata.leaderEpoch !== commitMetadata.leaderEpoch
     ) {
@@ -287,7 +297,8 @@ export class OffsetAppend {
       groupId,
       owner,
       offset,
-      storedAt: undefined,
+      // The lowest position lets a transaction's pending offset replace a mirrored one.
+      storedAt: commitMetadata?.isMirrored ? 0 : undefined,
       commitMetadata,
     } as const;
     this.#add(entry, { key: encodeOffsetKey(entry), value: encodeOffsetValue(entry, owner) });

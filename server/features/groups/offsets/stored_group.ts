@@ -103,7 +103,9 @@ export class StoredGroup implements GroupSize {
       writer.u64(offset).u64(storedAt).bool(commitMetadata !== null);
       if (commitMetadata === null) continue;
       const { committedMs, leaderEpoch, metadata } = commitMetadata;
-      writer.u32(leaderEpoch + 1).u64(committedMs).string(metadata);
+      writer.u32(leaderEpoch + 1).u64(committedMs).string(metadata).bool(
+        commitMetadata.isMirrored ?? false,
+      );
     }
   }
 
@@ -139,6 +141,7 @@ export class StoredGroup implements GroupSize {
         leaderEpoch: reader.u32() - 1,
         committedMs: reader.u64(),
         metadata: reader.string(SPILLED_BYTES_MAX),
+        ...reader.bool() && { isMirrored: true as const },
       };
       records.set(partition, { partition, groupId: this.id, offset, commitMetadata, storedAt });
     }

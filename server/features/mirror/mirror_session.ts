@@ -1,0 +1,18 @@
+/**
+ * What the Raft leader's tasks for one mirror work with.
+ *
+ * @module
+ */
+
+import type { MirrorSpec } from "../../metadata/mod.ts";
+import type { MirrorContext } from "./context.ts";
+import type { MirrorNodes } from "./mirror_nodes.ts";
+import type { Source } from "./source.ts";
+
+/** A running mirror owns one. */
+export interface MirrorSession {
+  readonly context: MirrorContext;
+  readonly nodes: MirrorNodes;
+  readonly source: Source;
+  readonly spec: MirrorSpec;
+}

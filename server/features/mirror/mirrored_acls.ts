@@ -1,0 +1,149 @@
+/**
+ * Translates the source's ACLs. ⛔ MR10: whatever has no exact or narrower form here is omitted.
+ *
+ * @module
+ */
+
+import {
+  type AclBinding,
+  forEachConcurrently,
+  isUserName,
+  type Operation,
+  OPERATIONS,
+  type Resource,
+} from "../../common/mod.ts";
+import { aclKeyOf, isValidAcl } from "../../metadata/mod.ts";
+import { COMMAND_LIMIT } from "./context.ts";
+import type { SourceAcl } from "./source.ts";
+import type { MirrorSession } from "./mirror_session.ts";
+
+/** The codes of Kafka's protocol. */
+const RESOURCES: Readonly<Record<number, Resource>> = {
+  2: "topic",
+  3: "group",
+  4: "cluster",
+  5: "transactionalId",
+};
+const GRANTS: Readonly<Record<number, readonly Operation[]>> = {
+  2: OPERATIONS,
+  3: ["read"],
+  4: ["write"],
+  5: ["create"],
+  6: ["delete"],
+  7: ["alter"],
+  8: ["describe"],
+};
+const ALTER = 7, DESCRIBE_CONFIGS = 10, ALTER_CONFIGS = 11, IDEMPOTENT_WRITE = 12;
+const LITERAL = 3, PREFIXED = 4, ALLOW = 3;
+/** Above this number of deny rules for a user, each is taken to cover all. It bounds the comparisons. */
+const DENIES_MAX = 100;
+
+/** The ACLs that can be copied by user, and the principals of the others by reason. */
+export interface MirroredAcls {
+  readonly byUser: Map<string, AclBinding[]>;
+  readonly omitted: Map<string, Set<string>>;
+}
+
+/** Translates all ACLs of a source. */
+export function mirroredAclsOf(acls: readonly SourceAcl[]): MirroredAcls {
+  const { allowed = [], denied = [] } = Object.groupBy(
+    acls,
+    ({ permissionType }) => permissionType === ALLOW ? "allowed" : "denied",
+  );
+  // Any user may be a member of a group.
+  const denies = Map.groupBy(
+    denied,
+    ({ principal }) => principal.startsWith("User:") ? principal : "User:*",
+  );
+  const keys = new Set(allowed.map(keyOf)),
+    result: MirroredAcls = { byUser: new Map(), omitted: new Map() };
+  for (const acl of allowed) {
+    // Here, `describe` and `write` include these two.
+    if (acl.operation === DESCRIBE_CONFIGS || acl.operation === IDEMPOTENT_WRITE) continue;
+    const isDenied = [acl.principal, "User:*"].map((principal) => denies.get(principal) ?? [])
+      .some((rules) => rules.length > DENIES_MAX || rules.some((rule) => overlaps(rule, acl)));
+    const bindings = isDenied ? "a deny rule overlaps them" : bindingsOf(acl, keys);
+    if (typeof bindings === "string") {
+      result.omitted.getOrInsert(bindings, new Set()).add(acl.principal);
+    } else result.byUser.getOrInsert(acl.principal.slice("User:".length), []).push(...bindings);
+  }
+  return result;
+}
+
+/** Returns the bindings, or the reason why there are none. */
+function bindingsOf(acl: SourceAcl, allowed: ReadonlySet<string>): AclBinding[] | string {
+  const { host, operation: code, patternType, principal, resourceName } = acl,
+    resource = RESOURCES[acl.resourceType];
+  if (principal === "User:*" || principal === "User:ANONYMOUS") {
+    return "they would need no login here";
+  }
+  if (!principal.startsWith("User:") || !isUserName(principal.slice("User:".length))) {
+    return "their principal is no valid user name";
+  }
+  if (host !== "*") return "they name a host";
+  if (resource === "cluster") {
+    const isCreate = GRANTS[code]?.join() === "create" && resourceName === "kafka-cluster";
+    return isCreate
+      ? [{ operation: "create", resource, name: "", isPrefix: false }]
+      : "rights on the cluster allow more here";
+  }
+  const isAlter = code === ALTER || code === ALTER_CONFIGS;
+  if (
+    isAlter &&
+    ![ALTER, ALTER_CONFIGS].every((operation) => allowed.has(keyOf({ ...acl, operation })))
+  ) {
+    return "Alter and AlterConfigs are one right here";
+  }
+  const operations = GRANTS[isAlter ? ALTER : code],
+    isKnown = resourceName !== "" && [LITERAL, PREFIXED].includes(patternType);
+  const bindings = resource && isKnown &&
+    operations?.map((operation) => ({ operation, resource, ...patternOf(acl) }));
+  return bindings && bindings.every(isValidAcl)
+    ? bindings
+    : "their resource or operation doesn't exist here";
+}
+
+/** An unknown kind of pattern matches all names. */
+function patternOf(
+  { patternType, resourceName: name }: SourceAcl,
+): Pick<AclBinding, "isPrefix" | "name"> {
+  if (patternType === PREFIXED) return { name, isPrefix: true };
+  return patternType === LITERAL && name !== "*"
+    ? { name, isPrefix: false }
+    : { name: "", isPrefix: true };
+}
+
+/** Ignores hosts and operations, because one operation implies others. */
+function overlaps(first: SourceAcl, second: SourceAcl): boolean {
+  const a = patternOf(first), b = patternOf(second);
+  return first.resourceType === second.resourceType &&
+    (a.name === b.name || (a.isPrefix && b.name.startsWith(a.name)) ||
+      (b.isPrefix && a.name.startsWith(b.name)));
+}
+
+function keyOf(
+  { host, operation, patternType, principal, resourceName, resourceType }: SourceAcl,
+): string {
+  return JSON.stringify([principal, host, operation, patternType, resourceName, resourceType]);
+}
+
+/** Grants what the source grants, and revokes what this mirror granted and the source no longer does. */
+export async function syncAcls(
+  { context: { metadata }, source, spec }: MirrorSession,
+): Promise<MirroredAcls> {
+  const wanted = mirroredAclsOf(await source.acls() ?? []), { mirrors, users } = metadata.state;
+  const copied = mirrors.get(spec.name)?.acls ?? new Map<string, AclBinding[]>();
+  const includes = (all: readonly AclBinding[] = [], some: readonly AclBinding[] = []) =>
+    new Set(all.map(aclKeyOf)).isSupersetOf(new Set(some.map(aclKeyOf)));
+  const errors: unknown[] = [];
+  await forEachConcurrently(new Set([...copied.keys(), ...wanted.byUser.keys()]), async (user) => {
+    const acls = wanted.byUser.get(user) ?? [];
+    if (includes(users.acls.get(user), acls) && includes(acls, copied.get(user))) return;
+    // One user at a limit must not keep the rights of others from being revoked.
+    await metadata.propose({ kind: "mirrorAcls", mirror: spec.name, user, acls }).catch((error) =>
+      errors.push(error)
+    );
+  }, COMMAND_LIMIT);
+  if (errors.length > 0) throw errors[0];
+  return wanted;
+}

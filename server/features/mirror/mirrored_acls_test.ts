@@ -1,0 +1,46 @@
+import assert from "node:assert/strict";
+import { aclsText } from "../../common/mod.ts";
+import { mirroredAclsOf } from "./mirrored_acls.ts";
+import type { SourceAcl } from "./source.ts";
+
+const READ = {
+  resourceType: 2,
+  resourceName: "logs",
+  patternType: 3,
+  principal: "User:bob",
+  host: "*",
+  operation: 3,
+  permissionType: 3,
+};
+const DENY = { permissionType: 2 }, PREFIX = { patternType: 4, resourceName: "lo" };
+
+function granted(...acls: Partial<SourceAcl>[]): string {
+  const { byUser } = mirroredAclsOf(acls.map((acl) => ({ ...READ, ...acl })));
+  return [...new Set([...byUser.values()].flat().map((acl) => aclsText([acl])))].join();
+}
+
+Deno.test("mirroredAclsOf() copies the rules that mean the same here", () => {
+  assert.equal(
+    granted({}, PREFIX, { resourceName: "*" }),
+    "read topic logs,read topic lo*,read topic *",
+  );
+  assert.equal(granted({ operation: 7 }, { operation: 11 }), "alter topic logs");
+  assert.equal(
+    granted({}, { ...DENY, principal: "User:eve" }, { ...DENY, resourceName: "lo" }),
+    "read topic logs",
+  );
+});
+
+Deno.test("mirroredAclsOf() never grants more than the source", () => {
+  const wider: Partial<SourceAcl>[][] = [
+    [PREFIX, DENY],
+    [{}, { ...DENY, ...PREFIX, principal: "User:*", host: "10.0.0.1", operation: 8 }],
+    [{}, { ...DENY, resourceName: "*", principal: "Group:staff" }],
+    [{ host: "10.0.0.1" }],
+    ["User:*", "User:ANONYMOUS", "User:anonymous", "Group:bob"].map((principal) => ({ principal })),
+    [{ resourceType: 4, resourceName: "kafka-cluster", operation: 7 }],
+    [{ operation: 7 }],
+    [{ ...PREFIX, resourceName: "" }, { patternType: 9 }],
+  ];
+  for (const acls of wider) assert.equal(granted(...acls), "", JSON.stringify(acls));
+});

@@ -1,0 +1,121 @@
+import assert from "node:assert/strict";
+import type { PromotionRequest } from "../../../server/features/mirror/mod.ts";
+import { openTransaction } from "../open_transaction.ts";
+import { batchOf, ClusterPair, commit, committed, MIRROR } from "./cluster_pair.ts";
+
+function promote({ target }: ClusterPair, request: Partial<PromotionRequest> = {}) {
+  return target.administer(({ mirrors }) =>
+    mirrors.promote({ name: MIRROR, topics: null, isForced: false, ...request })
+  );
+}
+
+async function mirroredPair(seed: string): Promise<ClusterPair> {
+  const pair = await ClusterPair.start(seed);
+  await pair.produce("t", "a", "b", "c");
+  await pair.startMirror();
+  await pair.assertCopied("t");
+  return pair;
+}
+
+/** Commits an offset in the source, and returns the group's offset in the target a while later. */
+async function followed(
+  { source, target }: ClusterPair,
+  offset: number,
+): Promise<number | undefined> {
+  await source.administer((broker) => commit(broker, { partition: "t", offset }));
+  await target.clock.runFor(12_000);
+  return await committed(target, "t");
+}
+
+Deno.test("A group follows the source until it has moved, also across a restart", async () => {
+  const pair = await mirroredPair("groups"), { administer, machines: [machine] } = pair.target;
+  const restart = () => (machine!.kill(), machine!.start());
+  assert.equal(await followed(pair, 99), 3, "the offset is clamped");
+  restart();
+  assert.equal(await followed(pair, 1), 1);
+  assert.equal(await followed(pair, -1), undefined);
+  assert.equal(await followed(pair, 3), 3);
+  await administer((broker) => commit(broker, { partition: "t", offset: 3 }));
+  restart();
+  assert.equal(await followed(pair, 2), 3);
+  await administer((broker) => broker.deleteGroup("g"));
+  assert.equal(await followed(pair, 2), 2);
+  pair.finish();
+});
+
+Deno.test("A group's offset in a re-created topic is not copied", async () => {
+  const pair = await mirroredPair("diverged group");
+  await pair.source.administer((broker) =>
+    broker.deleteTopic("t").then(() => broker.register("t"))
+  );
+  await pair.produce("t", "x", "y");
+  assert.equal(await followed(pair, 2), undefined);
+  pair.finish();
+});
+
+Deno.test("A promotion names what is writing or open, and then reports a forgotten producer", async () => {
+  const pair = await mirroredPair("promotion"), { source, target } = pair;
+  const write = () =>
+    target.administer((broker) => broker.openAppends().append("t", batchOf(["own"])));
+  target.clock.after(1500, () => source.machines[0]!.node!.broker.put("t", [Uint8Array.of(1)]));
+  await assert.rejects(promote(pair), /producers are still writing to the source: t\/0/);
+  const end = await openTransaction(source, "id", { t: [{ key: "k", value: "x" }] });
+  await assert.rejects(promote(pair), /the source has open transactions: t\/0 at offset 4/);
+  await assert.rejects(write(), /read-only/);
+  await end({ isCommit: true });
+  await source.administer((broker) => commit(broker, { partition: "t", offset: 6 }));
+  await source.administer((broker) => broker.register("new"));
+  assert.deepEqual(await promote(pair), { topics: ["t", "new"], groups: 1, warnings: [] });
+  assert.deepEqual([await committed(target, "t"), await write()], [6, 6]);
+  assert.deepEqual((await promote(pair)).topics, ["t", "new"]);
+  await pair.produce("t", "late");
+  const { problems, state } = await pair.until(({ problems }) => problems.length > 0);
+  assert.match(`${state} ${problems[0]!.text}`, /^promoted .*too late.*t\/0 from offset 6 to 6/);
+  pair.finish();
+});
+
+Deno.test("A forced promotion needs no source, and says what may be missing", async () => {
+  const pair = await mirroredPair("forced");
+  pair.target.network.partition(["n1"], ["s1"]);
+  await assert.rejects(promote(pair), /can't be checked/);
+  const { topics, warnings } = await promote(pair, { topics: ["t"], isForced: true });
+  assert.deepEqual(topics, ["t"]);
+  assert.match(warnings.join(), /last \d\d s may be missing.*not mirrored/);
+  pair.finish();
+});
+
+Deno.test("A mirror revokes only the ACLs that it has granted", async () => {
+  const pair = await ClusterPair.start("acls"), { source, target } = pair;
+  const acls = ["own", "t"].map((
+    name,
+  ) => ({ operation: "read", resource: "topic", name, isPrefix: false } as const));
+  await target.administer(({ users }) => users.alterAcls("bob", { add: acls.slice(0, 1) }));
+  await pair.startMirror({ copiesAcls: true });
+  for (const [change, count] of [["add", 2], ["remove", 1]] as const) {
+    await source.administer(({ users }) => users.alterAcls("bob", { [change]: acls }));
+    await target.clock.runFor(6000);
+    assert.deepEqual(
+      target.machines[0]!.node!.inspect().metadata.users.acls.get("bob"),
+      acls.slice(0, count),
+    );
+  }
+  pair.finish();
+});
+
+Deno.test("A promotion waits for a leader that is cut off from the Raft leader", async () => {
+  const pair = await ClusterPair.start("stale leader", { nodes: 3, partitions: 3 });
+  const { administer, clock, network } = pair.target, partitions = ["t", "t/1", "t/2"];
+  await pair.startMirror();
+  await pair.assertCopied(...partitions);
+  // The checks take two seconds, so the node still has its lease when the command commits.
+  clock.after(1950, () => network.partition(["n1"], ["n2"]));
+  await promote(pair);
+  for (const name of partitions) await pair.produce(name, "late");
+  await clock.runFor(300);
+  network.healAll();
+  await clock.runFor(5000);
+  for (const name of partitions) {
+    assert.equal((await administer((broker) => broker.listOffsets(name))).highWatermark, 0);
+  }
+  pair.finish();
+});
