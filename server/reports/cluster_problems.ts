@@ -60,7 +60,7 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
     ["runbooks/lost-messages.md", damageProblems(all)],
     ["runbooks/corrupt-data.md", readErrorProblems(all)],
     ["runbooks/under-replicated-segments.md", replicaProblems(view)],
-    ["runbooks/mirror.md", mirrorProblems(all)],
+    ["runbooks/mirror-lag.md", mirrorProblems(all)],
     ["upgrade.md#catching-up", catchUpProblems(queriedNode)],
     [
       "runbooks/misplaced-replicas.md",

@@ -25,7 +25,8 @@ export function mirrorProblems(statuses: readonly NodeStatus[]): ClusterProblem[
       ({ advice, forMs, kind, text }): ClusterProblem => {
         const isLasting = kind === "failing" && forMs >= GRACE_MS && !isPaused;
         const severity = kind === "stopped" ? "error" : isLasting ? "warning" : "note";
-        return { severity, text: `mirror ${name}: ${text}`, advice };
+        const runbook = `runbooks/mirror-${kind === "stopped" ? "stopped" : "lag"}.md`;
+        return { severity, text: `mirror ${name}: ${text}`, advice, runbook };
       },
     );
     if (!isPaused && lagMs < NOTED_LAG_MS && found.length <= NAMED_MAX) return problems;
