@@ -29,7 +29,8 @@ export function mirrorProblems(statuses: readonly NodeStatus[]): ClusterProblem[
           : isLasting || kind === "diverged"
           ? "warning"
           : "note";
-        return { severity, text: `mirror ${name}: ${text}`, advice };
+        const runbook = `runbooks/mirror-${kind === "stopped" ? "stopped" : "lag"}.md`;
+        return { severity, text: `mirror ${name}: ${text}`, advice, runbook };
       },
     );
     if (!isPaused && lagMs < NOTED_LAG_MS && found.length <= NAMED_MAX) return problems;
