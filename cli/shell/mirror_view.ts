@@ -77,6 +77,9 @@ function summaryLines(mirror: Mirror): string[] {
   const limit = bytesPerSecond > 0 ? ` (limit: ${bytesText(bytesPerSecond)}/s)` : "";
   return [
     `Mirror ${mirror.name} is ${mirror.state}${warning}`,
+    ...mirror.promotedTopics > 0
+      ? [`  done    ${counted(mirror.promotedTopics, "promoted topic")}`]
+      : [],
     `  source  ${mirror.bootstrap}${configFile && ` with ${configFile}`}`,
     `  topics  ${mirror.include}${exclude && ` except ${exclude}`}`,
     `  copied  ${totalsText(topics)}`,

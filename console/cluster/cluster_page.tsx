@@ -14,6 +14,7 @@ import { nodeLines } from "./cluster_history.ts";
 import { Nodes } from "./nodes.tsx";
 import { Problems } from "./problems.tsx";
 import { SegmentMap } from "./segment_map.tsx";
+import { Mirrors } from "./mirrors.tsx";
 
 /** Shows the cluster's problems, backup status, nodes, charts and segment map. */
 export function ClusterPage({ cluster }: { cluster: Polled<Cluster> }): JSX.Element {
@@ -39,6 +40,7 @@ function Overview({ cluster }: { cluster: Cluster }): JSX.Element {
     <div class="scroll cluster">
       <Problems cluster={cluster} />
       <Nodes nodes={nodes} />
+      <Mirrors />
       <div class="charts">
         <Chart
           label="Messages per second"

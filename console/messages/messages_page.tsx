@@ -131,7 +131,7 @@ export function MessagesPage({ topic }: { topic: TopicDetails }): JSX.Element {
             <Icon name={isLive ? "pause" : "play"} />
             {isLive ? "Pause" : "Live"}
           </button>
-          {may("write", "topic", topic.name) && (
+          {!topic.mirror && may("write", "topic", topic.name) && (
             <button
               type="button"
               class="primary"

@@ -64,6 +64,12 @@ export function Summary(
         ))}
       </dl>
       <CountHelp topic={topic} />
+      {topic.mirror && (
+        <Notice>
+          {`This topic is a read-only copy, made by the mirror ${topic.mirror}. `}
+          <OperatorLink page="cluster" text="Show its progress" />
+        </Notice>
+      )}
       {topic.isRecovering && (
         <Notice isWarning>
           A partition has no leader, so its newest messages are unavailable.{" "}

@@ -53,8 +53,9 @@ export function TopicsPage(
         ["Replicas", replicasText, "number"],
         ["Retention", retentionText],
       ]}
-      badges={({ isRecovering, replicaCount, underReplicatedSegments }) => (
+      badges={({ isRecovering, mirror, replicaCount, underReplicatedSegments }) => (
         <>
+          {mirror && <span class="badge">mirrored</span>}
           {isRecovering && <span class="badge bad">no leader</span>}
           {underReplicatedSegments > 0 && <span class="badge">under-replicated</span>}
           {replicaCount === 1 && <span class="badge">one copy</span>}

@@ -203,6 +203,14 @@ groups:
           description: "`walrus cli mirror status` shows the reason, and the command that continues."
           runbook_url: docs/operating/runbooks/mirror-stopped.md
 
+      - alert: WalrusMirrorDiverged
+        expr: max by (job, mirror) (walrus_mirror_diverged) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "The source of mirror {{ $labels.mirror }} has messages that its promoted topics lack"
+          description: "A producer may still write to the source. Run `walrus cli mirror status`."
+          runbook_url: docs/operating/runbooks/mirror-diverged.md
+
       - alert: WalrusMirrorLag
         expr: >-
           max by (job, mirror) (walrus_mirror_lag_seconds) > 300

@@ -54,6 +54,8 @@ export interface TopicDescription {
   readonly name: string;
   readonly topicId: string;
   readonly replicationFactor: number;
+  /** The mirror that copies the topic, if any. */
+  readonly mirror?: string;
   /** The values in effect, including the cluster's topic defaults. */
   readonly settings: SettingValues;
   /** The values that were set on the topic. */

@@ -37,6 +37,7 @@ export function topicDescriptionOf(
     name: topic.name,
     topicId,
     replicationFactor: topic.replicationFactor,
+    ...topic.mirror && { mirror: topic.mirror.name },
     settings: settingsOf(topic),
     ownSettings: settingsOf(topic, topic.ownSettings),
     partitions: topic.partitions.map((partition) => {

@@ -29,7 +29,9 @@ export function mirrorProblems(statuses: readonly NodeStatus[]): ClusterProblem[
           : isLasting || kind === "diverged"
           ? "warning"
           : "note";
-        const runbook = `runbooks/mirror-${kind === "stopped" ? "stopped" : "lag"}.md`;
+        const runbook = `runbooks/mirror-${
+          kind === "stopped" || kind === "diverged" ? kind : "lag"
+        }.md`;
         return { severity, text: `mirror ${name}: ${text}`, advice, runbook };
       },
     );

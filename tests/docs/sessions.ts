@@ -75,7 +75,8 @@ export const GUIDE_SESSIONS: readonly Session[] = [
   { pages: ["docs/guides/dead-letters.md"], needs: ["curl"] },
   { pages: ["docs/guides/typescript-client.md"] },
   { pages: ["docs/guides/embedding.md"] },
-  { pages: ["docs/guides/mirror.md"] },
+  { pages: ["docs/guides/migrate-from-kafka.md"] },
+  { pages: ["docs/guides/standby-cluster.md"] },
   { pages: ["docs/guides/workers.md"], needs: ["curl", "python3", "go"] },
 ];
 

@@ -110,6 +110,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
     "tests/console/proxy_test.ts",
     "tests/console/cluster_test.ts",
     "tests/console/worker_test.ts",
+    "tests/console/mirror_test.ts",
     "tests/console/messages_test.ts",
   ]),
   docs: filePart("the commands in all documents", [

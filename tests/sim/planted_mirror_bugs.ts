@@ -66,10 +66,10 @@ export const PLANTED_MIRROR_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: "true",
   }),
   mirrorOverwritesGroup: foundBy({ file: PROMOTION, filter: "follows the source" }, {
-    rule: "MR9: a commit of the copied offset also moves a group",
-    file: "server/features/groups/offsets/offset_writer.ts",
-    from: "current.commitMetadata.isMirrored ||",
-    to: "",
+    rule: "MR9: a group that has moved is never overwritten",
+    file: "server/features/groups/mirrored_offsets.ts",
+    from: "!commitMetadata?.isMirrored",
+    to: "false",
   }),
   mirrorCopiesLate: foundBy({ file: PROMOTION, filter: "cut off" }, {
     rule: "MR7: a promotion waits for the leaders",

@@ -45,6 +45,9 @@ export const Topic = z.object({
   id: z.string().describe("The topic id. It changes if the topic is deleted and recreated"),
   partitionCount: count,
   leaders: z.array(count).describe("The nodes that lead its partitions"),
+  mirror: z.string().optional().describe(
+    "The mirror that copies the topic, which is then read-only",
+  ),
   replicationFactor: count,
   replicaCount: count.describe(
     "The fewest replicas of any open segment. Below the factor if the cluster has fewer nodes",
@@ -303,6 +306,7 @@ function topicOf(selected: SelectedTopic): Topic {
     name,
     id: topicId,
     partitionCount: partitions.length,
+    mirror: selected.description.mirror,
     replicationFactor,
     replicaCount: Math.min(...partitions.map(({ replicas }) => replicas.length)),
     leaders: [...new Set(rows.map((row) => row.leader_node))],
