@@ -15,6 +15,8 @@ const SIZE_CLASSES = Array.from({ length: 14 }, (_, shift) => [128 << shift, 176
 export const POOLED_BYTES_MAX: number = SIZE_CLASSES.at(-1)!;
 /** Bounds of the limit on idle buffers, in bytes. The lower one serves the reads whose results are copied at once. */
 const IDLE_BYTES = { min: 8 * POOLED_BYTES_MAX, max: 32 * POOLED_BYTES_MAX } as const;
+/** Maximum number of idle buffers of one size. Each also uses heap, and eviction from a long array takes seconds. */
+const IDLE_PER_CLASS_MAX = 2048;
 /** Idle time after which a buffer is dropped at the next release, in milliseconds. */
 const IDLE_MS_MAX = 60_000;
 
@@ -70,6 +72,7 @@ export class BufferPool {
   }
 
   #addIdle(index: number, bytes: Uint8Array): void {
+    if (this.#idle[index]!.length >= IDLE_PER_CLASS_MAX) return;
     const nowMs = this.#clock.nowMs();
     this.#idle[index]!.push({ bytes, sinceMs: nowMs });
     this.#idleBytes += bytes.length;

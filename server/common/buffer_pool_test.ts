@@ -45,3 +45,8 @@ Deno.test("BufferPool drops the buffers of all sizes that recent reads didn't ne
   const later = use(pool, { count: 10 }).union(use(pool, { bytes: 5000 }));
   assert.equal(later.intersection(burst).size, 2);
 });
+
+Deno.test("BufferPool limits the number of small idle buffers", () => {
+  const pool = new BufferPool(new SimClock(), () => Infinity), burst = { count: 5000, bytes: 100 };
+  assert.equal(use(pool, burst).intersection(use(pool, burst)).size, 2048);
+});
