@@ -6,6 +6,7 @@ Deno.test("withV8Flags() adds the flags once, and keeps those of the user", () =
   assert.deepEqual(words, ["deno", "run", `${V8_FLAGS},--trace-gc`, "-A", "main.ts", ""]);
   assert.equal(withV8Flags(words), null);
   assert.equal(withV8Flags(["walrus", "serve"]), null);
+  assert.equal(withV8Flags(["deno", "run", "-A", "-", "serve"]), null);
 });
 
 Deno.test("The launchers pass the V8 flags", async () => {
