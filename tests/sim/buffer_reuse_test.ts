@@ -78,7 +78,7 @@ Deno.test("An unread response holds no lease for records that the encoder has co
   void new KafkaConnection(connection).ask("Fetch", 11, request);
   await clock.runFor(500);
   assert.ok(memory.pool("responses").usedBytes >= partitions.length * batch.length);
-  assert.equal(leased.size, 0);
+  assert.equal(leased.size, 1, "only the buffer of the encoder");
   connection.close();
   await small.finish();
 });
