@@ -59,6 +59,43 @@ Deno.test("A fetch session reads and returns only the partitions that have chang
   finish();
 });
 
+Deno.test("A fetch session that names a topic by its id reads no idle partition", async () => {
+  const { clock, consumer, describe, finish, machines, parkAll, put } = await setUp("ids");
+  const { broker } = machines[0]!.node!;
+  consumer.topic = (await clock.settle(broker.describeTopic("t")))!.topicId;
+  await parkAll();
+  await put(20, "a");
+  assert.deepEqual(await describe(), ["20 records a"]);
+  Object.assign(broker, { fetch: () => assert.fail("an idle partition needs no read") });
+  assert.deepEqual(await describe(), []);
+  finish();
+});
+
+Deno.test("A fetch of one recent message holds no buffer for the later ones", async () => {
+  const { administer, finish, put } = await setUp("tail");
+  const fetch = (offset: number) =>
+    administer((broker) => broker.fetch("t/1", { offset, count: 1, maxBytes: 1e6 }));
+  await put(1, "a");
+  await fetch(0); // enables the tail cache
+  await put(1, "b");
+  await put(1, "c".repeat(1500));
+  const { bytes, count } = await fetch(1);
+  assert.equal(count, 1);
+  assert.ok(bytes.buffer.byteLength < 1000, `${bytes.buffer.byteLength} bytes`);
+  finish();
+});
+
+Deno.test("A fetch session reports a new log start offset of partitions that each request lists", async () => {
+  const { administer, clock, consumer, describe, finish, parkAll, put } = await setUp("listed");
+  consumer.listsAll = true;
+  await put(20, "a");
+  await parkAll();
+  await administer((broker) => broker.deleteRecords("t/20", 1));
+  await clock.runFor(RECHECK_MS);
+  assert.deepEqual(await describe(), ["20 end"]);
+  finish();
+});
+
 Deno.test("A fetch session starves no partition if responses are full", async () => {
   const { consumer, describe, finish, put } = await setUp("fair");
   consumer.maxBytes = 1;

@@ -13,10 +13,13 @@ import type { SimKafkaClient } from "./kafka_client.ts";
 export class SessionConsumer {
   /** The next offset of each assigned partition. */
   readonly positions: Map<number, number>;
+  topic = "t";
   sessionId = 0;
   sessionEpoch = 0;
   maxBytes = 1e6;
   leaderEpoch = -1;
+  /** Whether requests also list the unchanged partitions. */
+  listsAll = false;
   /** The positions that the node has. */
   #sent: Map<number, number> = new Map();
 
@@ -27,7 +30,7 @@ export class SessionConsumer {
   /** Sends one Fetch, and returns the listed partitions. With `isLost`, the consumer learns nothing from it. */
   async poll({ isLost = false, waitMs = 0 } = {}): Promise<Fetched[] | ErrorName> {
     const { leaderEpoch: currentLeaderEpoch, maxBytes, positions, sessionEpoch, sessionId } = this;
-    if (sessionEpoch === 0) this.#sent.clear();
+    if (sessionEpoch === 0 || this.listsAll) this.#sent.clear();
     const partitions = [...positions].filter(([index, offset]) => this.#sent.get(index) !== offset)
       .map(([partition, fetchOffset]) => ({
         partition,
@@ -38,8 +41,8 @@ export class SessionConsumer {
     const forgotten = [...this.#sent.keys()].filter((index) => !positions.has(index));
     const response = await this.client.ask("Fetch", 12, {
       ...{ sessionId, sessionEpoch, maxBytes, maxWaitMs: waitMs, minBytes: 1 },
-      topics: [{ topic: "t", partitions }],
-      forgottenTopicsData: [{ topic: "t", partitions: forgotten }],
+      topics: [{ topic: this.topic, partitions }],
+      forgottenTopicsData: [{ topic: this.topic, partitions: forgotten }],
     });
     if (isLost) return [];
     this.#sent = new Map(positions);

@@ -105,11 +105,16 @@ export function fetchTail(
     known,
     batch,
   });
+  // The lease also covers the records after `end`. A small result must not hold them.
+  const unusedBytes = lease!.bytes.length - batch.bytes.byteOffset - batch.bytes.length;
+  const copy = unusedBytes > batch.bytes.length ? routes.buffers.copyOf(batch.bytes) : null;
+  if (copy !== null) lease!.release();
+  const { bytes } = copy ?? batch;
   return {
-    bytes: batch.bytes,
+    bytes,
     count: batch.count,
-    release: lease!.release,
-    headroomBefore: batch.bytes.byteOffset,
+    release: (copy ?? lease!).release,
+    headroomBefore: bytes.byteOffset,
     firstOffset: baseOffset + batch.firstOffset,
     segment,
     leaderEpoch: leaderEpochOf(info),

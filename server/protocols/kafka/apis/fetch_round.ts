@@ -160,7 +160,10 @@ export class FetchRound implements PollResult {
           this.hasMore = true;
           continue;
         }
-        const immediate = this.#resultFromMemory(name, partition);
+        const immediate = this.#resultFromMemory(partition, {
+          topic: name,
+          isById: name !== topic,
+        });
         results.push(immediate ?? await this.#readPartition(name, partition));
         // Yield regularly, because a request can list 100,000 partitions or topics.
         const isLarge = ++steps % PARTITIONS_PER_YIELD_CHECK === 0 || immediate === null;
@@ -172,8 +175,12 @@ export class FetchRound implements PollResult {
   }
 
   /** Serves a partition whose consumer is at or near its end. Returns `null` if that needs an `await`. */
-  #resultFromMemory(topic: string, partition: PartitionRequest): PartitionResult | null {
-    const { name, partition: index } = partition;
+  #resultFromMemory(
+    partition: PartitionRequest,
+    { isById, topic }: { topic: string; isById: boolean },
+  ): PartitionResult | null {
+    // A session builds its names from the request, so they would contain the id.
+    const name = isById ? undefined : partition.name, index = partition.partition;
     if (name === undefined && !isKafkaTopicName(topic) || index < 0) return null;
     const position = positionOf(name ?? partitionName(topic, index), partition, this.#request);
     const result = emptyResult(index, ERROR_CODES.NONE);

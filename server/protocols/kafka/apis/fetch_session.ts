@@ -196,7 +196,9 @@ export class FetchSession {
   /** ⛔ FS1. No `await` may separate the check from the start of the wait. */
   #maybePark(entry: Entry, { call, request }: { call: SessionCall; request: FetchRequest }): void {
     const position = positionOf(entry.name, entry, request);
-    if (idleAtLeader(call.broker, position)?.highWatermark !== entry.highWatermark) return;
+    const idle = idleAtLeader(call.broker, position);
+    if (idle?.highWatermark !== entry.highWatermark) return;
+    if ((idle.startOffset ?? -1) !== entry.logStartOffset) return;
     this.#parked.append(entry.link);
     entry.parkedMs = call.clock.nowMs();
     entry.wait ??= this.#startWait(entry, { broker: call.broker, position });
