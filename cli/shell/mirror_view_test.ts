@@ -28,6 +28,8 @@ Deno.test("planLines() shows the largest topics, groups reasons and escapes the 
 
 Deno.test("statusLines() shows stopped topics first, then unknown and large lags", () => {
   const mirror: Mirror = {
+    copiesAcls: false,
+    promotedTopics: 0,
     ...{ name: "m", bootstrap: "k:1", configFile: "", include: ".*", exclude: "" },
     ...{ bytesPerSecond: 0, copiedBytesPerSecond: 0, copiedRecordsPerSecond: 0 },
     state: "running",

@@ -124,7 +124,7 @@ export function auditedBroker(broker: Broker, client: AuditedClient): Broker {
 
 function auditedMirrors(mirrors: Mirrors, audit: Audit): Mirrors {
   return {
-    list: mirrors.list,
+    ...mirrors,
     plan: (spec) => audit(() => mirrors.plan(spec), ["plan mirror", spec.name, textOf(spec)]),
     start: (spec) => audit(() => mirrors.start(spec), ["start mirror", spec.name, textOf(spec)]),
     pause: (name) => audit(() => mirrors.pause(name), ["pause mirror", name]),

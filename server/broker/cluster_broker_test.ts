@@ -123,6 +123,7 @@ class StaleNode {
       transactions: unused,
       queues: unused,
       keyLookup: unused,
+      mirror: unused,
     });
     this.broker = new ClusterBroker({ ...deps, features });
   }

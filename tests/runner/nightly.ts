@@ -192,6 +192,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
   "tlc-features": modelPart("the other TLA+ modules", [
     "bucket",
     "claims",
+    "mirror",
     "compaction",
     "high_watermark",
     "queue",

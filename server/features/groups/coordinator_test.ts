@@ -117,7 +117,9 @@ class Pair {
       changeOf: () => new Promise<void>((resolve) => this.clock.after(20, resolve)),
       callLeader: (_: string, attempt: Attempt<unknown>) =>
         attempt(this.#open as SegmentInfo, 1000),
-      peers: loopbackPeers((leader) => serveGroups(() => this.nodes[leader - 1]!.coordinator)),
+      peers: loopbackPeers((leader) =>
+        serveGroups(fake({ coordinator: () => this.nodes[leader - 1]!.coordinator }))
+      ),
       segments: {
         leaderSegment: () => {
           if (this.#open.leader !== nodeId) return undefined;

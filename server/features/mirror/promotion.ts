@@ -245,7 +245,7 @@ export class Promoter {
     const { context: { clock, metadata, routes }, nodes } = this.#session,
       untilMs = clock.nowMs() + DRAIN_MS.max;
     const keyOf = (name: string) =>
-      `${name} ${routes.partitionNow(name)?.segments.at(-1)!.number ?? 0}` as const;
+      `${name} ${routes.partitionNow(name)?.segments.at(-1)?.number ?? 0}` as const;
     let open = topics.flatMap((topic) => metadata.state.topics.get(topic)?.partitions ?? []).map((
       { name },
     ) => ({ name, key: keyOf(name) }));

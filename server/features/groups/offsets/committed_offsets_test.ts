@@ -28,6 +28,7 @@ Deno.test("CommittedOffsets.refresh() terminates if a recovery loses records bel
     transactions: NO_TRANSACTIONS,
   }, { highWatermark: 0 }];
   const routes = fake<Routes>({
+    buffers: {},
     memory: new MemoryBudget(new SimClock()),
     partitionNow: (topic: string) => state.partitions.get(topic),
     mustFindPartition: (topic: string) => Promise.resolve(state.partitions.get(topic)!),
