@@ -99,6 +99,7 @@ class StaleNode {
       },
       takeovers: { isListed: () => false },
       routes: {
+        buffers: {},
         topicIds: IDS,
         memory: new MemoryBudget(this.clock),
         segments: { leaderSegment: () => undefined },
