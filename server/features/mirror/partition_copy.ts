@@ -49,9 +49,13 @@ export class PartitionCopy {
   readonly #context: MirrorContext;
   #info: PartitionInfo;
   #sourceEnd = 0;
-  /** Wall-clock times at which the copy last had all of the source's records, and last received a response. */
+  /** Wall-clock time at which the copy last had all of the source's records. */
   #caughtUpMs = 0;
-  #copiedMs = 0;
+  #hasFetched = false;
+  /** Wall-clock time up to which the source's tombstones are copied, or their possible loss is reported. */
+  #tombstonesMs = 0;
+  /** The offset at which the current skip has caught up. The skip ends when that is committed. */
+  #skipEnd: number | null = null;
   #trimmedMs = -Infinity;
   #isLoading = false;
   #isProposing = false;
@@ -170,7 +174,7 @@ export class PartitionCopy {
     const { offset } = this.end!, { info } = this;
     if (offset < logStartOffset) {
       const isUnused = offset === logStartOffsetOf(info) && info.deleteRecordsOffset === 0 &&
-        this.segment.number === info.topicEpoch && this.#copiedMs === 0;
+        this.segment.number === info.topicEpoch && !this.#hasFetched;
       return isUnused ||
         this.#mayLose(
           "deleted",
@@ -206,10 +210,13 @@ export class PartitionCopy {
     this.onSourceEnd(highWatermark);
     // An append that fails again and again is one failure.
     if (this.pending > 0 || this.end === null) this.failure = failure;
-    if (isAtEnd || records.length > 0) this.#copiedMs = clock.wallMs();
+    this.#hasFetched ||= isAtEnd || records.length > 0;
+    if (isAtEnd) this.#tombstonesMs = clock.wallMs();
     const isBlocked = isAtEnd && records.length === 0 && lastStableOffset < highWatermark;
     this.blockedMs = isBlocked ? this.blockedMs ?? clock.nowMs() : null;
-    if (isAtEnd && this.pending === 0 && this.stop?.isSkipping) void this.#propose(null);
+    if (!this.stop?.isSkipping) this.#skipEnd = null;
+    else if (isAtEnd) this.#skipEnd ??= lastStableOffset;
+    if (this.segment.highWatermark >= (this.#skipEnd ?? Infinity)) void this.#propose(null);
     this.#maybeTrim(Math.min(logStartOffset, this.segment.highWatermark));
   }
 
@@ -238,21 +245,24 @@ export class PartitionCopy {
     const { info } = this;
     if (!isCompacted(info.topic) || offset === logStartOffsetOf(info)) return true;
     const retentionMs = valueOf(TOPIC_SETTINGS.deleteRetentionMs, info.topic.settings);
-    const idleMs = this.#context.clock.wallMs() -
-      Math.max(this.#copiedMs, this.#createdMs, timestampMs);
-    return idleMs <= Math.max(retentionMs, INTERRUPTION_MS_MIN) ||
-      this.#mayLose(
-        "compacted",
-        `the copy is more than delete.retention.ms behind, so it may miss tombstones after offset ${
-          offset - 1
-        }`,
-      );
+    const wallMs = this.#context.clock.wallMs();
+    const idleMs = wallMs - Math.max(this.#tombstonesMs, this.#createdMs, timestampMs);
+    if (idleMs <= Math.max(retentionMs, INTERRUPTION_MS_MIN)) return true;
+    // Report it once. Otherwise this stop and that of an unreadable batch would replace each other forever.
+    if (!this.isStopped) this.#tombstonesMs = wallMs;
+    return this.#mayLose(
+      "compacted",
+      `the copy is more than delete.retention.ms behind, so it may miss tombstones after offset ${
+        offset - 1
+      }`,
+    );
   }
 
   /** ⛔ MR4. Returns whether an operator has accepted such a loss. Otherwise stops the copy. */
   #mayLose(cause: MirrorStop["cause"], text: string): boolean {
     const { stop, info: { index, name: partition } } = this;
     if (stop?.isSkipping === false) return false;
+    this.#skipEnd = null;
     const isAccepted = stop?.cause === cause;
     const message = isAccepted ? "mirror skipped records" : "mirror stopped a partition";
     this.#context.logger.log(isAccepted ? "debug" : "warn", message, { partition, reason: text });

@@ -1,0 +1,64 @@
+import assert from "node:assert/strict";
+import { keyedBatch } from "../../helpers/records/mod.ts";
+import { ClusterPair, MIRROR } from "./cluster_pair.ts";
+
+const COMPACTED = {
+  "cleanup.policy": "compact",
+  "min.cleanable.dirty.ratio": "0",
+  "delete.retention.ms": "1000",
+};
+
+function topicOf({ target }: ClusterPair) {
+  return target.machines[0]!.node!.inspect().metadata.topics.get("t")!;
+}
+
+async function duringPause({ target }: ClusterPair, change: () => Promise<unknown>): Promise<void> {
+  await target.administer(({ mirrors }) => mirrors.pause(MIRROR));
+  await target.clock.runFor(1000);
+  await change();
+  await target.administer(({ mirrors }) => mirrors.resume(MIRROR));
+}
+
+async function assertStopped(pair: ClusterPair, cause: string): Promise<void> {
+  await pair.until(({ topics }) => topics[0]!.stoppedPartitions === 1);
+  assert.equal(topicOf(pair).mirror!.stops[0]!.cause, cause);
+}
+
+Deno.test("A skip ends when the copy of a busy partition has caught up", async () => {
+  const pair = await ClusterPair.start("busy"), { source, target } = pair;
+  await pair.produce("t", "a");
+  await pair.startMirror();
+  await pair.assertCopied("t");
+  await duringPause(pair, async () => {
+    await pair.produce("t", "b", "c");
+    await source.administer((broker) => broker.deleteRecords("t", 2));
+  });
+  await assertStopped(pair, "deleted");
+  await target.administer(({ mirrors }) => mirrors.skip(MIRROR, null));
+  for (let i = 0; i < 100; i++) {
+    await pair.produce("t", "x");
+    await target.clock.runFor(50);
+  }
+  assert.deepEqual(topicOf(pair).mirror!.stops, []);
+  pair.finish();
+});
+
+Deno.test("A mirror stops at a removed tombstone that is not in the first response after a pause", async () => {
+  const pair = await ClusterPair.start("tombstone"), { source, target } = pair;
+  await source.administer((broker) => broker.changeSettings("t", COMPACTED));
+  await pair.produce("t", "a");
+  await pair.startMirror({ bytesPerSecond: 2000 });
+  await pair.assertCopied("t");
+  await duringPause(pair, async () => {
+    await pair.produce("t", "b".repeat(1000));
+    await source.administer((broker) =>
+      broker.openAppends().append("t", keyedBatch([{ key: "a", value: null }]))
+    );
+    for (let i = 0; i < 2; i++) await pair.produce("t", ...Array(20).fill("x"));
+    await target.clock.runFor(3_700_000);
+  });
+  await assertStopped(pair, "compacted");
+  await target.administer(({ mirrors }) => mirrors.skip(MIRROR, null));
+  await pair.assertCopied();
+  pair.finish();
+});
