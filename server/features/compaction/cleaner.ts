@@ -164,7 +164,12 @@ export class Cleaner {
       addGap(out, { gap, timestampMs });
       timestampMs = Math.max(timestampMs, maxTimestampOf(kept.bytes));
       // Reads assign the offset again. A salvage needs the stored one to place a batch of a corrupt frame.
-      assignBatch(kept.bytes, { baseOffset: offset + kept.start, leaderEpoch: 0 });
+      // ⛔ MR4. An epoch below -1 is a mirror's, which needs it to detect a truncation of its source.
+      const { leaderEpoch } = decodeBatchHeader(kept.bytes);
+      assignBatch(kept.bytes, {
+        baseOffset: offset + kept.start,
+        leaderEpoch: leaderEpoch < -1 ? leaderEpoch : 0,
+      });
       out.addBatch(kept.bytes, { messages: kept.end - kept.start, timestampMs });
       gap = offsets - kept.end;
     }

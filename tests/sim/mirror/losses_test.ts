@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
+import type { ClusterBroker } from "../../../server/broker/mod.ts";
 import { keyedBatch } from "../../helpers/records/mod.ts";
-import { ClusterPair, MIRROR } from "./cluster_pair.ts";
+import { ClusterPair, MIRROR, readAll } from "./cluster_pair.ts";
 
 const COMPACTED = {
   "cleanup.policy": "compact",
@@ -60,5 +61,30 @@ Deno.test("A mirror stops at a removed tombstone that is not in the first respon
   await assertStopped(pair, "compacted");
   await target.administer(({ mirrors }) => mirrors.skip(MIRROR, null));
   await pair.assertCopied();
+  pair.finish();
+});
+
+Deno.test("A compacted copy stops if the source has lost its end", async () => {
+  const pair = await ClusterPair.start("truncated", {
+    sourceShape: { durability: "none" },
+  });
+  const { source, target } = pair;
+  await pair.startMirror();
+  await pair.produce("t", ..."aaaaaaaaaaaa");
+  await target.clock.runFor(300);
+  await duringPause(pair, async () => {
+    source.machines[0]!.crash("lost");
+    source.machines[0]!.start();
+    await target.administer((broker) =>
+      (broker as ClusterBroker).mirroredTopics.changeSettings("t", COMPACTED)
+    );
+    await target.clock.runFor(60_000);
+    assert.equal(topicOf(pair).partitions[0]!.compaction.cleanedBefore, 12);
+    assert.equal((await readAll(source, "t")).end, 0);
+    await pair.produce("t", ..."bcdefghijklmno");
+    // As after a restart, the copy reads its end from the log.
+    await pair.startMirror();
+  });
+  await assertStopped(pair, "truncated");
   pair.finish();
 });
