@@ -148,7 +148,15 @@ export class MirrorAdmin implements Mirrors {
 
   async recopy(mirror: string, names: readonly string[]): Promise<void> {
     const info = await this.#mustFind(mirror);
-    await this.#delete(this.#topicsOf(mirror, names));
+    const topics = this.#topicsOf(mirror, names);
+    if (info.isPaused) {
+      throw new RejectedError(
+        `the mirror ${mirror} is paused: first run ${commandOf(mirror, "resume")}`,
+      );
+    }
+    // ⛔ If the source is down, the copy may be all that is left.
+    await this.#withSource(addressOf(info), (source) => source.metadata([]));
+    await this.#delete(topics);
     await withLimit(this.#context.clock, CREATION_MS_MAX, this.#createTopics(info));
   }
 

@@ -88,3 +88,16 @@ Deno.test("A compacted copy stops if the source has lost its end", async () => {
   await assertStopped(pair, "truncated");
   pair.finish();
 });
+
+Deno.test("recopy keeps a copy that it can't replace", async () => {
+  const pair = await ClusterPair.start("recopy"), { source, target } = pair;
+  const recopy = () => target.administer(({ mirrors }) => mirrors.recopy(MIRROR, ["t"]));
+  await pair.produce("t", "a");
+  await pair.startMirror();
+  await pair.assertCopied("t");
+  await duringPause(pair, () => assert.rejects(recopy(), /mirror resume/));
+  source.machines[0]!.kill();
+  await assert.rejects(recopy(), /source/);
+  assert.equal((await readAll(target, "t")).messages.size, 1);
+  pair.finish();
+});
