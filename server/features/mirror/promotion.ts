@@ -163,6 +163,19 @@ export class Promoter {
         this.#object("copies are behind", `${name} by ${last! - copied} offsets`);
       }
     }
+    await this.#checkAdded(partitions);
+  }
+
+  /** A partition that appeared during the checks would be promoted unchecked, or left behind. */
+  async #checkAdded(checked: readonly SourcePartition[]): Promise<void> {
+    const { context, source, spec } = this.#session;
+    const { topics } = await source.metadata(this.#request.topics);
+    const current = new TopicSync(context, { source, spec }).select(topics).flatMap(partitionsOf);
+    const namesOf = (all: readonly SourcePartition[]) =>
+      new Set(all.map(({ index, topic }) => `${topic}/${index}`));
+    for (const name of namesOf(current).difference(namesOf(checked))) {
+      this.#object("the source has just added partitions", name);
+    }
   }
 
   /** Creates what is missing, and returns all partitions of the topics in the source. */
@@ -245,7 +258,7 @@ export class Promoter {
     const { context: { clock, metadata, routes }, nodes } = this.#session,
       untilMs = clock.nowMs() + DRAIN_MS.max;
     const keyOf = (name: string) =>
-      `${name} ${routes.partitionNow(name)?.segments.at(-1)!.number ?? 0}` as const;
+      `${name} ${routes.partitionNow(name)?.segments.at(-1)?.number ?? 0}` as const;
     let open = topics.flatMap((topic) => metadata.state.topics.get(topic)?.partitions ?? []).map((
       { name },
     ) => ({ name, key: keyOf(name) }));

@@ -119,3 +119,11 @@ Deno.test("A promotion waits for a leader that is cut off from the Raft leader",
   }
   pair.finish();
 });
+
+Deno.test("A promotion names a partition that the source adds during its checks", async () => {
+  const pair = await mirroredPair("added"), { broker } = pair.source.machines[0]!.node!;
+  pair.target.clock.after(1500, () => broker.addPartitions("t", 2));
+  await assert.rejects(promote(pair), /has just added partitions: t\/1/);
+  await promote(pair);
+  pair.finish();
+});
