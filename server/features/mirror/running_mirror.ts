@@ -122,9 +122,9 @@ export class RunningMirror implements MirrorSession {
     const topics = topicsOfMirror(this.context.metadata.state, this.spec.name).map(({ name }) =>
       name
     );
-    const { failures, findings } = await new GroupSync(this, new Set(topics)).run(),
+    const { failures, findings, unverified } = await new GroupSync(this, new Set(topics)).run(),
       overtaken = findings.get("overtaken");
-    const problems = Array.from(
+    const problems: Sync["problems"][number][] = Array.from(
       failures,
       ([reason, names]) => ({
         kind: "failing" as const,
@@ -132,6 +132,15 @@ export class RunningMirror implements MirrorSession {
         advice: "Remove the cause, or delete the group on both sides",
       }),
     );
+    if (unverified.size > 0) {
+      problems.push({
+        kind: "waiting",
+        text: `the offsets of groups are not copied while fetches are slow or stopped: ${
+          sampleOf([...unverified])
+        }`,
+        advice: "Move their consumers only after these partitions have caught up",
+      });
+    }
     return overtaken === undefined ? problems : [...problems, {
       kind: "waiting",
       text: `groups have run here and no longer follow the source, where they are further: ${

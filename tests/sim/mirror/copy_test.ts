@@ -3,7 +3,7 @@ import type { Broker } from "../../../server/broker/mod.ts";
 import { decodeSnapshot, encodeSnapshot } from "../../../server/metadata/mod.ts";
 import { mirrorProblems } from "../../../server/reports/mirror_problems.ts";
 import { openTransaction } from "../open_transaction.ts";
-import { batchOf, ClusterPair, MIRROR, readAll } from "./cluster_pair.ts";
+import { batchOf, ClusterPair, commit, committed, MIRROR, readAll } from "./cluster_pair.ts";
 
 /** Copies two messages, and lets `change` act on the source during a pause. Returns the advice of `check`. */
 async function stoppedBy(pair: ClusterPair, change: () => Promise<unknown>): Promise<string> {
@@ -156,5 +156,19 @@ Deno.test("A mirror keeps its rate limit, and leaves an existing topic alone", a
   assert.match(problems[0]!.advice, /--exclude 'own'/);
   await administer(({ mirrors }) => mirrors.remove(MIRROR, "delete"));
   assert.deepEqual([...pair.target.machines[0]!.node!.inspect().metadata.topics.keys()], ["own"]);
+  pair.finish();
+});
+
+Deno.test("A mirror reports groups that don't follow because fetches are slow", async () => {
+  const pair = await ClusterPair.start("slow"), { source, target } = pair;
+  for (let i = 0; i < 30; i++) await pair.produce("t", "x".repeat(500_000));
+  target.network.limit("s1", "n1", { bytesPerSecond: 200_000 });
+  await pair.startMirror();
+  await source.administer((broker) => commit(broker, { partition: "t", offset: 1 }));
+  await target.clock.runFor(40_000);
+  assert.equal(await committed(target, "t"), undefined);
+  await pair.until(({ problems }) => /offsets of groups/.test(problems[0]?.text ?? ""));
+  await pair.assertCopied();
+  assert.equal(await committed(target, "t"), 1);
   pair.finish();
 });
