@@ -91,7 +91,10 @@ export const PARTS: Readonly<Record<string, Part>> = {
       "bootstrap_restore",
     ),
   ]),
-  mirror: filePart("a mirror of three Kafka brokers, with kills", clusterFiles("mirror_kafka")),
+  mirror: filePart(
+    "a mirror of Kafka, with kills and a switch-over",
+    clusterFiles("mirror_kafka", "mirror_switch"),
+  ),
   upgrades: {
     ...filePart("upgrades to a newer format, on real nodes and in the simulation", [
       ...clusterFiles("format_upgrade"),

@@ -9,10 +9,9 @@ import { runProgram } from "../../../bench/peers/wire/tools.ts";
 import { findFreePorts } from "../../../tools/local/mod.ts";
 import { type Program, startProgram, until } from "../../cluster/mod.ts";
 
-const BROKERS = 3;
 const CLUSTER_ID = "bWlycm9yLXRlc3Qta2Fma2";
 /** These options favor a fast start over throughput. */
-const JVM = ["-Xmx700m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
+export const JVM = ["-Xmx700m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
 const SETTINGS = [
   "auto.create.topics.enable=false",
   "log.cleaner.backoff.ms=200",
@@ -22,17 +21,18 @@ const SETTINGS = [
   "leader.imbalance.check.interval.seconds=5",
 ];
 
-/** Owns the processes and the data of three brokers, which are also the controllers. */
+/** Owns the processes and the data of the brokers, which are also the controllers. */
 export class KafkaCluster implements AsyncDisposable {
   readonly ports: readonly number[];
-  readonly #controllerPorts = findFreePorts(2 * BROKERS);
+  readonly #controllerPorts: number[];
   readonly #folder = Deno.makeTempDirSync({ prefix: "walrus-test-kafka-" });
   readonly #javaArgs: string[];
   readonly #brokers: Program[] = [];
 
   /** @param jars The directory of the broker's jars. */
-  constructor(jars: string) {
-    this.ports = this.#controllerPorts.splice(BROKERS);
+  constructor(jars: string, brokers: number) {
+    this.#controllerPorts = findFreePorts(2 * brokers);
+    this.ports = this.#controllerPorts.splice(brokers);
     this.#javaArgs = [...JVM, "-cp", `${jars}/*`];
   }
 

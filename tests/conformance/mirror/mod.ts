@@ -1,5 +1,5 @@
 /**
- * Runs a test with three Kafka brokers as the source of a mirror, and three Walrus nodes as its target.
+ * Runs a test with Kafka as the source of a mirror, and Walrus as its target.
  *
  * @module
  */
@@ -22,13 +22,14 @@ export interface MirrorSite {
   assertCopied(...topics: string[]): Promise<number>;
 }
 
-/** Starts both clusters, runs the test, and always stops them. `environment` is for the Walrus nodes. */
+/** Starts two clusters of equal size, runs the test, and always stops them. `environment` is for Walrus. */
 export async function withMirrorSite(
   environment: Record<string, string>,
   test: (site: MirrorSite) => Promise<void>,
+  { nodes = 3 }: { nodes?: number } = {},
 ): Promise<void> {
   const installation = await install();
-  await using kafka = new KafkaCluster(installation.jars);
+  await using kafka = new KafkaCluster(installation.jars, nodes);
   await using clients = new Clients(installation);
   await kafka.start();
   await withCluster(environment, (walrus) =>
@@ -48,5 +49,5 @@ export async function withMirrorSite(
         });
         return clients.assertSameRecords(topics, { source: kafka, target: walrus.cluster });
       },
-    }));
+    }), { nodes });
 }

@@ -5,6 +5,7 @@
 //   write TOPICS PRODUCER COUNT [KEYS]       sends COUNT records to each partition, usually in one batch
 //   begin|commit|abort PRODUCER
 //   offsets TOPICS                           prints the start offset and last stable offset of each partition
+//   committed GROUP                          prints the committed offsets
 //   read TOPICS                              prints the committed records, as mirror.py and mirror.go do
 //
 // PRODUCER is a codec, or CODEC:TRANSACTIONAL_ID. KEYS repeats: "u" is a unique key, "d" is "duplicate", and "-" is null.
@@ -49,7 +50,7 @@ class Mirror {
       case "create" -> {
         var settings = new HashMap<String, String>();
         for (int i = 1; i < args.length; i++) settings.put(args[i].split("=")[0], args[i].split("=")[1]);
-        admin.createTopics(List.of(new NewTopic(name, Integer.parseInt(args[0]), (short) 3).configs(settings))).all().get();
+        admin.createTopics(List.of(new NewTopic(name, Integer.parseInt(args[0]), (short) -1).configs(settings))).all().get();
         awaitMetadata();
       }
       case "grow" -> {
@@ -67,6 +68,8 @@ class Mirror {
       case "commit" -> producer(name).commitTransaction();
       case "abort" -> producer(name).abortTransaction();
       case "offsets" -> printOffsets(partitionsOf(name));
+      case "committed" -> admin.listConsumerGroupOffsets(name).partitionsToOffsetAndMetadata().get()
+          .forEach((place, commit) -> out.println(place + " " + commit.offset()));
       case "read" -> printRecords(partitionsOf(name));
       default -> throw new IllegalArgumentException(command);
     }
