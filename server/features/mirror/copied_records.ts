@@ -221,8 +221,8 @@ class AbortFilter {
   }
 }
 
-/** Kafka cuts off the last batch at the size limit. */
-function* wholeBatchesIn(records: Uint8Array): Generator<Uint8Array> {
+/** Yields the batches of a fetched partition, without a last one that is cut off. */
+export function* wholeBatchesIn(records: Uint8Array): Generator<Uint8Array> {
   for (let at = 0, end; at + MAGIC_AT < records.length; at = end) {
     end = at + LENGTH_END + getInt32(records, at + LENGTH_AT);
     if (end > records.length) return;

@@ -5,7 +5,7 @@
  */
 
 import { type RecordBatchBuilder, TooLargeError } from "../../../storage/mod.ts";
-import { sleep } from "../../../world/mod.ts";
+import { MalformedError, sleep } from "../../../world/mod.ts";
 import {
   type BufferLease,
   type Reservation,
@@ -13,7 +13,7 @@ import {
   withLimit,
 } from "../../common/mod.ts";
 import type { MirrorContext } from "./context.ts";
-import { CopiedRecords, COPY_BYTES_MAX, type CopyEnd } from "./copied_records.ts";
+import { CopiedRecords, COPY_BYTES_MAX, type CopyEnd, wholeBatchesIn } from "./copied_records.ts";
 import type { CopyRate } from "./copy_rate.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
 import type { OrError, Source, SourcePartition, SourceRecords } from "./source.ts";
@@ -160,6 +160,7 @@ export class Fetcher {
         waitMs,
         allocate,
       });
+      requireWholeBatch(results);
       const isOutOfRange = (_: unknown, at: number) => results[at]!.error === "OFFSET_OUT_OF_RANGE";
       let hasBacklog = this.#suspects.size > 0;
       for (const [each, fetched] of successes(partitions, results, isOutOfRange)) {
@@ -255,6 +256,16 @@ export class Fetcher {
     if (only.copy.onUnreadable(text)) {
       await this.#append(only, (copied) => copied.skipTo(only.offset + 1));
     }
+  }
+}
+
+/** A broker may cut off any batch but the first of its response (KIP-74). Otherwise a copy would never advance. */
+function requireWholeBatch(results: readonly OrError<SourceRecords>[]): void {
+  const all = results.flatMap((each) =>
+    each.error === null && each.records.length > 0 ? [each.records] : []
+  );
+  if (all.length > 0 && all.every((records) => wholeBatchesIn(records).next().done)) {
+    throw new MalformedError("the source's response has only incomplete batches");
   }
 }
 

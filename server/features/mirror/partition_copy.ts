@@ -246,7 +246,8 @@ export class PartitionCopy {
     if (!isCompacted(info.topic) || offset === logStartOffsetOf(info)) return true;
     const retentionMs = valueOf(TOPIC_SETTINGS.deleteRetentionMs, info.topic.settings);
     const wallMs = this.#context.clock.wallMs();
-    const idleMs = wallMs - Math.max(this.#tombstonesMs, this.#createdMs, timestampMs);
+    const lastMs = timestampMs <= wallMs + INTERRUPTION_MS_MIN ? timestampMs : 0;
+    const idleMs = wallMs - Math.max(this.#tombstonesMs, this.#createdMs, lastMs);
     if (idleMs <= Math.max(retentionMs, INTERRUPTION_MS_MIN)) return true;
     // Report it once. Otherwise this stop and that of an unreadable batch would replace each other forever.
     if (!this.isStopped) this.#tombstonesMs = wallMs;

@@ -9,6 +9,7 @@ import {
   logStartOffsetOf,
   type MetadataState,
   type MirrorInfo,
+  type PartitionInfo,
   topicsOfMirror,
 } from "../../metadata/mod.ts";
 import { commandOf, sampleOf } from "./context.ts";
@@ -78,13 +79,19 @@ export function progressOf(
   };
 }
 
+/** Whether a copy lacks messages within its range, because no replica of them was readable. */
+export function hasSalvageLoss(info: PartitionInfo): boolean {
+  return info.lost !== undefined && info.lost.end > logStartOffsetOf(info);
+}
+
 function problemOf(
   { blockedMs, failure, info, segment, stop }: PartitionCopy,
   { name, nowMs }: { name: string; nowMs: number },
 ): NodeProblem | null {
   const topic = info.topic.name, recopy = commandOf(name, `recopy ${topic}`);
   if (stop?.isSkipping === false) {
-    const advice = !isSkippable(stop)
+    // Skipping a tombstone would keep a deleted key forever, while the source still has all current values.
+    const advice = !isSkippable(stop) || stop.cause === "compacted"
       ? `To delete the copy and copy the topic again, run: ${recopy}`
       : `To continue without these records, run: ${commandOf(name, `skip ${topic}`)}`;
     return { kind: "stopped", text: stop.text, advice, forMs: 0 };
@@ -94,6 +101,15 @@ function problemOf(
       ? `If that is permanent, delete the copy: ${recopy}`
       : `It is retried. To change the address, run: ${commandOf(name, "start --from HOST:PORT")}`;
     return { kind: "failing", text: failure.text, advice, forMs: nowMs - failure.sinceMs };
+  }
+  if (hasSalvageLoss(info)) {
+    const text = "a salvage has given up messages that the source still has";
+    return {
+      kind: "failing",
+      text,
+      advice: `To copy the topic again, run: ${recopy}`,
+      forMs: Number.MAX_SAFE_INTEGER,
+    };
   }
   if (blockedMs === null || nowMs - blockedMs < REPORTED_AFTER_MS) return null;
   const text = `the source has an open transaction at offset ${segment.highWatermark}`;

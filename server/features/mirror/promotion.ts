@@ -18,7 +18,7 @@ import { type GroupFinding, GroupSync } from "./group_sync.ts";
 import type { MirrorProblem, Promotion, PromotionRequest } from "./mirror_api.ts";
 import { syncAcls } from "./mirrored_acls.ts";
 import { aclDifferences } from "./plan.ts";
-import { statusOf, totalLag } from "./progress.ts";
+import { hasSalvageLoss, statusOf, totalLag } from "./progress.ts";
 import type { SourcePartition } from "./source.ts";
 import { TopicSync } from "./topic_sync.ts";
 import type { MirrorSession } from "./mirror_session.ts";
@@ -188,7 +188,10 @@ export class Promoter {
     await sync.update(selected.filter(sync.isIncomplete));
     if (!this.#isAbandoned) this.#select();
     const names = new Set(selected.map(({ name }) => name));
-    for (const { name } of this.#topics) {
+    for (const { name, partitions } of this.#topics) {
+      if (partitions.some(hasSalvageLoss)) {
+        this.#object(`copies have lost messages (${commandOf(spec.name, "recopy TOPIC")})`, name);
+      }
       if (!names.has(name)) {
         this.#object("the source has deleted, re-created or hidden topics", name);
       }

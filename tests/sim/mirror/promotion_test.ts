@@ -74,6 +74,18 @@ Deno.test("A promotion names what is writing or open, and then reports a forgott
   pair.finish();
 });
 
+Deno.test("A copy that has lost messages is reported, and is promoted after a new copy", async () => {
+  const pair = await mirroredPair("salvaged"), { administer, machines: [machine] } = pair.target;
+  machine!.node!.inspect().metadata.partitions.get("t")!.lost = { first: 0, end: 1 };
+  const { problems } = await pair.until(({ problems }) => problems.length > 0);
+  assert.match(problems[0]!.advice, /recopy t/);
+  await assert.rejects(promote(pair), /copies have lost messages/);
+  await administer(({ mirrors }) => mirrors.recopy(MIRROR, ["t"]));
+  await pair.assertCopied("t");
+  assert.deepEqual((await promote(pair)).topics, ["t"]);
+  pair.finish();
+});
+
 Deno.test("A forced promotion needs no source, and says what may be missing", async () => {
   const pair = await mirroredPair("forced");
   pair.target.network.partition(["n1"], ["s1"]);
