@@ -285,6 +285,16 @@ export const INTENDED: readonly Intended[] = [
     keepsState: true,
   },
   {
+    request: "ConsumerGroupDescribe after a join that moves no partition",
+    kafka: "`Reconciling`, until each member's next heartbeat",
+    walrus: "`Stable`",
+    reason: "The group epoch rises only with a new assignment.",
+    matches: like(
+      /ConsumerGroupDescribe groupState: Reconciling, Stable/,
+      after(/"subscribedTopicNames":\["<missing>"\]/),
+    ),
+  },
+  {
     request: "A static KIP-848 member repeats its join",
     kafka: "`UNRELEASED_INSTANCE_ID`",
     walrus: "Accepts it, if the member id is the same",
@@ -370,6 +380,18 @@ export const INTENDED: readonly Intended[] = [
     ),
   },
   {
+    request: "InitProducerId with a wrong epoch, during an open transaction",
+    kafka: "Aborts the transaction, and may accept the epoch",
+    walrus: "Rejects a higher epoch. The transaction continues",
+    reason: "A fenced producer can't disturb its successor.",
+    matches: like(
+      /InitProducerId error: NONE, PRODUCER_FENCED|\w+ error: (INVALID_PRODUCER_EPOCH|PRODUCER_FENCED), NONE/,
+      after(
+        /^(Produce|Add\w+ToTxn|TxnOffsetCommit) .*<id>(?:(?!^EndTxn)[^])*^InitProducerId .*<producerEpoch [+-]1>/m,
+      ),
+    ),
+  },
+  {
     request: "EndTxn commits with the epoch before an abort",
     kafka: "`INVALID_TXN_STATE`",
     walrus: "`PRODUCER_FENCED`",
@@ -405,7 +427,7 @@ export const INTENDED: readonly Intended[] = [
   },
   {
     request:
-      "A transactional batch follows one that was rejected for its epoch or its transaction's state",
+      "A transactional batch follows one that was rejected for its epoch or its transaction's state, or was never sent",
     kafka: "`OUT_OF_ORDER_SEQUENCE_NUMBER`",
     walrus:
       "Appends it, if it is the next one or the producer's [first](../internals/producers.md#the-first-batch)",
@@ -414,6 +436,7 @@ export const INTENDED: readonly Intended[] = [
       /Produce error: OUT_OF_ORDER_SEQUENCE_NUMBER, NONE/,
       either(
         after(/^Produce .*<id>.*epoch:1,[^]*^Produce/m),
+        after(/^(?:(?!Produce .*<id>).*\n)*Produce .*<id>.*sequence:1.*\n$/),
         after(
           /^Produce .*<id>[^]*^AddPartitionsToTxn(?:(?!^Produce)[^])*^Produce .*sequence:1.*\n(?![^])/m,
         ),
