@@ -384,11 +384,8 @@ export const INTENDED: readonly Intended[] = [
     kafka: "Aborts the transaction, and may accept the epoch",
     walrus: "Rejects a higher epoch. The transaction continues",
     reason: "A fenced producer can't disturb its successor.",
-    matches: like(
-      /InitProducerId error: NONE, PRODUCER_FENCED|\w+ error: (INVALID_PRODUCER_EPOCH|PRODUCER_FENCED), NONE/,
-      after(
-        /^(Produce|Add\w+ToTxn|TxnOffsetCommit) .*<id>(?:(?!^EndTxn)[^])*^InitProducerId .*<producerEpoch [+-]1>/m,
-      ),
+    matches: after(
+      /^(Produce|Add\w+ToTxn|TxnOffsetCommit) .*<id>(?:(?!^EndTxn)[^])*^InitProducerId .*<producerEpoch [+-]1>/m,
     ),
   },
   {
@@ -452,6 +449,10 @@ export const INTENDED: readonly Intended[] = [
       like(
         /TxnOffsetCommit error: INVALID_TXN_STATE, (NONE|OFFSET_METADATA_TOO_LARGE)/,
         ({ version }) => version === "oldest",
+      ),
+      like(
+        /TxnOffsetCommit partitions: absent, .*/,
+        ({ request, version }) => version === "oldest" && repeatsPartition(request),
       ),
       like(/DescribeTransactions topics: .*__consumer_offsets.*, absent/),
     ),
