@@ -498,6 +498,7 @@ export const INTENDED: readonly Intended[] = [
         /(Txn)?OffsetCommit error: (UNKNOWN_TOPIC_OR_PARTITION, \w+_\w+|\w+_\w+, OFFSET_METADATA_TOO_LARGE)/,
       ),
       like(/JoinGroup error: INVALID_SESSION_TIMEOUT, UNKNOWN_MEMBER_ID/),
+      like(/ListOffsets error: UNSUPPORTED_VERSION, \w+_\w+/, sends(/"timestamp":-99/)),
       like(
         /Produce error: UNKNOWN_TOPIC_OR_PARTITION, INVALID_(REQUIRED_ACKS|RECORD)|Produce error: INVALID_RECORD, INVALID_REQUIRED_ACKS/,
       ),
