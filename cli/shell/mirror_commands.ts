@@ -191,7 +191,7 @@ function promoteCommand(deps: ShellDeps): Command {
     name: "promote",
     summary: "End the copying of topics, and make them writable.",
     note: "Stop the source's producers first. Nothing changes unless the source stands\n" +
-      "still and is fully copied. --force skips that rule, and prompts for confirmation.",
+      "still and is fully copied. --force skips that rule, after a confirmation.",
     examples: [
       "mirror promote orders payments",
       "mirror promote --all",
