@@ -26,10 +26,15 @@ export async function readConfigFile(path: string): Promise<string> {
 
 /** It reads nothing from the files in `/proc`, whose size is 0. It doesn't block if a FIFO has replaced the file. */
 async function readPrefix(path: string, lengthBytes: number): Promise<Uint8Array> {
-  await using file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK);
-  const bytes = new Uint8Array(lengthBytes);
-  const { bytesRead } = await file.read(bytes, 0, lengthBytes, 0);
-  return bytes.subarray(0, bytesRead);
+  // Node.js 20 lacks `await using`.
+  const file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK);
+  try {
+    const bytes = new Uint8Array(lengthBytes);
+    const { bytesRead } = await file.read(bytes, 0, lengthBytes, 0);
+    return bytes.subarray(0, bytesRead);
+  } finally {
+    await file.close();
+  }
 }
 
 function throwReason({ code = "I/O error" }: NodeJS.ErrnoException): never {
