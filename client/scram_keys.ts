@@ -29,6 +29,18 @@ const ENCODER = new TextEncoder();
 /** All supported mechanisms. A user has keys for each, because the client chooses the mechanism. */
 export const SCRAM_MECHANISMS: readonly ScramMechanism[] = Object.keys(HASHES) as ScramMechanism[];
 
+/** Derives SCRAM's `SaltedPassword` in a few milliseconds on another thread. */
+export async function saltedPassword(
+  mechanism: ScramMechanism,
+  password: Uint8Array,
+  { salt, iterations }: { salt: Uint8Array; iterations: number },
+): Promise<Uint8Array<ArrayBuffer>> {
+  const hash = HASHES[mechanism], { subtle } = crypto;
+  const secret = await subtle.importKey("raw", password.slice(), "PBKDF2", false, ["deriveBits"]);
+  const algorithm = { name: "PBKDF2", hash, salt: salt.slice(), iterations };
+  return new Uint8Array(await subtle.deriveBits(algorithm, secret, HASH_BITS[hash]));
+}
+
 /** Derives the keys in a few milliseconds on another thread. As in Kafka, the UTF-8 password is not normalized. */
 export async function scramKeys(
   mechanism: ScramMechanism,
@@ -37,12 +49,7 @@ export async function scramKeys(
 ): Promise<ScramKeys> {
   const hash = HASHES[mechanism];
   const { subtle } = crypto;
-  const secret = await subtle.importKey("raw", password.slice(), "PBKDF2", false, ["deriveBits"]);
-  const salted = await subtle.deriveBits(
-    { name: "PBKDF2", hash, salt: salt.slice(), iterations },
-    secret,
-    HASH_BITS[hash],
-  );
+  const salted = await saltedPassword(mechanism, password, { salt, iterations });
   const algorithm = { name: "HMAC", hash };
   const key = await subtle.importKey("raw", salted, algorithm, false, ["sign"]);
   const derive = (name: string) => subtle.sign("HMAC", key, ENCODER.encode(name));

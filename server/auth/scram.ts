@@ -15,9 +15,10 @@
  */
 
 import { Buffer } from "node:buffer";
-import { createHash, createHmac, pbkdf2, timingSafeEqual } from "node:crypto";
-import { promisify } from "node:util";
+import { createHash, createHmac, timingSafeEqual } from "node:crypto";
+
 import {
+  saltedPassword,
   SCRAM_ITERATIONS,
   SCRAM_SALT_BYTES,
   scramKeys,
@@ -62,11 +63,10 @@ export async function isPasswordOf(
 
 /** Derives the `ClientKey` from a password. Takes milliseconds, off the main thread. */
 export async function clientKeyOf(
-  { iterations, mechanism, salt, storedKey }: ScramCredential,
+  { iterations, mechanism, salt }: ScramCredential,
   password: Uint8Array,
 ): Promise<Uint8Array> {
-  const hashName = HASHES[mechanism];
-  const salted = await promisify(pbkdf2)(password, salt, iterations, storedKey.length, hashName);
+  const salted = await saltedPassword(mechanism, password, { iterations, salt });
   return hmac(mechanism, salted, "Client Key");
 }
 
@@ -217,8 +217,10 @@ export class ScramClient {
   async final(serverFirst: string): Promise<string> {
     const mechanism = this.#mechanism, { password } = this.#options;
     const { iterations, nonce, salt } = this.#parse(serverFirst);
-    const keyBytes = hash(mechanism, salt).length;
-    const salted = await promisify(pbkdf2)(password, salt, iterations, keyBytes, HASHES[mechanism]);
+    const salted = await saltedPassword(mechanism, new TextEncoder().encode(password), {
+      iterations,
+      salt,
+    });
     const credential = credentialOfSalted(salted, { iterations, mechanism, salt });
     const withoutProof = `c=biws,r=${nonce}`;
     const authMessage = `${this.#firstBare},${serverFirst},${withoutProof}`;

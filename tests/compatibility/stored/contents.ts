@@ -71,7 +71,6 @@ const PROBES = {
   },
   topic: (site, name) => call(site, (broker) => broker.describeTopic(name)),
   group: (site, name) => call(site, (broker) => broker.describeGroup(name)),
-  /** No probe logs in: PBKDF2 runs on a real thread, and simulated time would race ahead meanwhile. */
   password: (site, text) =>
     isPasswordOf(
       site.metadata.users.byName.get(USER)!.credentials[0]!,

@@ -10,6 +10,7 @@ import { setImmediate } from "node:timers";
 import { assert } from "../../../world/assert.ts";
 import type { Clock } from "../../../world/clock.ts";
 import { popEvent, pushEvent } from "./event_heap.ts";
+import { isCryptoPending } from "./crypto_calls.ts";
 
 /** The wall clock at the start: 2026-01-01T00:00:00Z. */
 const WALL_START_MS = 1767225600000;
@@ -154,7 +155,7 @@ export class SimClock implements Clock {
     return new Promise((resolve, reject) => {
       let isOver = false;
       const next = () => {
-        if (isOver) return;
+        if (isOver || isCryptoPending()) return;
         try {
           if (shouldContinue()) {
             this.#runNext();
@@ -205,6 +206,6 @@ export class SimStalledError extends Error {
 }
 
 /** Waits for an immediate, which runs only after all microtasks, however long their chain is. */
-function drainMicrotasks(): Promise<void> {
-  return new Promise((resolve) => setImmediate(resolve));
+async function drainMicrotasks(): Promise<void> {
+  do await new Promise((resolve) => setImmediate(resolve)); while (isCryptoPending());
 }

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { sleep } from "../../../world/clock.ts";
 import { SimClock, SimStalledError } from "./clock.ts";
+import { saltedPassword } from "../../../client/scram_keys.ts";
 
 Deno.test("SimClock runs events in time order, and simultaneous events in insertion order", async () => {
   const clock = new SimClock();
@@ -74,4 +75,15 @@ Deno.test("SimClock.jumpWall() changes only the wall clock", () => {
   clock.jumpWall(-5000);
   assert.equal(clock.wallMs(), before - 5000);
   assert.equal(clock.nowMs(), 0);
+});
+
+Deno.test("SimClock stands still while Web Crypto works, whose calls complete in order", async () => {
+  const clock = new SimClock(), done: number[] = [];
+  clock.after(1, () => {});
+  const derive = async (iterations: number) => {
+    await saltedPassword("SCRAM-SHA-256", Uint8Array.of(1), { iterations, salt: Uint8Array.of(2) });
+    done.push(iterations);
+  };
+  await clock.settle(Promise.all([derive(200_000), derive(1)]));
+  assert.deepEqual([clock.nowMs(), done], [0, [200_000, 1]]);
 });
