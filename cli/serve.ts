@@ -24,6 +24,7 @@ import {
   RealNetwork,
   RealRandom,
   scratchIn,
+  sendHttpRequest,
   sha256InBackground,
   type TlsSettings,
   unblockedStderrSink,
@@ -180,6 +181,7 @@ async function serveFrom(
     bootId: bootId(),
     scratch: scratchIn(dataDir),
     readConfigFile,
+    http: sendHttpRequest,
     startCleaner: () => startCleanerThread(worker),
     ...(objectStore &&
       { objectStore, buildObject: objectStore.buildObject, sha256: sha256InBackground }),

@@ -49,6 +49,7 @@ import { type BootstrapMode, bootstrapMode } from "./bootstrap_mode.ts";
 import { PROCESS_SETTINGS } from "./process_settings.ts";
 import { VERSION } from "./version.ts";
 import { settingsInFormat } from "../server/metadata/mod.ts";
+import { issuersOf, LOGIN_SETTINGS } from "./login_options.ts";
 
 const DATA_DIR_DEFAULT = "./data";
 const DEV_NODE_ID = 1;
@@ -189,6 +190,9 @@ export function makeServeCommand(): Command {
   for (const setting of Object.values<Setting>(NODE_SETTINGS)) {
     if (setting.hasFlag) command.addOption(optionOf(setting));
   }
+  for (const setting of Object.values<Setting>(LOGIN_SETTINGS)) {
+    command.addOption(optionOf(setting).hideHelp());
+  }
   return command
     .addHelpOption(new Option("-h, --help").hideHelp()) // so that the help fits a screen
     .hook("preAction", maybeUseFreeRaftPort)
@@ -196,7 +200,7 @@ export function makeServeCommand(): Command {
       "after",
       `
 Flags and settings can also be environment variables, such as WALRUS_NODE_ID.
-
+For logins with tokens (--oidc-issuer, --oidc-audience), see man walrus.
 Examples:
   walrus serve --dev                  # a temporary node for the next two lines
   walrus cli put logs hello
@@ -226,7 +230,11 @@ function maybeUseFreeRaftPort(command: Command): void {
 }
 
 function optionOf(setting: Setting): Option {
-  return new Option(`${flagOf(setting)} <value>`, setting.description);
+  const option = new Option(`${flagOf(setting)} <value>`, setting.description);
+  if (setting.type.name !== "list") return option;
+  return option.argParser((text: string, earlier?: string) =>
+    earlier ? `${earlier},${text}` : text
+  );
 }
 
 /** An additional client listener, for clients on a different network than those of `--client-port`. */
@@ -321,11 +329,10 @@ export function planServe(flags: ServeFlags, environment: Environment): ServePla
   checkTimeouts(settings);
   const hasEntryLimit = NODE_SETTINGS.maxSegmentEntries.name in configured;
   const { disableUring, logThreshold } = PROCESS_SETTINGS;
-  const processValues = configuredValues(
-    { disableUring, logThreshold },
-    { ...flags, config: {} },
-    environment,
-  );
+  const processValues = configuredValues({ disableUring, logThreshold, ...LOGIN_SETTINGS }, {
+    ...flags,
+    config: {},
+  }, environment);
   return {
     config: {
       ...settings,
@@ -343,6 +350,7 @@ export function planServe(flags: ServeFlags, environment: Environment): ServePla
       maxSegmentBytes: SEGMENT_BYTES_DEFAULT,
       clusterSettings: clusterSettingsIn(configured),
       hasPublicMetrics: flags.publicMetrics === true,
+      issuers: issuersOf(processValues),
       version: VERSION,
     },
     dataDir: isDev ? null : flags.dataDir ?? DATA_DIR_DEFAULT,

@@ -1,14 +1,83 @@
 /**
- * Binds a node's client ports.
+ * Binds a node's client ports, and connects them to the protocols.
  *
  * @module
  */
 
-import type { Address, Listener, Network } from "../world/mod.ts";
+import { type Address, isLoopback, type Listener, type Network } from "../world/mod.ts";
 import type { NodeConfig } from "./common/mod.ts";
+import { crc32cByTables } from "../storage/mod.ts";
+import type { Broker } from "./broker/mod.ts";
+import type { MetadataState } from "./metadata/mod.ts";
+import type { NodeAccess } from "./node_access.ts";
+import { openHttp } from "./protocols/http/mod.ts";
+import { type NodeShareSessions, openKafka } from "./protocols/kafka/mod.ts";
+import { ClientListener, type ClientListenerDeps } from "./protocols/mod.ts";
+import { openText } from "./protocols/text/mod.ts";
+import type { DecompressionBudget } from "./records/mod.ts";
+import type { NodeWorld } from "./types.ts";
+
+/** Dependencies of {@link listenForClients}. */
+export interface ClientPortDeps extends Pick<ClientListenerDeps, "bugs" | "logger" | "memory"> {
+  readonly config: NodeConfig;
+  readonly world: NodeWorld;
+  readonly access: NodeAccess;
+  readonly decompression: DecompressionBudget;
+  readonly shareSessions: NodeShareSessions;
+  readonly broker: () => Broker;
+  readonly state: () => MetadataState;
+}
+
+/** Returns the listener, which accepts no connection before its `start`, and the advertised addresses. */
+export async function listenForClients(
+  deps: ClientPortDeps,
+): Promise<{ addresses: Address[]; clients: ClientListener }> {
+  const { access, config, world } = deps;
+  const { addresses, listeners } = await bindClientPorts(config, world.network);
+  const { loadConsole = null, maxFrameBytes } = config;
+  const crc32c = world.crc32c ?? crc32cByTables;
+  const clients = new ClientListener(listeners, {
+    ownerListener: world.ownerListener,
+    sessions: {
+      text: openText({ maxFrameBytes }),
+      kafka: openKafka({
+        crc32c,
+        maxFrameBytes,
+        self: { nodeId: config.nodeId, addresses },
+      }, deps.shareSessions),
+      http: openHttp({
+        crc32c,
+        loadConsole,
+        maxFrameBytes,
+        decompression: deps.decompression,
+        hasPublicMetrics: config.hasPublicMetrics ?? false,
+        reports: deps.broker,
+        isEncrypted: world.network.isEncrypted ?? false,
+        names: () => ({
+          ownNames: addresses.map(({ host }) => host),
+          isLocal: config.clients.every(({ listen }) => isLoopback(listen.host)),
+        }),
+      }),
+      // With a certificate, the network layer terminates TLS. Without one, a TLS client must be rejected or it hangs.
+      tls: null,
+    },
+    clock: world.clock,
+    logger: deps.logger,
+    bugs: deps.bugs,
+    memory: deps.memory,
+    partitionCount: (topic) => {
+      const { partitions, topics } = deps.state();
+      return topic === null ? partitions.size : topics.get(topic)?.partitions.length ?? 0;
+    },
+    maxFrameBytes,
+    openAccess: (...client) => access.control.open(...client),
+    quotas: access.userQuotas,
+  });
+  return { addresses, clients };
+}
 
 /** Binds all ports or none, and returns their advertised addresses. @throws {NetworkError} */
-export async function bindClientPorts(
+async function bindClientPorts(
   { clients }: NodeConfig,
   network: Network,
 ): Promise<{ addresses: Address[]; listeners: Listener[] }> {

@@ -5,18 +5,10 @@
  */
 
 import { RAFT_LOG_NAME, RaftNode, RaftRollbackError } from "../raft/mod.ts";
-import { crc32cByTables, type LogStore, preserveDirectoryAdvice } from "../storage/mod.ts";
-import {
-  type Address,
-  formatAddress,
-  isLoopback,
-  type Logger,
-  untilAborted,
-} from "../world/mod.ts";
-import { openHttp } from "./protocols/http/mod.ts";
-import { type NodeShareSessions, openKafka, shareSessionMetrics } from "./protocols/kafka/mod.ts";
-import { ClientListener } from "./protocols/mod.ts";
-import { openText } from "./protocols/text/mod.ts";
+import { type LogStore, preserveDirectoryAdvice } from "../storage/mod.ts";
+import { type Address, formatAddress, type Logger, untilAborted } from "../world/mod.ts";
+import { type NodeShareSessions, shareSessionMetrics } from "./protocols/kafka/mod.ts";
+import type { ClientListener } from "./protocols/mod.ts";
 import { type Broker, localReadsOnlyBroker, unavailableBroker } from "./broker/mod.ts";
 import {
   BackgroundJobs,
@@ -28,11 +20,9 @@ import {
   FSYNC_POLICY,
   HANDOVER_TIMEOUT_MS,
   LAST_HANDOVER_TIMEOUT_MS,
-  LoginThrottle,
   membersOf,
   MemoryBudget,
   type NodeConfig,
-  Passwords,
   REQUEST_TIMEOUT_MS,
   RequestBugs,
   wireMessage,
@@ -45,7 +35,6 @@ import {
   newIdentity,
   openIdentity,
 } from "./cluster/membership/identity.ts";
-import { QUOTA_RPC, StorageQuotas, UserQuotas } from "./quotas/mod.ts";
 import { RollbackDetector } from "./cluster/rollback_detection/mod.ts";
 import {
   admit,
@@ -79,14 +68,14 @@ import {
   RpcDispatcher,
   RpcServer,
 } from "./rpc/mod.ts";
-import { bindClientPorts } from "./client_ports.ts";
+import { listenForClients } from "./client_ports.ts";
 import { openNodeStore } from "./open_node_store.ts";
 import { startErasure } from "./cluster/repair/mod.ts";
 import { rolledBackText } from "./rpc/node_epochs.ts";
 import { restartEvent, restoreEvent } from "./replication/mod.ts";
 import { Services } from "./services.ts";
-import { AccessControl, AuditLog } from "./auth/mod.ts";
 import type { Node, NodeInspection, NodeWorld } from "./types.ts";
+import { NodeAccess } from "./node_access.ts";
 
 /** Time that a starting node waits for its registration in the cluster before it serves clients, in milliseconds. */
 const ANNOUNCE_TIMEOUT_MS = 10_000;
@@ -100,11 +89,8 @@ export class RunningNode implements Node {
   readonly #config: NodeConfig;
   readonly #world: NodeWorld;
   readonly #logger: Logger;
-  readonly #passwords: Passwords;
-  readonly #loginThrottle: LoginThrottle;
   readonly #bugs: RequestBugs;
-  readonly #access: AccessControl;
-  readonly #storageQuotas: StorageQuotas;
+  readonly #access: NodeAccess;
   readonly #decompression: DecompressionBudget;
   readonly #memory: MemoryBudget;
   readonly #machine = new MetadataMachine();
@@ -154,11 +140,9 @@ export class RunningNode implements Node {
     this.#rejections = new RejectionTracker(this.#timeouts.connectionMs);
     this.#logger = world.logger.child({ node: config.nodeId });
     this.jobs = new BackgroundJobs({ clock: world.clock, logger: this.#logger });
-    this.#passwords = config.passwords ?? new Passwords();
     this.#decompression = new DecompressionBudget(world.clock);
     this.#memory = new MemoryBudget(world.clock, config.memoryBytes);
     this.#bootstrapGuard = new BootstrapGuard(world.clock);
-    this.#loginThrottle = new LoginThrottle({ ...world, logger: this.#logger });
     this.#bugs = new RequestBugs({ clock: world.clock, logger: this.#logger });
     this.#dispatcher = new RpcDispatcher(config.nodeId, this.#bugs);
     const { segmentEvents: events } = world;
@@ -172,28 +156,16 @@ export class RunningNode implements Node {
           isDone: applied.outcome.ok,
         });}
     });
-    this.#storageQuotas = new StorageQuotas({
-      clock: world.clock,
-      rateOf: (user) => this.#machine.state.users.byName.get(user)?.quota.producerByteRate ?? null,
-      broadcast: (charges) => {
-        for (const id of this.#machine.state.nodes.keys()) {
-          if (id !== this.nodeId && this.#peers) QUOTA_RPC.charges.send(this.#peers, id, charges);
-        }
-      },
-    });
-    this.#access = new AccessControl({
-      storageQuotas: this.#storageQuotas,
-      auditLog: world.auditLogger &&
-        new AuditLog(world.auditLogger.child({ node: config.nodeId }), world.clock),
+    this.#access = new NodeAccess({
+      config,
+      world,
+      logger: this.#logger,
+      jobs: this.jobs,
+      state: () => this.#machine.state,
+      peers: () => this.#peers,
       broker: () => this.#broker,
-      users: () => this.#machine.state.users,
       areUsersKnown: () => this.#isUpToDate,
       mayHaveUsers: () => this.#mayHaveUsers,
-      passwords: this.#passwords,
-      localToken: config.localToken,
-      isProxy: config.isProxy,
-      loginThrottle: this.#loginThrottle,
-      random: world.random,
     });
     this.stopped = new Promise((resolve) => this.#resolveStopped = resolve);
   }
@@ -276,9 +248,9 @@ export class RunningNode implements Node {
       this.jobs,
       this.#memory,
       this.#bugs,
-      this.#loginThrottle,
+      this.#access.loginThrottle,
       this.#decompression,
-      this.#storageQuotas,
+      this.#access.storageQuotas,
       this.#clients!,
       { metrics: shareSessionMetrics(this.#shareSessions) },
     );
@@ -290,7 +262,7 @@ export class RunningNode implements Node {
       jobs: this.jobs,
       identity: this.#identity,
       secret: this.#secret,
-      passwords: this.#passwords,
+      passwords: this.#access.passwords,
       rpcServer: this.#rpcServer!,
       self: this.#self,
       machine: this.#machine,
@@ -298,7 +270,7 @@ export class RunningNode implements Node {
       peers: this.#peers!,
       store: this.#store,
       urgent: this.#urgent,
-      storageQuotas: this.#storageQuotas,
+      storageQuotas: this.#access.storageQuotas,
       rollbackDetector: this.#rollbackDetector,
       registry: this.metrics,
       bugs: this.#bugs,
@@ -306,23 +278,18 @@ export class RunningNode implements Node {
       memory: this.#memory,
       events: this.#world.segmentEvents,
     });
+    await this.#access.open(this.#services.metadata);
     this.#dispatcher.add(this.#services.endpoints, { isComplete: true });
     this.#isAnnounced = true;
     this.#services.start();
     await this.#waitUntilAnnounced();
+    await this.#access.start(this.#services.metadata);
     this.#startAbort.signal.throwIfAborted();
     if (this.#store.failure) throw this.#store.failure;
     this.#broker = this.#services.broker;
     this.#isServing = true;
     this.#clients!.startGate.open();
-    if (this.#access.isOpen) {
-      const text = "authentication is disabled (no users, no password); any client has full access";
-      const { clients, raft } = this.#config;
-      const isLocal = [raft, ...clients.map(({ listen }) => listen)].every(({ host }) =>
-        isLoopback(host)
-      );
-      this.#logger.log(isLocal ? "info" : "warn", text);
-    }
+    this.#access.logIfOpen();
     this.#store.failed.then((error) => this.#isolate(error));
   }
 
@@ -377,7 +344,7 @@ export class RunningNode implements Node {
       metadata: this.#machine.state,
       store: this.#store!,
       memory: this.#memory,
-      storageQuotas: this.#storageQuotas,
+      storageQuotas: this.#access.storageQuotas,
       get segments() {
         return services!.segments;
       },
@@ -405,7 +372,20 @@ export class RunningNode implements Node {
   async #listen(): Promise<void> {
     const { clock, random, network } = this.#world;
     const config = this.#config;
-    this.#clients = await this.#listenForClients();
+    const { addresses, clients } = await listenForClients({
+      config,
+      world: this.#world,
+      logger: this.#logger,
+      access: this.#access,
+      bugs: this.#bugs,
+      memory: this.#memory,
+      decompression: this.#decompression,
+      shareSessions: this.#shareSessions,
+      broker: () => this.#broker,
+      state: () => this.#machine.state,
+    });
+    this.#clients = clients;
+    this.#clientAddresses.push(...addresses);
     const shared = {
       clock,
       network,
@@ -414,7 +394,7 @@ export class RunningNode implements Node {
       self: () => this.#networkIdentity(),
       keys: new ClusterKeys({
         clock,
-        passwords: this.#passwords,
+        passwords: this.#access.passwords,
         identity: () => this.#identity,
         joinToken: config.joinToken,
         rotating: this.#secret,
@@ -431,7 +411,7 @@ export class RunningNode implements Node {
       ...shared,
       address: config.raft,
       waitingBytesMax: this.#memory.bytesOf("peerResponses"),
-      loginThrottle: this.#loginThrottle,
+      loginThrottle: this.#access.loginThrottle,
       handler: this.#dispatcher.handle,
       onContact: (nodeId, address) => this.#peers?.onContact(nodeId, address),
       onCallerDisconnected: (nodeId) => this.#peers?.onCallerDisconnected(nodeId),
@@ -453,59 +433,15 @@ export class RunningNode implements Node {
       },
       nodeEpoch: this.#epochs.current,
       publicKey: this.#secret.publicKey,
-      settings: { ...config.clusterSettings, fsync: FSYNC_POLICY.encode(config.durability) },
+      settings: {
+        ...config.clusterSettings,
+        ...this.#access.registration,
+        fsync: FSYNC_POLICY.encode(config.durability),
+      },
     };
     const mayBootstrap = this.#identity.clusterId === null && config.join === null;
     this.#clients.startGate.close(mayBootstrap ? config.bootstrapWaitMs ?? 0 : 0);
     this.#clients.start();
-  }
-
-  /** Binds the client ports. No connection is accepted before `start`. */
-  async #listenForClients(): Promise<ClientListener> {
-    const { addresses, listeners } = await bindClientPorts(this.#config, this.#world.network);
-    this.#clientAddresses.push(...addresses);
-    const { loadConsole = null, maxFrameBytes } = this.#config;
-    const crc32c = this.#world.crc32c ?? crc32cByTables;
-    return new ClientListener(listeners, {
-      ownerListener: this.#world.ownerListener,
-      sessions: {
-        text: openText({ maxFrameBytes }),
-        kafka: openKafka({
-          crc32c,
-          maxFrameBytes,
-          self: { nodeId: this.nodeId, addresses: this.#clientAddresses },
-        }, this.#shareSessions),
-        http: openHttp({
-          crc32c,
-          loadConsole,
-          maxFrameBytes,
-          decompression: this.#decompression,
-          hasPublicMetrics: this.#config.hasPublicMetrics ?? false,
-          reports: () => this.#broker,
-          isEncrypted: this.#world.network.isEncrypted ?? false,
-          names: () => ({
-            ownNames: this.#clientAddresses.map(({ host }) => host),
-            isLocal: this.#config.clients.every(({ listen }) => isLoopback(listen.host)),
-          }),
-        }),
-        // With a certificate, the network layer terminates TLS. Without one, a TLS client must be rejected or it hangs.
-        tls: null,
-      },
-      clock: this.#world.clock,
-      logger: this.#logger,
-      bugs: this.#bugs,
-      memory: this.#memory,
-      partitionCount: (topic) => {
-        const { partitions, topics } = this.#machine.state;
-        return topic === null ? partitions.size : topics.get(topic)?.partitions.length ?? 0;
-      },
-      maxFrameBytes,
-      openAccess: (...client) => this.#access.open(...client),
-      quotas: new UserQuotas({
-        clock: this.#world.clock,
-        quotaOf: (user) => this.#machine.state.users.byName.get(user)?.quota ?? null,
-      }),
-    });
   }
 
   #networkIdentity(): NodeIdentity {
@@ -531,8 +467,9 @@ export class RunningNode implements Node {
       isConnected: ({ id, nodeEpoch }: NodeInfo) =>
         this.#rpcServer?.hasStreamOf(id, nodeEpoch) || this.#peers?.isConnectedTo(id, nodeEpoch) ||
         false,
-      needsPassword: this.#passwords.areNeeded,
-      isOpen: this.#access.isOpen || (this.#isUpToDate || this.#identity.hadUsers ? false : null),
+      needsPassword: this.#access.passwords.areNeeded,
+      isOpen: this.#access.control.isOpen ||
+        (this.#isUpToDate || this.#identity.hadUsers ? false : null),
       isRolledBack: (hello: Hello) => this.#rollbackDetector?.isRolledBackCopy(hello) ?? false,
     };
     const admission = admit(view, hello, side);
@@ -642,7 +579,7 @@ export class RunningNode implements Node {
     const isAnnounced = await withLimit(this.#world.clock, ANNOUNCE_TIMEOUT_MS, announced);
     if (!isAnnounced) {
       // ⛔ The node may have missed the creation of the first user.
-      const isClosed = !this.#passwords.areNeeded && !this.#identity.hadUsers;
+      const isClosed = !this.#access.passwords.areNeeded && !this.#identity.hadUsers;
       const text = "no contact with the quorum; serving clients with limited functionality" +
         (isClosed ? "; only authenticated clients are accepted (walrus cli --data-dir)" : "");
       this.#logger.log("warn", text);
@@ -730,9 +667,8 @@ export class RunningNode implements Node {
   }
 
   #usersChanged(change: Change | null): void {
-    this.#access.usersChanged(change);
     const { hadUsers = false } = this.#identity;
-    const hasUsers = this.#machine.state.users.byName.size > 0;
+    const hasUsers = this.#access.onChange(change);
     if (hasUsers === hadUsers || (!hasUsers && !this.#isUpToDate)) return;
     this.#updateIdentity({ hadUsers: hasUsers });
   }
@@ -783,6 +719,7 @@ export class RunningNode implements Node {
 
   async #closeAll(): Promise<void> {
     this.#clients?.close();
+    this.#access.stop();
     this.#services?.stop();
     this.#services = null;
     this.#rpcServer?.close();

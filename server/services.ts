@@ -118,7 +118,7 @@ export class Services {
   readonly raftLeadership: RaftLeadership;
   readonly availability: AvailabilityAnnouncer;
   readonly #deps: ServicesDeps;
-  readonly #metadata: Metadata;
+  readonly metadata: Metadata;
   readonly #secretRotation: SecretRotation;
   readonly #fences: Fences;
   readonly #leases: Leases;
@@ -149,7 +149,7 @@ export class Services {
     const { config, jobs, logger, machine, memory, peers, raft, self, store, world } = deps;
     const { id: nodeId, nodeEpoch } = self, { random, crc32c = crc32cByTables } = world;
     const clock = new ClusterClock(world.clock, { othersMs: () => peers.wallClocksMs(), logger });
-    const metadata = this.#metadata = new Metadata({ ...deps, clock });
+    const metadata = this.metadata = new Metadata({ ...deps, clock });
     const settings = new NodeSettings(config, metadata);
     const meter = new AppendMeter();
     const cache = new RangeCache(clock, memory.bytesOf("readCache"));
@@ -568,7 +568,7 @@ export class Services {
     await settleUncertain({
       nodeId: self.id,
       fences,
-      metadata: this.#metadata,
+      metadata: this.metadata,
       isEnded: (target) => machine.isPermanentlyEnded(target),
       onOutOfSpace: () => this.availability.announceDiskFull(),
       isStopped: () => this.#isStopped,

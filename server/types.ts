@@ -7,7 +7,7 @@
 import type { ProcessReport } from "./reports/mod.ts";
 import type { RaftStatus } from "../raft/mod.ts";
 import type { LogStore } from "../storage/mod.ts";
-import type { Address, Listener, Logger, Scratch, World } from "../world/mod.ts";
+import type { Address, HttpClient, Listener, Logger, Scratch, World } from "../world/mod.ts";
 import type { MemoryBudget } from "./common/mod.ts";
 import type { Broker } from "./broker/mod.ts";
 import type { BucketWorld } from "./features/backup/feature.ts";
@@ -62,8 +62,10 @@ export interface NodeWorld extends World, BucketWorld {
   beforeBootstrap?: (hasCluster: () => Promise<boolean>) => Promise<void>;
   /** Temporary files for idle groups and transactional ids. By default they are in memory. */
   scratch?: Scratch;
-  /** Reads a small file with the credentials of a mirror's source. Its errors omit the path and the content. */
+  /** Reads a small file with credentials for another system. Its errors omit the path and the content. */
   readConfigFile?: (path: string) => Promise<string>;
+  /** Sends requests to other systems, such as identity providers. */
+  http?: HttpClient;
   /** Describes the process for a bug report. */
   describeProcess?: () => ProcessReport;
 }

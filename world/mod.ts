@@ -39,3 +39,4 @@ export * from "./until_aborted.ts";
 export * from "./until_returned.ts";
 export * from "./well_formed.ts";
 export * from "./world.ts";
+export type * from "./http.ts";

@@ -24,8 +24,12 @@ import {
 import {
   ANONYMOUS,
   EVERYONE,
+  isExternalPrincipal,
   isPrincipal,
+  isUserName,
+  NO_QUOTA,
   OPERATIONS,
+  PRINCIPAL_RULE,
   PUBLIC_PRINCIPALS,
   RESOURCES,
   resourceWord,
@@ -83,7 +87,7 @@ function usersCommand(deps: ShellDeps): Command {
   for (const command of commands) users.addCommand(command);
   return users.clientAction(async (client, { json }: JsonFlag) => {
     const list = await listOf(client, "users");
-    if (list.length === 0) {
+    if (list.length === 0 && (await client.http<Session>("GET /v1/session")).isClusterOpen) {
       deps.warn("No users exist, so all clients that can connect have the same access.");
     }
     printTable(deps, { users: list }, { json, table: (_, columns) => usersTable(list, columns) });
@@ -94,7 +98,13 @@ function usersCommand(deps: ShellDeps): Command {
 function usersTable(users: readonly User[], columns?: number): string[] {
   const hasQuotas = users.some(({ quota }) => limitsOf(quota) !== NONE);
   const rows = users.flatMap(({ canLogIn, hasOldPassword, name, quota, acls }) => {
-    const login = hasOldPassword ? "yes, 2 passwords" : canLogIn ? "yes" : "no";
+    const login = hasOldPassword
+      ? "yes, 2 passwords"
+      : canLogIn
+      ? "yes"
+      : isExternalPrincipal(name)
+      ? "external"
+      : "no";
     const userCells = [name, login, ...hasQuotas ? [limitsOf(quota)] : []];
     const allowed = aclsByResource(acls);
     return (allowed.length === 0 ? [NONE] : allowed).map((
@@ -188,7 +198,7 @@ function deleteCommand(deps: ShellDeps): Command {
     name: "delete",
     summary: "Delete a user and its ACLs, and close its sessions.",
     examples: ["users delete alice", "users"],
-  }).argument("<user>", "", userName)
+  }).argument("<user>", "", principal)
     .clientAction(async (client, name: string) => {
       const users = await listOf(client, "users");
       requireUser(name, users);
@@ -240,13 +250,13 @@ function quotaCommand(deps: ShellDeps): Command {
     summary: "Set a user's quotas.",
     note: "Byte rates and connections are limited per node. A user that exceeds a byte rate\n" +
       "is throttled. Without a partition or group quota, a user gets a fair share of\n" +
-      "the cluster's free capacity.\n" +
+      "the cluster's free capacity. The quota of '*' is the default for each user.\n" +
       "Quotas that you don't specify are unchanged. The value none removes a quota.",
     examples: [
       "users quota alice --producer-byte-rate 10MB --connections 100",
       "users quota alice --producer-byte-rate none",
     ],
-  }).argument("<user>", "", userName)
+  }).argument("<user>", "", principal)
     .option(
       "--producer-byte-rate <bytes>",
       "inbound bytes per second, including state writes",
@@ -262,7 +272,9 @@ function quotaCommand(deps: ShellDeps): Command {
           "Specify at least one of --producer-byte-rate, --consumer-byte-rate, --connections, --partitions and --group-bytes.",
         );
       }
-      const { quota: current } = requireUser(name, await listOf(client, "users"));
+      const users = await listOf(client, "users");
+      if (isUserName(name)) requireUser(name, users);
+      const current = users.find((user) => user.name === name)?.quota ?? NO_QUOTA;
       const quota: Quota = {
         producerByteRate: applyFlag(current.producerByteRate, flags.producerByteRate),
         consumerByteRate: applyFlag(current.consumerByteRate, flags.consumerByteRate),
@@ -284,10 +296,11 @@ function aclsCommand(deps: ShellDeps, name: "grant" | "revoke"): Command {
       ? `Operations: ${OPERATIONS.join(", ")}.\n` +
         "A name that ends with * is a prefix pattern. Quote it in the shell.\n" +
         `The user '${EVERYONE}' is every client, including unauthenticated ones.\n` +
+        "A token has the user oidc:<sub>, and the groups group:oidc:<name>.\n" +
         "A user with alter on the cluster is a superuser."
       : "Specify an ACL exactly as it was granted. Run users to list the ACLs.",
     examples: [`${name} alice read,write topic 'logs*'`, `${name} carol alter cluster`],
-  }).argument("<user>", "", userName)
+  }).argument("<user>", "", principal)
     .argument(
       "<acl...>",
       "comma-separated operations, then topic <name>, group <name>, transactional-id <id> or cluster",
@@ -297,7 +310,7 @@ function aclsCommand(deps: ShellDeps, name: "grant" | "revoke"): Command {
       return deps.withClient(async (client) => {
         const users = await listOf(client, "users");
         if (!isGrant) requireAcls(acls, requireUser(user, users), deps);
-        else if (!PUBLIC_PRINCIPALS.includes(user) && !users.some(({ name }) => name === user)) {
+        else if (isUserName(user) && !users.some(({ name }) => name === user)) {
           // Granting ACLs in advance is allowed, but a typo is more likely.
           deps.warn(
             `User ${user} doesn't exist yet.${hintFor(user, users.map(({ name }) => name))}`,
@@ -353,7 +366,11 @@ function isSuperuserAcl({ operation, resource }: AclBinding): boolean {
 
 /** Warns if no superuser remains. The owner token can still create one. @param left The remaining users. */
 function warnIfLastSuperuser(remaining: readonly User[], { warn }: ShellDeps): void {
-  if (remaining.some(({ canLogIn, acls }) => canLogIn && acls.some(isSuperuserAcl))) {
+  if (
+    remaining.some(({ canLogIn, acls, name }) =>
+      (canLogIn || isExternalPrincipal(name)) && acls.some(isSuperuserAcl)
+    )
+  ) {
     return;
   }
   warn(
@@ -433,8 +450,12 @@ async function firstLineOf(source: AsyncIterable<Uint8Array>, label: string): Pr
   throw new FailureError(`No password found in the first line of ${label}.`);
 }
 
-/** Parses a user name, {@link EVERYONE} or {@link ANONYMOUS}. */
-function userName(text: string): string {
+function principal(text: string): string {
   if (isPrincipal(text)) return text;
+  throw new InvalidArgumentError(`Invalid name: ${PRINCIPAL_RULE}.`);
+}
+
+function userName(text: string): string {
+  if (isUserName(text)) return text;
   throw new InvalidArgumentError(`${USER_NAME_RULE[0]!.toUpperCase()}${USER_NAME_RULE.slice(1)}.`);
 }

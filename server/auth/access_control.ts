@@ -5,18 +5,23 @@
  */
 
 import {
+  type Clock,
   type Connection,
   formatAddress,
   hostOf,
   isLoopback,
+  type Logger,
+  LogLimiter,
   networkOf,
   type Random,
 } from "../../world/mod.ts";
 import type { Broker } from "../broker/mod.ts";
 import {
+  type ExternalIdentity,
   type LoginThrottle,
   Passwords,
   type ScramMechanism,
+  UnauthenticatedError,
   UnavailableError,
 } from "../common/mod.ts";
 import {
@@ -35,6 +40,11 @@ import { type Access, ClientAccess } from "./client_access.ts";
 import { PasswordChecks } from "./password_checks.ts";
 import { unknownUserCredential } from "./scram.ts";
 import { SessionTokens } from "./session_tokens.ts";
+import { ExternalCaller, SharedAcls } from "./external_caller.ts";
+import type { TokenVerifier } from "./oidc/mod.ts";
+
+/** Rate limit for log lines about refused logins: one per minute for each host and kind of reason. */
+const REFUSAL_LOG_LIMIT = { intervalMs: 60_000, keysMax: 20 };
 
 /** Dependencies of {@link AccessControl}. */
 export interface AccessControlDeps {
@@ -43,6 +53,12 @@ export interface AccessControlDeps {
   /** Returns the current broker. Called for each request, because the broker is replaced at startup and shutdown. */
   readonly broker: () => Broker;
   readonly users: () => UserTable;
+  /** Whether the cluster has users or external logins, as far as this node knows. */
+  readonly hasLogins: () => boolean;
+  /** Returns the verifier of tokens, or `null` if the node has no issuer. It is final once the users are known. */
+  readonly verifier?: () => Pick<TokenVerifier, "verify"> | null;
+  readonly clock: Clock;
+  readonly logger: Logger;
   /**
    * Whether {@link users} is up to date. ⛔ A node that has just started may have a stale or empty user table, which
    * would make a secured cluster look open.
@@ -77,6 +93,8 @@ export class AccessControl {
   readonly #callers: Map<number, UserCaller> = new Map();
   /** Created on first use, so that a node without users draws no random numbers for its key. */
   #checks: PasswordChecks | null = null;
+  #sharedAcls = new SharedAcls();
+  readonly #refusals = new LogLimiter(REFUSAL_LOG_LIMIT);
 
   constructor(deps: AccessControlDeps) {
     this.#deps = deps;
@@ -97,17 +115,17 @@ export class AccessControl {
     });
   }
 
-  /** Whether authentication is disabled because the cluster has no users and no password. All clients have full access. */
+  /** Whether authentication is disabled because the cluster has no users, no external logins and no password. */
   get isOpen(): boolean {
-    const { areUsersKnown, mayHaveUsers, passwords, users } = this.#deps;
-    return !passwords.areNeeded && users().byName.size === 0 &&
+    const { areUsersKnown, hasLogins, mayHaveUsers, passwords } = this.#deps;
+    return !passwords.areNeeded && !hasLogins() &&
       (mayHaveUsers() === false || areUsersKnown());
   }
 
   /** Whether this node cannot determine yet if the cluster {@link isOpen}. */
   get #isOpenUnknown(): boolean {
-    const { areUsersKnown, mayHaveUsers, passwords, users } = this.#deps;
-    return !passwords.areNeeded && users().byName.size === 0 && mayHaveUsers() === null &&
+    const { areUsersKnown, hasLogins, mayHaveUsers, passwords } = this.#deps;
+    return !passwords.areNeeded && !hasLogins() && mayHaveUsers() === null &&
       !areUsersKnown();
   }
 
@@ -143,6 +161,7 @@ export class AccessControl {
   /** Invalidates cached ACLs and callers after a metadata change. `null` invalidates all of them. */
   usersChanged(change: Change | null): void {
     if (change !== null && change.kind !== "user") return;
+    this.#sharedAcls = new SharedAcls();
     const isForAll = change === null || change.user === EVERYONE;
     const changed = this.#callers.values().filter(({ name }) => isForAll || name === change.user);
     if (isForAll || change.user === ANONYMOUS) this.#anonymous.invalidateAcls();
@@ -166,8 +185,50 @@ export class AccessControl {
    * because their scope must not change when the first user is created.
    */
   keyScopeOf(name: string): string {
-    const { byName, secret } = this.#deps.users();
-    return byName.has(name) ? `${name} ${secret.toHex()}` : name;
+    const hasSecret = name !== ANONYMOUS && this.#ownerNamed(name) === undefined;
+    return hasSecret ? `${name} ${this.#deps.users().secret.toHex()}` : name;
+  }
+
+  /** Returns the identity of an access token. @throws {UnauthenticatedError | UnavailableError} */
+  async verifyToken(token: string): Promise<ExternalIdentity> {
+    const { hasExternalLogins } = this.#knownUsers(), verifier = this.#deps.verifier?.();
+    if (!verifier) {
+      throw new UnauthenticatedError(
+        "this node accepts no tokens: start it with --oidc-issuer and --oidc-audience",
+      );
+    }
+    if (hasExternalLogins) return await verifier.verify(token);
+    throw new UnavailableError(
+      "tokens are not enabled yet: retry, or run walrus cli upgrade finalize",
+    );
+  }
+
+  /** Creates the caller of one connection. */
+  externalCaller(identity: ExternalIdentity): ExternalCaller {
+    const { clock, storageQuotas, users } = this.#deps;
+    return new ExternalCaller(identity, {
+      clock,
+      storageQuotas,
+      users,
+      sharedAcls: () => this.#sharedAcls,
+    });
+  }
+
+  /** Logs why an external identity was refused. */
+  recordRefusal(client: Pick<Connection, "remote">, reason: string): void {
+    const { auditLog, clock, logger } = this.#deps;
+    auditLog?.recordFailedLogin("", client, reason);
+    // Omit the values, which a client can vary.
+    const kind = /^[a-z :']*/.exec(reason)![0];
+    if (this.#refusals.admit(clock.nowMs(), `${networkOf(client)} ${kind}`)) {
+      logger.log("warn", "refused a login", { remote: client.remote, reason });
+    }
+  }
+
+  /** @throws {UnavailableError} if the user table may be stale. */
+  #knownUsers(): UserTable {
+    if (this.#deps.areUsersKnown()) return this.#deps.users();
+    throw new UnavailableError("user metadata is not loaded yet: retry on another node");
   }
 
   /** Returns the caller of a session token, or `null` if the token is invalid. @throws {UnavailableError} */
@@ -215,10 +276,7 @@ export class AccessControl {
 
   /** Returns a user's valid passwords, newest first. @throws {UnavailableError} if the user table may be stale. */
   #passwordsOf(name: string): UserPassword[] {
-    if (!this.#deps.areUsersKnown()) {
-      throw new UnavailableError("user metadata is not loaded yet: retry on another node");
-    }
-    const user = this.#deps.users().byName.get(name);
+    const user = this.#knownUsers().byName.get(name);
     return user === undefined ? [] : user.old === null ? [user] : [user, user.old];
   }
 

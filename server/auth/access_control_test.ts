@@ -12,7 +12,13 @@ import {
   UnauthenticatedError,
   UnavailableError,
 } from "../common/mod.ts";
-import { ANONYMOUS, EVERYONE, MetadataState, type UserCommand } from "../metadata/mod.ts";
+import {
+  ANONYMOUS,
+  EVERYONE,
+  hasLogins,
+  MetadataState,
+  type UserCommand,
+} from "../metadata/mod.ts";
 import { type Access, AccessControl, AuditLog, CLUSTER_OWNER, LOCAL_OWNER } from "./mod.ts";
 import { ScramClient } from "./scram.ts";
 
@@ -53,6 +59,9 @@ class World {
     this.control = new AccessControl({
       broker: () => this.broker,
       users: () => this.state.users,
+      hasLogins: () => hasLogins(this.state),
+      clock: new SimClock(),
+      logger: this.#logger,
       areUsersKnown: () => this.areUsersKnown,
       mayHaveUsers: () => this.mayHaveUsers,
       passwords: new Passwords(passwords),

@@ -41,7 +41,7 @@ export class AuditLog {
   readonly #logger: Logger;
   readonly #clock: Clock;
   /** Number of failed actions in the current window, by user. */
-  readonly #failureCounts: Map<string, number> = new Map();
+  readonly #failureCounts = new BoundedMap<string, number>(LOGINS_MAX);
   #windowEndMs = 0;
   /** Time of the last recorded login, by user and host. */
   readonly #logins = new BoundedMap<string, number>(LOGINS_MAX);
@@ -68,8 +68,11 @@ export class AuditLog {
    * Records a failed login. Count the failure against `anonymous`. Otherwise an attacker would get a separate rate
    * limit for each username that it tries.
    */
-  recordFailedLogin(name: string, { remote: client }: Pick<Connection, "remote">): void {
-    const reason = "invalid username or password";
+  recordFailedLogin(
+    name: string,
+    { remote: client }: Pick<Connection, "remote">,
+    reason = "invalid username or password",
+  ): void {
     this.recordFailure("log in", {
       user: ANONYMOUS,
       client,

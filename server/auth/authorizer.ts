@@ -11,6 +11,7 @@ import {
   type Owned,
   type Resource,
   resourceWord,
+  shellWordOf,
   UnauthenticatedError,
 } from "../common/mod.ts";
 import { INTERNAL_OFFSETS_TOPIC, isReservedId } from "../features/groups/offsets/mod.ts";
@@ -21,7 +22,7 @@ import type { StorageQuotas } from "../quotas/mod.ts";
 export interface Caller {
   /** Name of the principal, used in error messages. */
   readonly name: string;
-  /** The user whose ACLs apply. `null` if the caller has full access without ACLs. */
+  /** The principals whose ACLs apply, for `grantedAclsOf()`. `null` if the caller has full access without ACLs. */
   readonly grantee: string | null;
   /** Whether the caller must authenticate before any request is served. */
   readonly mustLogIn: boolean;
@@ -71,7 +72,9 @@ export class Authorizer {
     throw new ForbiddenError(
       resource,
       `${who} is not authorized to ${operation} ${what}: a superuser can grant access with ` +
-        `walrus cli grant ${who} ${operation} ${resourceWord(resource)}${pattern}${hint}`,
+        `walrus cli grant ${shellWordOf(who)} ${operation} ${
+          resourceWord(resource)
+        }${pattern}${hint}`,
     );
   }
 

@@ -4,7 +4,12 @@
  * @module
  */
 
-import type { AclBinding, Operation, Resource } from "../common/mod.ts";
+import {
+  type AclBinding,
+  GRANTEE_SEPARATOR,
+  type Operation,
+  type Resource,
+} from "../common/mod.ts";
 import { type Broker, unavailableBroker } from "../broker/mod.ts";
 import {
   ANONYMOUS,
@@ -25,7 +30,7 @@ const SUPERUSER_ACL: Readonly<AclBinding> = {
   isPrefix: false,
 };
 
-/** A principal with its cached ACLs and its authorized broker. All of its connections share one instance. */
+/** A principal with its cached ACLs and its authorized broker. All connections of a user share one instance. */
 export abstract class BrokerCaller implements Caller {
   abstract readonly name: string;
   abstract readonly mustLogIn: boolean;
@@ -121,17 +126,20 @@ export class UserCaller extends BrokerCaller {
   }
 
   protected grants(): readonly AclBinding[] {
-    return grantsOf(this.#users(), this.name);
+    return grantsOf(this.#users(), [this.name]);
   }
 }
 
-function grantsOf({ acls }: UserTable, user: string): AclBinding[] {
-  return [user, EVERYONE].flatMap((name) => acls.get(name) ?? []);
+/** Returns the ACLs of the principals, and those of everyone. */
+export function grantsOf({ acls }: UserTable, principals: readonly string[]): AclBinding[] {
+  return [...principals, EVERYONE].flatMap((name) => acls.get(name) ?? []);
 }
 
-/** Returns the ACLs of a user or of `anonymous`, for background work that has no caller. Unknown names have none. */
-export function grantedAclsOf(users: UserTable, name: string): UserAcls {
-  return new UserAcls(name === ANONYMOUS || users.byName.has(name) ? grantsOf(users, name) : []);
+/** Returns the current ACLs of a `Caller.grantee`, for background work that has no caller. A removed user has none. */
+export function grantedAclsOf(users: UserTable, grantee: string): UserAcls {
+  const principals = grantee.split(GRANTEE_SEPARATOR);
+  const exists = principals.length > 1 || grantee === ANONYMOUS || users.byName.has(grantee);
+  return new UserAcls(exists ? grantsOf(users, principals) : []);
 }
 
 /** Dependencies of {@link AnonymousCaller}. */
@@ -194,6 +202,6 @@ export class AnonymousCaller extends BrokerCaller {
   }
 
   protected grants(): readonly AclBinding[] {
-    return grantsOf(this.#deps.users(), ANONYMOUS);
+    return grantsOf(this.#deps.users(), [ANONYMOUS]);
   }
 }

@@ -4,13 +4,16 @@
  * @module
  */
 
-import type { Connection } from "../../world/mod.ts";
+import { type Connection, errorMessage } from "../../world/mod.ts";
 import type { Broker } from "../broker/mod.ts";
 import {
   type AclBinding,
+  ANONYMOUS,
+  type ExternalIdentity,
   type Operation,
   type Resource,
   type ScramMechanism,
+  TOKEN_USER,
   UnauthenticatedError,
 } from "../common/mod.ts";
 import { LOCAL_OWNER, type ScramExchange } from "./access.ts";
@@ -19,6 +22,7 @@ import type { AccessControl, AccessControlDeps } from "./access_control.ts";
 import type { BrokerCaller } from "./callers.ts";
 import { Authorizer } from "./authorizer.ts";
 import { ScramError, ScramServer } from "./scram.ts";
+import { ExternalCaller } from "./external_caller.ts";
 
 const SPACE = 0x20;
 const AUTHENTICATION_DISABLED =
@@ -53,7 +57,17 @@ export class ClientAccess {
 
   /** The authenticated user, or `null`. It reverts to `null` if the user is deleted or the password changes. */
   get user(): string | null {
-    return this.#caller === this.#deps.caller || this.mustLogIn ? null : this.#caller.name;
+    return this.#caller.name === ANONYMOUS || this.mustLogIn ? null : this.#caller.name;
+  }
+
+  /** The client's external identity, or `null` if it has none. It may have expired. */
+  get identity(): ExternalIdentity | null {
+    return this.#caller instanceof ExternalCaller ? this.#caller.identity : null;
+  }
+
+  /** Whether the client was authenticated, and its login has expired or was revoked since. */
+  get isLoggedOut(): boolean {
+    return this.#caller.name !== ANONYMOUS && this.mustLogIn;
   }
 
   /** The client's effective ACLs. `alter` on the cluster implies all others. */
@@ -111,13 +125,41 @@ export class ClientAccess {
 
   /**
    * Verifies a user's password. With an empty name, verifies the cluster password or the owner token. Failed attempts
-   * are logged and throttled.
+   * are logged and throttled. With the name `@token`, the password is an access token.
    *
    * @throws {UnauthenticatedError}
    * @throws {UnavailableError} if this node has not loaded the users yet. Another node may succeed.
    */
   logIn(name: string, password: Uint8Array): Promise<void> {
+    if (name === TOKEN_USER) return this.logInWithToken(new TextDecoder().decode(password));
     return this.#attempt(name, async () => await this.#callerWith(name, password));
+  }
+
+  /**
+   * Verifies an access token. Failures aren't throttled: a token can't be guessed, and a delay would affect the valid
+   * clients behind the same address.
+   *
+   * @param authzId The user that the client claims to be, with or without the issuer's name. Empty for no claim.
+   * @throws {UnauthenticatedError} with the reason.
+   * @throws {UnavailableError} if the node can't verify the token now.
+   */
+  async logInWithToken(token: string, authzId = ""): Promise<void> {
+    const { auditLog, client, control } = this.#deps;
+    try {
+      const identity = await control.verifyToken(token.trim()), { name } = identity;
+      if (!["", name, name.slice(name.indexOf(":") + 1)].includes(authzId)) {
+        throw new UnauthenticatedError(
+          `the SASL authorization id differs from the token's user "${name}": omit it`,
+        );
+      }
+      const caller = this.#caller;
+      if (caller instanceof ExternalCaller && caller.name === name) caller.renew(identity);
+      else this.#setCaller(control.externalCaller(identity));
+      auditLog?.recordLogin(name, client);
+    } catch (error) {
+      control.recordRefusal(client, errorMessage(error));
+      throw error;
+    }
   }
 
   /**
@@ -135,9 +177,8 @@ export class ClientAccess {
     }
     const space = owner === null ? Math.max(0, secret.indexOf(SPACE)) : 0;
     const name = new TextDecoder().decode(secret.subarray(0, space));
-    await this.#attempt(name, async () => {
-      return name === "" ? owner : await this.#callerWith(name, secret.subarray(space + 1));
-    });
+    if (name === "") await this.#attempt(name, () => owner);
+    else await this.logIn(name, secret.subarray(space + 1));
   }
 
   /**
@@ -147,6 +188,9 @@ export class ClientAccess {
    * @throws {UnauthenticatedError} if the password has changed since.
    */
   issueToken(password: Uint8Array, endMs: number): Promise<string> {
+    if (this.identity !== null) {
+      throw new UnauthenticatedError("a token gets no cookie: send it as Authorization: Bearer");
+    }
     return this.#deps.control.tokens.issue(this.#caller.name, { endMs, password });
   }
 
@@ -226,6 +270,15 @@ export class ClientAccess {
   /** Switches the principal. If `onLogIn` throws, restores the previous principal and rethrows. */
   #setCaller(caller: BrokerCaller): void {
     const previous = this.#caller;
+    // KIP-368. As in 0.1.0, a connection may still switch between users with passwords.
+    if (
+      previous !== this.#deps.caller &&
+      [previous, caller].some((each) => each instanceof ExternalCaller)
+    ) {
+      throw new UnauthenticatedError(
+        `the connection belongs to "${previous.name}": open a new one to log in as "${caller.name}"`,
+      );
+    }
     this.#caller = caller;
     try {
       this.#deps.onLogIn();

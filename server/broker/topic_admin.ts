@@ -404,7 +404,7 @@ export class TopicAdmin implements MirroredTopics {
     if (max >= shares.max || isInternal(name)) return;
     const total = shares.total + this.#inFlight, used = shares.usedBy(owner) + this.#inFlight;
     const hasOwnLimit = owner === "" ||
-      (users.byName.get(owner)?.quota.partitions ?? null) !== null;
+      users.quotaOf(owner).partitions !== null;
     if (count <= (hasOwnLimit ? max - total : capacityIn({ max, total, used }))) return;
     throw new LimitExceededError(
       `cannot add ${count} partitions to topic ${name}: the cluster has ${total} partitions, and this node's ` +

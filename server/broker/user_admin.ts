@@ -8,7 +8,9 @@ import type { Random } from "../../world/mod.ts";
 import {
   type AclBinding,
   InvalidSettingError,
+  isExternalPrincipal,
   isSaslText,
+  isUserName,
   newScramKeys,
   NO_QUOTA,
   type Quota,
@@ -17,16 +19,16 @@ import {
   type ScramMechanism,
   type UserReport,
 } from "../common/mod.ts";
-import type {
-  CommandOf,
-  Metadata,
-  ScramCredential,
-  UserCommand,
-  UserInfo,
+import {
+  type CommandOf,
+  EXTERNAL_LOGINS,
+  type Metadata,
+  newUserSecret,
+  requireFormat,
+  type ScramCredential,
+  type UserCommand,
+  type UserInfo,
 } from "../metadata/mod.ts";
-
-/** Length of the cluster-wide secret that metadata stores with the users, in bytes. */
-const SECRET_BYTES = 32;
 
 /** Maximum salt length, in bytes. Kafka clients use 26. Metadata stores the salt, and each login transmits it. */
 const SALT_BYTES_MAX = 256;
@@ -87,15 +89,16 @@ export class UserAdmin implements UserApi {
 
   async list(): Promise<readonly UserReport[]> {
     await this.#deps.metadata.refresh();
-    const { byName, acls } = this.#deps.metadata.state.users;
-    return [...new Set([...byName.keys(), ...acls.keys()])].sort().map((name) =>
+    const { byName, acls, quotas } = this.#deps.metadata.state.users;
+    return [...new Set([...byName.keys(), ...acls.keys(), ...quotas.keys()])].sort().map((name) =>
       this.#reportOf(name)
     );
   }
 
   #reportOf(name: string): UserReport {
-    const { byName, acls } = this.#deps.metadata.state.users;
-    const { credentials = [], old = null, quota = NO_QUOTA } = byName.get(name) ?? {};
+    const { byName, acls, quotas } = this.#deps.metadata.state.users;
+    const { credentials = [], old = null, quota = quotas.get(name) ?? NO_QUOTA } =
+      byName.get(name) ?? {};
     return {
       name,
       credentials: credentials.map(({ iterations, mechanism }) => ({ mechanism, iterations })),
@@ -114,6 +117,10 @@ export class UserAdmin implements UserApi {
     const invalid = limits.find((limit) => !Number.isSafeInteger(limit + 1) || limit < 1);
     if (invalid !== undefined) {
       throw new InvalidSettingError(`invalid quota ${invalid}: expected a positive integer`);
+    }
+    if (!isUserName(name) && quota && password === undefined && credentials === undefined) {
+      await this.#deps.metadata.propose({ kind: "putQuota", name, quota });
+      return this.#reportOf(name);
     }
     credentials?.forEach(validateCredential);
     const derived = password === undefined ? credentials : await this.#derive(password);
@@ -150,21 +157,28 @@ export class UserAdmin implements UserApi {
 
   async remove(name: string): Promise<void> {
     await this.#deps.metadata.refresh();
-    const { byName, acls } = this.#deps.metadata.state.users;
+    const { byName, acls, quotas } = this.#deps.metadata.state.users;
     const didExist = byName.has(name);
     // A principal can have ACLs without being a user, for example after a typo.
-    const left = byName.has(name) ? undefined : acls.get(name);
+    const hasQuota = quotas.has(name);
+    const left = didExist ? undefined : acls.get(name) ?? (hasQuota ? [] : undefined);
     if (left === undefined) {
       const isGone = () => didExist && this.#user(name) === undefined;
       await this.#proposeOnce({ kind: "removeUser", name }, isGone);
     } else await this.alterAcls(name, { remove: left });
+    if (hasQuota) await this.put(name, { quota: NO_QUOTA });
   }
 
   async alterAcls(
     name: string,
     { add = [], remove = [] }: { add?: readonly AclBinding[]; remove?: readonly AclBinding[] },
   ): Promise<UserReport> {
-    await this.#deps.metadata.propose({ kind: "alterAcls", user: name, add, remove });
+    const { metadata } = this.#deps;
+    if (isExternalPrincipal(name) && metadata.state.format < EXTERNAL_LOGINS.format) {
+      await metadata.refresh();
+      requireFormat(metadata.state, EXTERNAL_LOGINS);
+    }
+    await metadata.propose({ kind: "alterAcls", user: name, add, remove });
     return this.#reportOf(name);
   }
 
@@ -173,7 +187,7 @@ export class UserAdmin implements UserApi {
     change: Pick<CommandOf<"putUser">, "credentials" | "expectedVersion" | "quota">,
   ): Promise<void> {
     const { credentials } = change;
-    const secret = this.#randomBytes(SECRET_BYTES);
+    const secret = newUserSecret(this.#deps.random);
     const isDone = () => credentials !== null && hasKeys(this.#user(name), credentials);
     return this.#proposeOnce({ kind: "putUser", name, secret, ...change }, isDone);
   }

@@ -64,9 +64,31 @@ export function isUserName(name: string): boolean {
   return USER_NAME.test(name) && name !== ANONYMOUS && name !== KAFKA_ANONYMOUS;
 }
 
-/** Whether `name` can have ACLs. */
+/** The prefix of a principal that stands for a group in a token. ⛔ No client's own principal has it. */
+export const GROUP_PREFIX = "group:";
+/** Follows the name in the `Caller.grantee` of an external identity, and separates its groups. No principal has it. */
+export const GRANTEE_SEPARATOR = "\n";
+
+const PRINCIPAL_BYTES_MAX = 255;
+/** The rule for principals, for error messages. */
+export const PRINCIPAL_RULE =
+  `a principal must have 1 to ${PRINCIPAL_BYTES_MAX} bytes, contain no control characters, ` +
+  `not start with "@" or a space, and not be "${KAFKA_ANONYMOUS}"`;
+
+/** Whether `name` can have ACLs. The state machine calls it, so it must not depend on the runtime's Unicode version. */
 export function isPrincipal(name: string): boolean {
-  return isUserName(name) || PUBLIC_PRINCIPALS.includes(name);
+  return /^(?![@ ])[^\p{Cc}\p{Cs}\ufeff]+$/u.test(name) && name !== KAFKA_ANONYMOUS &&
+    new TextEncoder().encode(name).length <= PRINCIPAL_BYTES_MAX;
+}
+
+/** Whether `name` can only belong to an identity from outside the cluster. Such names need metadata version 2. */
+export function isExternalPrincipal(name: string): boolean {
+  return isPrincipal(name) && !isUserName(name) && !PUBLIC_PRINCIPALS.includes(name);
+}
+
+/** Quotes a principal for a suggested command. */
+export function shellWordOf(name: string): string {
+  return /^[\w@:.,=/+-]+$/.test(name) ? name : `'${name.replaceAll("'", `'\\''`)}'`;
 }
 
 /** Returns a resource type as the CLI spells it. */

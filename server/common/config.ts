@@ -22,6 +22,7 @@ import {
   UNLIMITED_RATE,
   type ValuesOf,
 } from "./setting.ts";
+import type { IssuerConfig } from "./external_identity.ts";
 
 /** The decoded values of {@link NODE_SETTINGS}. */
 export type NodeSettingValues = ValuesOf<typeof NODE_SETTINGS>;
@@ -77,6 +78,8 @@ export interface NodeConfig
   memoryBytes?: number;
   /** The passwords that authenticate clients and other nodes. They can change at run time. Default: none. */
   passwords?: Passwords;
+  /** The providers whose tokens authenticate clients. Default: none. */
+  issuers?: readonly IssuerConfig[];
   /** Returns the expiry time of the current TLS certificate in Unix milliseconds, or `null` without TLS. */
   certificateExpiryMs?: () => number | null;
   /** Returns the resident memory of the process, in bytes. */

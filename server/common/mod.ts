@@ -31,3 +31,4 @@ export * from "./time_limit.ts";
 export * from "./transactions.ts";
 export * from "./varint.ts";
 export * from "./login_throttle.ts";
+export * from "./external_identity.ts";

@@ -611,6 +611,12 @@ const COMMANDS = {
     isAll: bool,
     topics: list(struct({ topic: string, topicEpoch: u32, ends: list(u64) })),
   }),
+  /** Sets `UserTable.hasExternalLogins`. `secret` is as in `putUser`. */
+  enableExternalLogins: struct({ secret: bytes }),
+  /** Sets the quota of a principal that can't be a user. That of `*` is the default quota. */
+  putQuota: struct({ name: string, quota }),
+  /** Replaces the stored signing keys of an issuer. */
+  putIssuerKeys: struct({ name: string, source: string, json: string }),
 };
 
 /** The command type for the given kinds. */
@@ -625,7 +631,7 @@ const KINDS = Object.keys(COMMANDS) as Command["kind"][];
 const kind: Field<Command["kind"]> = oneOf(KINDS);
 
 /** The last command of each metadata version, from version 1 on. New commands go at the end of the table. */
-const LAST_KINDS: readonly Command["kind"][] = ["unfoldSegments", "promoteTopics"];
+const LAST_KINDS: readonly Command["kind"][] = ["unfoldSegments", "putIssuerKeys"];
 
 /** Returns the metadata version that introduced a command. */
 export function formatOfCommand(name: Command["kind"]): number {

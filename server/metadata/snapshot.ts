@@ -198,6 +198,13 @@ const USERS = struct({
   acls: mapOf(string, acls),
 });
 
+/** From version 2 on, it follows {@link MIRRORS}. */
+const LOGINS = struct({
+  hasExternalLogins: bool,
+  quotas: mapOf(string, quota),
+  issuerKeys: mapOf(string, struct({ source: string, json: string })),
+});
+
 const QUEUES = struct({
   lastId: u32,
   queues: list(struct<QueueInfo>({
@@ -278,6 +285,7 @@ function encodeHead(state: MetadataState): ByteWriter {
     settings: [...settings.values()],
   });
   if (state.format >= 2) MIRRORS.write(writer, state);
+  if (state.format >= 2) LOGINS.write(writer, state.users);
   return writer;
 }
 
@@ -373,6 +381,7 @@ export function* decodeSnapshotInSteps(bytes: Uint8Array): Generator<void, Metad
   for (const queue of queues) state.queues.add(queue);
   for (const entry of settings) state.queues.addSettings(entry);
   if (state.format >= 2) Object.assign(state, MIRRORS.read(reader));
+  if (state.format >= 2) Object.assign(state.users, LOGINS.read(reader));
   const context = { epochs: DICTIONARY.read(reader), state, topicDefaults: topicDefaultsOf(state) };
   let pausedBytes = reader.remainingBytes;
   for (let left = reader.u32(); left > 0; left--) {

@@ -5,7 +5,7 @@
  * @module
  */
 
-import { Counts, type SettingValues } from "../common/mod.ts";
+import { Counts, isExternalPrincipal, type SettingValues, USER_NAME_RULE } from "../common/mod.ts";
 import type { Change, Outcome } from "./outcome.ts";
 import {
   endOfSegment,
@@ -55,7 +55,7 @@ import { applyRotation, FIRST_SECRET, type SecretState } from "./secret_state.ts
 import { QueueTable } from "./queues.ts";
 import { applyStored, isOffloaded } from "./stored.ts";
 import { retentionIn } from "./topic_settings.ts";
-import { UserTable } from "./users.ts";
+import { EXTERNAL_LOGINS, UserTable } from "./users.ts";
 import { formatMaxOf, raiseFormat, tooOldText } from "./versions.ts";
 import { applySalvage } from "./salvage.ts";
 import type { MirrorInfo } from "./mirror_info.ts";
@@ -172,8 +172,18 @@ export class MetadataState {
       case "putUser":
       case "rotatePassword":
       case "removeUser":
-      case "alterAcls":
+      case "enableExternalLogins":
+      case "putQuota":
         return this.users.apply(command, changes);
+      case "alterAcls":
+        // ⛔ UP1: 0.1.0 rejects such a principal, and all builds must compute the same state.
+        if (this.format < EXTERNAL_LOGINS.format && isExternalPrincipal(command.user)) {
+          return USER_NAME_RULE;
+        }
+        return this.users.apply(command, changes);
+      case "putIssuerKeys":
+        this.users.issuerKeys.set(command.name, { source: command.source, json: command.json });
+        return null;
       case "beginRewrite":
       case "replaceSegments":
       case "endCompaction":
@@ -343,7 +353,7 @@ export class MetadataState {
   }
 
   #partitionQuotaOf(owner: string): number | null {
-    return owner === "" ? Infinity : this.users.byName.get(owner)?.quota.partitions ?? null;
+    return owner === "" ? Infinity : this.users.quotaOf(owner).partitions;
   }
 
   /** ⛔ Each partition starts at the topic epoch, so it never reuses a segment number of a deleted partition. */

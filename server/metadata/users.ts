@@ -9,14 +9,19 @@
 import {
   type AclBinding,
   ANONYMOUS,
+  EVERYONE,
+  GROUP_PREFIX,
+  isExternalPrincipal,
   isPrincipal,
   isUserName,
   NO_QUOTA,
+  PRINCIPAL_RULE,
   type Quota,
   USER_NAME_RULE,
 } from "../common/mod.ts";
-import type { CommandOf, ScramCredential } from "./command.ts";
+import type { CommandOf, NodeInfo, ScramCredential } from "./command.ts";
 import type { Change } from "./outcome.ts";
+import type { Random } from "../../world/mod.ts";
 
 export { ANONYMOUS, EVERYONE, OPERATIONS, RESOURCES } from "../common/mod.ts";
 
@@ -26,6 +31,27 @@ export const USERS_MAX = 10_000;
 export const ACLS_MAX = 100_000;
 /** Maximum length of a resource name, in characters. It covers the longest topic name. */
 const RESOURCE_CHARS_MAX = 255;
+
+/** Length of {@link UserTable.secret}, in bytes. */
+const SECRET_BYTES = 32;
+
+/** The argument of `requireFormat()` for principals from outside the cluster. */
+export const EXTERNAL_LOGINS = { name: "an identity from a token or a certificate", format: 2 };
+/** The entry of `NodeInfo.settings` that describes a node's sources of such identities. Absent if it has none. */
+export const LOGIN_SOURCES = "login.sources";
+
+/** Whether clients must authenticate, apart from a cluster password. ⛔ One node with an issuer closes all nodes. */
+export function hasLogins(
+  { nodes, users }: { nodes: ReadonlyMap<number, NodeInfo>; users: UserTable },
+): boolean {
+  return users.byName.size > 0 || users.hasExternalLogins ||
+    nodes.values().some(({ settings }) => settings?.[LOGIN_SOURCES] !== undefined);
+}
+
+/** Returns a candidate for {@link UserTable.secret}. */
+export function newUserSecret(random: Random): Uint8Array {
+  return Uint8Array.from({ length: SECRET_BYTES }, () => random.below(256));
+}
 
 /** One password of a user. */
 export interface UserPassword {
@@ -49,7 +75,9 @@ export function hasPassword(user: UserInfo | undefined, version: number): boolea
 }
 
 /** The commands that {@link UserTable} applies. */
-export type UserCommand = CommandOf<"putUser" | "rotatePassword" | "removeUser" | "alterAcls">;
+export type UserCommand = CommandOf<
+  "putUser" | "rotatePassword" | "removeUser" | "alterAcls" | "enableExternalLogins" | "putQuota"
+>;
 
 /** Owns the cluster's users and ACLs. Part of `MetadataState`. */
 export class UserTable {
@@ -60,6 +88,29 @@ export class UserTable {
   lastVersion = 0;
   /** A random secret that only the nodes know. It seeds the stable fake SCRAM salt of each unknown user. */
   secret: Uint8Array = new Uint8Array(0);
+  /** Whether any node has ever had external logins. ⛔ Never reset, so that a forgotten flag can't open the cluster. */
+  hasExternalLogins = false;
+  /** The quotas of external principals. That of `*` is the default for each authenticated principal. */
+  readonly quotas: Map<string, Quota> = new Map();
+  /** The public keys that a node has last fetched, as a JSON key set, by issuer name. */
+  readonly issuerKeys: Map<string, { readonly source: string; readonly json: string }> = new Map();
+  #withDefaults = new WeakMap<Quota, Quota>();
+
+  /** Returns a principal's quota, with the default for each unset limit. The object is the same until either changes. */
+  quotaOf(name: string): Quota {
+    const own = this.byName.get(name)?.quota ?? this.quotas.get(name) ?? NO_QUOTA;
+    const defaults = this.quotas.get(EVERYONE);
+    if (defaults === undefined || name === "" || name === ANONYMOUS || name.startsWith("@")) {
+      return own;
+    }
+    return this.#withDefaults.getOrInsertComputed(
+      own,
+      () => ({
+        ...defaults,
+        ...Object.fromEntries(Object.entries(own).filter(([, limit]) => limit !== null)),
+      }),
+    );
+  }
 
   /** Total number of ACLs. */
   get aclCount(): number {
@@ -68,12 +119,14 @@ export class UserTable {
 
   apply(command: UserCommand, changes: Change[]): string | null {
     const problem = this.#apply(command);
-    const user = command.kind === "alterAcls" ? command.user : command.name;
+    const user = "user" in command ? command.user : "name" in command ? command.name : EVERYONE;
     if (problem === null) changes.push({ kind: "user", user });
     return problem;
   }
 
   #apply(command: UserCommand): string | null {
+    if (command.kind === "enableExternalLogins") return this.#enableExternalLogins(command.secret);
+    if (command.kind === "putQuota") return this.#putQuota(command);
     if (command.kind === "putUser") return this.#put(command);
     if (command.kind === "rotatePassword") return this.#rotate(command);
     return command.kind === "removeUser" ? this.#remove(command.name) : this.#change(command);
@@ -103,6 +156,23 @@ export class UserTable {
     return null;
   }
 
+  #enableExternalLogins(secret: Uint8Array): null {
+    this.hasExternalLogins = true;
+    if (this.secret.length === 0) this.secret = secret;
+    return null;
+  }
+
+  #putQuota({ name, quota }: CommandOf<"putQuota">): string | null {
+    if (name !== EVERYONE && (!isExternalPrincipal(name) || name.startsWith(GROUP_PREFIX))) {
+      return `${name} can't have a quota: set it for a user, or for ${EVERYONE} as the default`;
+    }
+    if (Object.values(quota).every((limit) => limit === null)) this.quotas.delete(name);
+    else if (this.quotas.has(name) || this.quotas.size < USERS_MAX) this.quotas.set(name, quota);
+    else return `the limit of ${USERS_MAX} quotas is reached: use the default quota`;
+    this.#withDefaults = new WeakMap();
+    return null;
+  }
+
   #rotate({ credentials, expectedVersion, name }: CommandOf<"rotatePassword">): string | null {
     const user = this.byName.get(name);
     if (user?.version !== expectedVersion) return `user ${name} was modified concurrently: retry`;
@@ -119,7 +189,7 @@ export class UserTable {
 
   #remove(name: string): string | null {
     if (!this.byName.has(name)) return `user ${name} does not exist`;
-    if (this.byName.size === 1) {
+    if (this.byName.size === 1 && !this.hasExternalLogins) {
       return `${name} is the last user, and removing it would disable authentication: ` +
         `to allow anonymous access, grant ACLs to ${ANONYMOUS}`;
     }
@@ -129,7 +199,7 @@ export class UserTable {
   }
 
   #change({ add, remove, user }: CommandOf<"alterAcls">): string | null {
-    if (!isPrincipal(user)) return USER_NAME_RULE;
+    if (!isPrincipal(user)) return PRINCIPAL_RULE;
     if (!add.every(isValidAcl)) {
       return `invalid ACL resource name: expected 1 to ${RESOURCE_CHARS_MAX} characters, or none for the cluster`;
     }

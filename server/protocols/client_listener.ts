@@ -102,8 +102,8 @@ export interface ClientListenerDeps {
 export type ConnectionCounts = Record<Protocol | "unknown", number>;
 
 interface ServedSession {
-  /** Whether the client must authenticate again, because its user changed or authentication was enabled. */
-  isLoggedOut: () => boolean;
+  /** Ends the session if its token has expired, its user has changed, or authentication was enabled. */
+  endIfLoggedOut: () => void;
   /** Completed reads and writes at the last sweep. */
   progress: number;
   connection: ClientConnection;
@@ -295,11 +295,16 @@ export class ClientListener {
     });
     // A starting node may learn only later that it has users. The client then still needs time to authenticate.
     const loginEndMs = client.acceptedMs + (this.startGate.isClosed ? LOGIN_TIMEOUT_MS : 0);
-    // HTTP authenticates each request, so its connections can stay open.
-    const isLoggedOut = () =>
-      stopTimer === null && access.mustLogIn && session.protocol !== "http" &&
-      clock.nowMs() >= loginEndMs;
-    this.#sessions.set(session, { progress: 0, connection, ended, isLoggedOut });
+    const endIfLoggedOut = () => {
+      if (stopTimer !== null || !access.mustLogIn) return;
+      // HTTP authenticates each request, so its idle connections can stay open.
+      if (session.protocol === "http") {
+        if (access.isLoggedOut) session.onLoggedOut();
+      } else if (access.isLoggedOut || clock.nowMs() >= loginEndMs) {
+        session.end("password required: log in again");
+      }
+    };
+    this.#sessions.set(session, { progress: 0, connection, ended, endIfLoggedOut });
     this.#armCheck();
   }
 
@@ -403,9 +408,7 @@ export class ClientListener {
     if (this.#checkTimer !== null || this.#isClosed || this.#sessions.size === 0) return;
     this.#checkTimer = this.#deps.clock.after(CHECK_MS, () => {
       this.#checkTimer = null;
-      this.#forEachSession((session, { isLoggedOut }) => {
-        if (isLoggedOut()) session.end("password required: log in again");
-      });
+      this.#forEachSession((_, { endIfLoggedOut }) => endIfLoggedOut());
       this.#limitBuffers();
       this.#armCheck();
     });

@@ -114,6 +114,10 @@ export class DetectedSession implements Session {
     this.#client.connection.close();
   }
 
+  onLoggedOut(): void {
+    this.#session?.onLoggedOut?.();
+  }
+
   finishWhenIdle(): void {
     this.#session?.finishWhenIdle?.();
   }

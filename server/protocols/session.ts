@@ -45,6 +45,8 @@ export interface Session {
   finish(): void;
   /** Like {@link finish}, but waits until no request is in flight. For clients that switch nodes on disconnect. */
   finishWhenIdle?(): void;
+  /** Ends the requests of a login that is no longer valid. For protocols that authenticate each request. */
+  onLoggedOut?(): void;
   /** Closes the connection, after sending the reason to the client if possible. */
   end(reason: string, options?: EndOptions): void;
   /** Total size of the session's buffers, in bytes. */

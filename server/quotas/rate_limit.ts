@@ -6,6 +6,8 @@
 
 /** Default burst size, in milliseconds of the rate. */
 const BURST_MS = 1000;
+/** Maximum number of principals whose balance a node keeps. With a default quota, any number can have one. */
+export const BALANCES_MAX = 10_000;
 
 /**
  * A token bucket that is charged after the transfer. Requests aren't split, so one may overdraw the bucket. The caller

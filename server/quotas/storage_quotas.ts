@@ -9,10 +9,11 @@
  */
 
 import type { Clock, Timer } from "../../world/mod.ts";
-import { UnavailableError } from "../common/mod.ts";
+import { BoundedMap, UnavailableError } from "../common/mod.ts";
 import { defineService, type Endpoints, oneWay, serve } from "../rpc/mod.ts";
 import { counter, defineMetrics, type Metrics } from "../metrics/mod.ts";
 import { type Priority, StorageAccount } from "./storage_account.ts";
+import { BALANCES_MAX } from "./rate_limit.ts";
 
 /** Log overhead per record in addition to its key and value, in bytes. Most of it is the batch header. */
 export const ENTRY_OVERHEAD_BYTES = 80;
@@ -81,8 +82,8 @@ export class StorageQuotas {
   throttledCalls = 0;
   readonly #deps: StorageQuotasDeps;
   readonly #accounts: Readonly<Record<AccountName, Map<string, StorageAccount>>> = {
-    state: new Map(),
-    copies: new Map(),
+    state: new BoundedMap(BALANCES_MAX),
+    copies: new BoundedMap(BALANCES_MAX),
   };
   /** Charges that have not been broadcast yet. */
   readonly #unsent: Map<StorageAccount, Charge> = new Map();
@@ -196,8 +197,13 @@ export class StorageQuotas {
       if (accounts.size > 0) accounts.delete(user);
       return null;
     }
-    const create = () => new StorageAccount(rate, { clock, rate: () => rateOf(user) });
-    return accounts.getOrInsertComputed(user, create);
+    if (!accounts.has(user)) {
+      accounts.set(
+        user,
+        new StorageAccount(rate, { clock, rate: () => rateOf(user) }),
+      );
+    }
+    return accounts.get(user)!;
   }
 
   #broadcast(): void {

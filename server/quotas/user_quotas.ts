@@ -5,9 +5,9 @@
  * @module
  */
 
-import type { Quota } from "../common/mod.ts";
+import { BoundedMap, type Quota } from "../common/mod.ts";
 import type { Clock } from "../../world/mod.ts";
-import { RateLimit } from "./rate_limit.ts";
+import { BALANCES_MAX, RateLimit } from "./rate_limit.ts";
 
 /** Minimum rate for a throttled user's lookups, in bytes per second. Clients must always be able to find leaders. */
 export const LOOKUP_BYTES_PER_SECOND_MIN = 100_000;
@@ -34,7 +34,7 @@ interface UserLimiters {
 /** Owns the rate limiters of the users that have a quota. Client connections call it. */
 export class UserQuotas {
   readonly #deps: UserQuotasDeps;
-  readonly #limiters: Map<string, UserLimiters> = new Map();
+  readonly #limiters = new BoundedMap<string, UserLimiters>(BALANCES_MAX);
 
   constructor(deps: UserQuotasDeps) {
     this.#deps = deps;

@@ -10,7 +10,7 @@ import type { NodeReport } from "../common/mod.ts";
 import { chooseVoters, Topology } from "../cluster/placement/mod.ts";
 import { backupProblems } from "./backup_problems.ts";
 import { jobProblems } from "./job_problems.ts";
-import { accessProblems, certificateProblems } from "./security_problems.ts";
+import { accessProblems, certificateProblems, loginProblems } from "./security_problems.ts";
 import { limitProblems } from "./limit_problems.ts";
 import type { AffectedSegments, UnhealthyPartitions } from "./unhealthy_partitions.ts";
 import type { NodeStatus } from "./node_status.ts";
@@ -87,6 +87,7 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
     ["runbooks/queue-blocked.md", all.flatMap(queueProblems)],
     ["runbooks/certificate-expiring.md", all.flatMap(certificateProblems)],
     ["authorization.md", accessProblems(queriedNode.access)],
+    ["tokens.md", loginProblems(queriedNode.access)],
     ["upgrade.md", upgradeProblems(view)],
   ];
   return sources.flatMap((source) => withRunbook(...source));

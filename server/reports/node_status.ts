@@ -20,7 +20,7 @@ import {
 import type { CompactionReport } from "../features/compaction/mod.ts";
 import type { LaggingNode } from "../cluster/catch_up/mod.ts";
 import type { Identity } from "../cluster/membership/identity.ts";
-import type { MetadataState } from "../metadata/mod.ts";
+import { hasLogins, type MetadataState } from "../metadata/mod.ts";
 import {
   defineMetrics,
   defineRowMetrics,
@@ -153,7 +153,7 @@ export async function nodeStatus(
     hasRecentReadError: deps.hasRecentReadError(),
     openTransactions,
     certificateLeftMs: expiryMs === null ? null : expiryMs - deps.clock.wallMs(),
-    access: accessReport(state.users),
+    access: accessReport(state),
   };
   const [queues, limits] = await Promise.all([deps.queues(), deps.registry.limits()]);
   return { ...status, queues, limits };
@@ -181,7 +181,7 @@ export function nodeMetrics(deps: StatusDeps): Metrics {
       walrus_disk_full: gauge("1 if a recent write failed on a full disk.", deps.isDiskFull),
       walrus_authentication_required: gauge(
         "1 if clients must authenticate. If 0, any client has full access.",
-        () => config.passwords?.areNeeded === true || metadata().users.byName.size > 0,
+        () => config.passwords?.areNeeded === true || hasLogins(metadata()),
       ),
     }),
   ];

@@ -5,7 +5,7 @@
  */
 
 import { PUBLIC_PRINCIPALS } from "../common/mod.ts";
-import type { UserTable } from "../metadata/mod.ts";
+import { LOGIN_SOURCES, type MetadataState } from "../metadata/mod.ts";
 import { type ClusterProblem, listNames, NAMED_MAX, spanText } from "./problem.ts";
 
 const DAY_MS = 86_400_000;
@@ -20,13 +20,26 @@ export interface AccessReport {
   readonly oldPasswords: number;
   /** The first few of those users. Empty if the caller may not see user names. */
   readonly oldPasswordUsers: readonly string[];
+  /** The nodes, grouped by their settings for external logins. Absent in 0.1.0, like the next field. */
+  readonly loginSources?: readonly {
+    readonly sources: string;
+    readonly nodes: readonly number[];
+  }[];
+  readonly hasOnlyExternalLogins?: boolean;
 }
 
 /** Builds the report. */
-export function accessReport({ acls, byName }: UserTable): AccessReport {
+export function accessReport({ nodes, users }: MetadataState): AccessReport {
+  const { acls, byName } = users;
+  const bySources = Map.groupBy(nodes.values(), ({ settings }) => settings?.[LOGIN_SOURCES] ?? "");
   const rotating = byName.values().filter(({ old }) => old !== null).toArray();
   return {
     publicPrincipals: PUBLIC_PRINCIPALS.filter((name) => acls.has(name)),
+    loginSources: Array.from(
+      bySources,
+      ([sources, all]) => ({ sources, nodes: all.map(({ id }) => id) }),
+    ),
+    hasOnlyExternalLogins: users.hasExternalLogins && byName.size === 0,
     oldPasswords: rotating.length,
     oldPasswordUsers: rotating.slice(0, NAMED_MAX).map(({ name }) => name),
   };
@@ -56,6 +69,31 @@ export function accessProblems(report: AccessReport): ClusterProblem[] {
     });
   }
   return problems;
+}
+
+/** Reports nodes that reject a login which others accept, and a closed cluster that has lost its logins. */
+export function loginProblems(
+  { hasOnlyExternalLogins, loginSources = [] }: AccessReport,
+): ClusterProblem[] {
+  if (loginSources.length > 1) {
+    const lists = loginSources.map(({ nodes, sources }) =>
+      `${sources || "only passwords"} on node ${nodes.join(" and ")}`
+    );
+    // A note, because a rolling restart that changes the flags waits for `check` after each node.
+    return [{
+      severity: "note",
+      text: `the nodes accept different logins: ${lists.join("; ")}`,
+      advice: "Restart the nodes with the same --oidc-* and --tls-client-* flags",
+    }];
+  }
+  if (!hasOnlyExternalLogins || loginSources[0]?.sources !== "") return [];
+  return [{
+    severity: "warning",
+    text:
+      "the cluster requires a login, but has no users, and no node accepts tokens or certificates",
+    advice:
+      "Restart the nodes with their earlier flags, or run: walrus cli --data-dir <path> users add <name>",
+  }];
 }
 
 /** Reports a node whose TLS certificate has expired or expires soon. */

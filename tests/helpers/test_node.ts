@@ -10,7 +10,13 @@ import { WalrusClient } from "../../client/mod.ts";
 import { LONG_TIMEOUT } from "./client/mod.ts";
 import { type Node, type NodeConfig, startNode } from "../../server/mod.ts";
 import { formatAddress, type ObjectStore, silentLogger } from "../../world/mod.ts";
-import { RealClock, RealNetwork, RealRandom } from "../../world/real/mod.ts";
+import {
+  readConfigFile,
+  RealClock,
+  RealNetwork,
+  RealRandom,
+  sendHttpRequest,
+} from "../../world/real/mod.ts";
 import { SeededRandom, SimDrive } from "../sim/world/mod.ts";
 
 /**
@@ -49,6 +55,8 @@ export async function startTestNode(
     network: new RealNetwork(),
     disk: new SimDrive({ clock, random: new SeededRandom("disk") }).mount(),
     logger: silentLogger,
+    http: sendHttpRequest,
+    readConfigFile,
     ...(ownerListener && { ownerListener }),
     ...(objectStore && { objectStore }),
   });

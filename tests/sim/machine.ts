@@ -5,7 +5,7 @@
  */
 
 import { REQUEST_BUG_MESSAGE } from "../../server/common/mod.ts";
-import { BOOTSTRAP_WAIT_MS, type Node, type NodeConfig } from "../../server/mod.ts";
+import { BOOTSTRAP_WAIT_MS, type Node, type NodeConfig, type NodeWorld } from "../../server/mod.ts";
 import {
   type SegmentEvent,
   SegmentTrace,
@@ -105,6 +105,8 @@ export class Machine {
   started: Promise<void> = Promise.resolve();
   /** Overrides for the settings from the shape, effective at the next start. */
   settings: Partial<NodeConfig> = {};
+  /** Additions to the environment of the node, effective at the next start. */
+  extensions: Pick<NodeWorld, "http" | "readConfigFile"> = {};
   /** Number of power losses while a process was running, and the total number of cold logs at those times. */
   powerCuts = 0;
   coldLogsAtPowerCuts = 0;
@@ -200,7 +202,7 @@ export class Machine {
       },
     };
     const config = { ...this.#config(), ...this.settings };
-    this.started = build.server.startNode(config, world).then((node) => {
+    this.started = build.server.startNode(config, { ...world, ...this.extensions }).then((node) => {
       if (gate.isDead) return;
       this.node = node;
       this.state = "up";

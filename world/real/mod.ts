@@ -21,3 +21,4 @@ export { KEEP_ALIVE_MS } from "./socket_connection.ts";
 export { readTextOrNull } from "./system_files.ts";
 export { TcpNetwork } from "./tcp_network.ts";
 export { scratchIn } from "./scratch.ts";
+export { sendHttpRequest } from "./http_client.ts";

@@ -22,6 +22,7 @@ import {
 import { errorCodeOf, RejectedError, UnavailableError } from "../../common/mod.ts";
 import { type Identity, peersOf } from "./identity.ts";
 import {
+  hasLogins,
   type Metadata,
   type NodeInfo,
   nodeInfo,
@@ -249,7 +250,7 @@ export function serveJoin(deps: AdmitDeps & { peers: Peers }): Endpoints {
  */
 async function requireOpenCluster(metadata: Metadata): Promise<void> {
   await metadata.refresh();
-  if (metadata.state.users.byName.size === 0) return;
+  if (!hasLogins(metadata.state)) return;
   throw new UnavailableError("join rejected because the cluster now has users: retry");
 }
 

@@ -18,6 +18,7 @@ import { ANONYMOUS, type MetadataState } from "../../metadata/mod.ts";
 import type { HeldRequest } from "./classic_group.ts";
 import type { SavedConsumers } from "./consumer_group.ts";
 import { GroupError } from "./group_error.ts";
+import { isUserName } from "../../common/mod.ts";
 
 /**
  * Coordinator memory per group, excluding member metadata, in bytes. Measured as the growth of the process, including
@@ -103,17 +104,16 @@ export class GroupQuotas {
     return isUnowned && caller !== "" ? caller : owner;
   }
 
-  /** Whether the owner is a user that no longer exists. Principals that start with `@` are not users. */
+  /** Whether the owner is a user that no longer exists. An external identity has ACLs without being a user. */
   #isRemoved(owner: string): boolean {
     const { users } = this.#deps.metadata.state;
-    return owner !== "" && owner !== ANONYMOUS && !owner.startsWith("@") &&
-      !users.byName.has(owner);
+    return isUserName(owner) && !users.byName.has(owner) && !users.acls.has(owner);
   }
 
   #capacityTo(purpose: MemoryPurpose, owner: string): number {
     // A call without a principal, such as an internal one, has no quota.
     if (owner === "") return Infinity;
-    const quota = this.#deps.metadata.state.users.byName.get(owner)?.quota.groupBytes ?? null;
+    const quota = this.#deps.metadata.state.users.quotaOf(owner).groupBytes;
     return this.#shares.capacityTo(purpose, owner, quota);
   }
 

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { RejectedError } from "../../common/mod.ts";
+import { GRANTEE_SEPARATOR, RejectedError } from "../../common/mod.ts";
 import {
   DEAD_LETTER_TOPIC_SETTING,
   defaultDeadLetterTopicOf,
@@ -32,7 +32,9 @@ export function authorizeDeadLetters(
     const deny = (action: string): never => {
       const choice = isTopic ? `dead-letter topic ${topic}` : "message copies in dead letters";
       throw new RejectedError(
-        `user ${user} configured ${choice}, but is not authorized to ${action}: ` +
+        `user ${
+          user.split(GRANTEE_SEPARATOR)[0]
+        } configured ${choice}, but is not authorized to ${action}: ` +
           `grant the ACL, or set ${setting} as an authorized user`,
       );
     };

@@ -12,7 +12,7 @@ import { consoleRoutes } from "./console.ts";
 import { GROUP_ROUTES } from "./groups.ts";
 import { healthRoutes } from "./health.ts";
 import { IMPORT_ROUTES } from "./imports.ts";
-import { accessOf, loginOriginOf } from "./logins.ts";
+import { accessOf, BEARER, loginOriginOf } from "./logins.ts";
 import { rejectionOfJson } from "./json_limit.ts";
 import { KEY_ROUTES } from "./keys.ts";
 import { MESSAGE_ROUTES } from "./messages.ts";
@@ -159,6 +159,11 @@ export function makeApp(deps: HttpDeps): App {
     scheme: "basic",
     description: "Username and password",
   });
+  app.openAPIRegistry.registerComponent("securitySchemes", "bearer", {
+    type: "http",
+    scheme: "bearer",
+    description: "An access token of an OpenID Connect provider",
+  });
   const parameters = parametersOf(app);
   return app;
 }
@@ -166,7 +171,11 @@ export function makeApp(deps: HttpDeps): App {
 /** Maps an error from any route to a response. A bug fails only its own request, with status 500. */
 function failureResponse(error: unknown, context: Context<AppEnv>): Response {
   context.env.session.client.guard.reportIfBug(error);
-  return problemResponse(error);
+  const response = problemResponse(error);
+  if (response.status === 401 && BEARER.test(context.req.header("authorization") ?? "")) {
+    response.headers.set("www-authenticate", 'Bearer error="invalid_token"');
+  }
+  return response;
 }
 
 /** Generates the OpenAPI document from the schemas that validate the requests. */
@@ -175,7 +184,7 @@ export function openApiOf(app: App): ReturnType<App["getOpenAPI31Document"]> {
     openapi: "3.1.0",
     info: { title: "Walrus", version: "1", description: DESCRIPTION },
     // Authentication is optional, because an open cluster requires none.
-    security: [{ basic: [] }, {}],
+    security: [{ basic: [] }, { bearer: [] }, {}],
   });
 }
 

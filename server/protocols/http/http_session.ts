@@ -50,6 +50,7 @@ export class HttpSession implements Session {
   readonly #load: () => Promise<SessionServer>;
   readonly #ended = Promise.withResolvers<void>();
   readonly #finish = new AbortController();
+  #finishReason = SHUTTING_DOWN;
   /** The most recent request. */
   #request: IncomingMessage | null = null;
   /** Requests whose response is incomplete, each with the resolver of its promise from {@link begin}. */
@@ -90,7 +91,7 @@ export class HttpSession implements Session {
     this.stream.on("error", client.guard.wrap(() => {}));
   }
 
-  /** Aborts at shutdown, which ends long polls and streams. */
+  /** Aborts at shutdown and at the end of a login, which ends long polls and streams. */
   get finishing(): AbortSignal {
     return this.#finish.signal;
   }
@@ -159,8 +160,9 @@ export class HttpSession implements Session {
         this.#startReads = this.stream.reads;
         if (!this.finishing.aborted || this.#open.size > 0) return;
         // If the headers were sent before the shutdown, the client expects to reuse the connection.
-        if (response.shouldKeepAlive && this.stream.writableLength === 0) this.end(SHUTTING_DOWN);
-        else this.stream.end();
+        if (response.shouldKeepAlive && this.stream.writableLength === 0) {
+          this.end(this.#finishReason);
+        } else this.stream.end();
       }),
     );
     return closed;
@@ -199,6 +201,12 @@ export class HttpSession implements Session {
   finish(): void {
     this.#finish.abort();
     if (this.#open.size === 0) this.end(SHUTTING_DOWN);
+  }
+
+  onLoggedOut(): void {
+    if (this.#open.size === 0 || this.finishing.aborted) return;
+    this.#finishReason = "the login has ended: log in again on a new connection";
+    this.#finish.abort();
   }
 
   /** Builds the response without problems.ts, whose libraries are loaded only with the HTTP server. */

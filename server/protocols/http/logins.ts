@@ -1,5 +1,5 @@
 /**
- * Authenticates HTTP requests, by `Authorization: Basic` or by a browser's session cookie.
+ * Authenticates HTTP requests, by `Authorization: Basic` or `Bearer`, or by a browser's session cookie.
  *
  * The cookie contains a session token, which is valid on all nodes (auth/session_tokens.ts), and the origin of the
  * login page (request_guard.ts). Its name includes the port, because browsers send cookies to all ports of a host and
@@ -16,6 +16,8 @@ import type { HttpSession } from "./http_session.ts";
 const ACKNOWLEDGEMENT_URL =
   /^\w+:\/\/[^/]*\/v1\/topics\/[^/?]+\/queues\/[^/?]+\/(accept|release|reject|renew)$/;
 
+/** The start of an `Authorization` header with an access token (RFC 6750). */
+export const BEARER = /^bearer /i;
 /** Lifetime of a browser session, in milliseconds. */
 const SESSION_MS = 12 * 3600 * 1000;
 
@@ -57,8 +59,11 @@ async function newAccess(
   const access = openAccess(request, session);
   if (header === null) await access.resume(token, session.client.clock.wallMs());
   else {
-    const { name, password } = parseBasic(header);
-    await access.logIn(name, password);
+    if (BEARER.test(header)) await access.logInWithToken(header.replace(BEARER, ""));
+    else {
+      const { name, password } = parseBasic(header);
+      await access.logIn(name, password);
+    }
     session.lastLogin = { header, access, from: forwardedFor(request) };
   }
   return access;
@@ -105,7 +110,7 @@ function parseBasic(header: string): { name: string; password: Uint8Array } {
   const colon = bytes?.indexOf(":") ?? -1;
   if (bytes === null || colon < 0) {
     throw new UnauthenticatedError(
-      "invalid Authorization header: expected Basic with a username and password",
+      "invalid Authorization header: expected Basic with a username and password, or Bearer with a token",
     );
   }
   return {

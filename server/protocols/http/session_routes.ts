@@ -34,6 +34,10 @@ const Login = only({
 export const Session = z.object({
   user: z.string().nullable().describe("null if the client is not logged in"),
   loginName: z.string().nullable().describe("Like `user`, but empty for the cluster password"),
+  groups: z.array(z.string()).describe("The principals of the groups in the client's token"),
+  expiresAt: z.string().nullable().describe(
+    "When the credential expires (RFC 3339). null for a password",
+  ),
   isEncrypted: z.boolean().describe("Whether the node uses TLS, regardless of any proxy"),
   mustLogIn: z.boolean().describe("Whether the client must log in before other requests"),
   isClusterOpen: z.boolean().describe("Whether the cluster has no users and no password"),
@@ -71,9 +75,18 @@ export const SESSION_ROUTES: readonly Route[] = [
 ];
 
 function sessionOf(
-  { mustLogIn, isClusterOpen, acls, user }: Access,
+  { mustLogIn, isClusterOpen, acls, identity, user }: Access,
   { isEncrypted }: { isEncrypted: boolean },
 ): Session {
   const loginName = user === CLUSTER_OWNER || user === LOCAL_OWNER ? "" : user;
-  return { user, loginName, isEncrypted, mustLogIn, isClusterOpen, acls: acls.map(aclJson) };
+  return {
+    user,
+    loginName,
+    groups: [...identity?.groups ?? []],
+    expiresAt: identity && new Date(identity.expiryMs).toJSON(),
+    isEncrypted,
+    mustLogIn,
+    isClusterOpen,
+    acls: acls.map(aclJson),
+  };
 }

@@ -6,7 +6,12 @@
  */
 
 import { parseRequest, Request, ResponseWriter } from "../../../client/wire/mod.ts";
-import { MAX_PASSWORD_BYTES, UnauthenticatedError } from "../../common/mod.ts";
+import {
+  MAX_PASSWORD_BYTES,
+  TOKEN_BYTES_MAX,
+  TOKEN_USER,
+  UnauthenticatedError,
+} from "../../common/mod.ts";
 import type { Access } from "../../auth/mod.ts";
 import type { ClientConnection } from "../mod.ts";
 import { errorText } from "./error_text.ts";
@@ -14,7 +19,9 @@ import { errorText } from "./error_text.ts";
 /** Size of a frame's length prefix, in bytes. */
 const HEAD_BYTES = 4;
 /** Maximum size of an `AUTH` frame, in bytes. A larger frame is rejected based on its length prefix. */
-const AUTH_FRAME_BYTES_MAX = 2 * MAX_PASSWORD_BYTES;
+const AUTH_FRAME_BYTES_MAX = TOKEN_BYTES_MAX + MAX_PASSWORD_BYTES;
+/** Initial size of the buffer, in bytes. It fits a password. */
+const BUFFER_BYTES_MIN = HEAD_BYTES + 2 * MAX_PASSWORD_BYTES;
 /** These error messages are part of the text protocol. Clients match on them. */
 const LOGIN_REQUIRED = "password required: send AUTH <password> first";
 const LOGIN_FAILED = "invalid username or password: closing the connection";
@@ -64,7 +71,8 @@ async function rejectionOf(
     await access.logInWith(secret);
     return null;
   } catch (error) {
-    return error instanceof UnauthenticatedError ? LOGIN_FAILED : errorText(error);
+    const isToken = new TextDecoder().decode(secret).startsWith(`${TOKEN_USER} `);
+    return error instanceof UnauthenticatedError && !isToken ? LOGIN_FAILED : errorText(error);
   }
 }
 
@@ -72,7 +80,7 @@ async function rejectionOf(
 class UnauthenticatedRequests {
   /** The password of the current request, or `null` if it isn't `AUTH`. */
   password: Uint8Array | null = null;
-  readonly #bytes = new Uint8Array(HEAD_BYTES + AUTH_FRAME_BYTES_MAX);
+  #bytes = new Uint8Array(BUFFER_BYTES_MIN);
   readonly #request = new Request();
   #filled = 0;
   /** Position of the next request. It may be beyond the buffered bytes while a large request is being skipped. */
@@ -84,6 +92,10 @@ class UnauthenticatedRequests {
     this.#bytes.copyWithin(0, passed, this.#filled);
     this.#filled -= passed;
     this.#at -= passed;
+    if (this.#filled === this.#bytes.length) {
+      const lengthBytes = Math.min(2 * this.#filled, HEAD_BYTES + AUTH_FRAME_BYTES_MAX);
+      this.#bytes = new Uint8Array(this.#bytes.buffer.transfer(lengthBytes));
+    }
     return this.#bytes.subarray(this.#filled);
   }
 

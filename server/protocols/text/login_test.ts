@@ -37,6 +37,9 @@ function stranger(): Stranger {
   const control = new AccessControl({
     broker: () => unavailableBroker("not needed"),
     users: () => new UserTable(),
+    hasLogins: () => false,
+    clock,
+    logger: silentLogger,
     areUsersKnown: () => true,
     mayHaveUsers: () => false,
     passwords,

@@ -43,6 +43,9 @@ export function testAccess(broker: Partial<Broker>, fields: Partial<Access> = {}
   return {
     user: null,
     mustLogIn: false,
+    identity: null,
+    isLoggedOut: false,
+    logInWithToken: () => Promise.resolve(),
     isClusterOpen: true,
     acls: [],
     may: () => true,

@@ -8,7 +8,7 @@ import { silentLogger } from "../../../world/mod.ts";
 import { RealClock, RealRandom } from "../../../world/real/mod.ts";
 import type { Broker } from "../../../server/broker/mod.ts";
 import { LoginThrottle, Passwords, RejectedError } from "../../../server/common/mod.ts";
-import { type Change, MetadataState } from "../../../server/metadata/mod.ts";
+import { type Change, hasLogins, MetadataState } from "../../../server/metadata/mod.ts";
 import { UserAdmin } from "../../../server/broker/mod.ts";
 import { AccessControl } from "../../../server/auth/mod.ts";
 
@@ -38,6 +38,9 @@ export function memoryUsers(
   const control = new AccessControl({
     broker: () => broker() as Broker,
     users: () => state.users,
+    hasLogins: () => hasLogins(state),
+    clock,
+    logger: silentLogger,
     areUsersKnown: () => true,
     mayHaveUsers: () => false,
     passwords: new Passwords(),

@@ -5,3 +5,4 @@
  */
 
 export * from "./memory_users.ts";
+export * from "./test_issuer.ts";

@@ -14,7 +14,7 @@ import { adviceForConnection, adviceForRejection } from "./advice.ts";
 import { type Credentials, CredentialSource } from "./credentials.ts";
 import { readResponseBody } from "./response_body.ts";
 import { type Environment, readSettings, type S3Settings } from "./settings.ts";
-import { CHUNK_BYTES, reasonOf, Transport } from "./transport.ts";
+import { CHUNK_BYTES, reasonOf, Transport } from "../http_transport.ts";
 import { textIn } from "./xml.ts";
 
 /** Backoff between the attempts of one request. */
@@ -177,7 +177,7 @@ export class S3Client {
     try {
       const { clock, environment } = this.#deps;
       const settings = await readSettings(environment), { region } = settings;
-      const transport = new Transport(settings.caBundle);
+      const transport = openTransport(settings.caBundle);
       const credentials = new CredentialSource({ clock, environment, region, transport });
       return { settings, region, transport, credentials };
     } catch (error) {
@@ -270,4 +270,14 @@ export function isTransient(error: ObjectStoreError): boolean {
   if (!(error instanceof S3Error)) return true;
   const { code, status } = error;
   return status === 429 || (status >= 500 && status !== 501) || TRANSIENT_CODES.includes(code);
+}
+
+function openTransport(caBundle: string | undefined): Transport {
+  try {
+    return new Transport(caBundle);
+  } catch (error) {
+    throw new ObjectStoreError("unavailable", `invalid AWS_CA_BUNDLE: ${reasonOf(error)}`, {
+      advice: "Specify a file with certificates in PEM format",
+    });
+  }
 }

@@ -13,7 +13,7 @@ import type { Clock } from "../../clock.ts";
 import { ObjectStoreError } from "../../object_store.ts";
 import { readResponseBody } from "./response_body.ts";
 import { type Environment, type Profile, readProfile } from "./settings.ts";
-import { reasonOf, type Transport } from "./transport.ts";
+import { reasonOf, type Transport } from "../http_transport.ts";
 
 /** Minimum time between a failed lookup and the next one, in milliseconds. */
 const BACKOFF_MS = 5000;

@@ -3,7 +3,7 @@ import { inFolder } from "../../../tests/helpers/world/mod.ts";
 import { SimClock } from "../../../tests/sim/world/clock.ts";
 import type { ObjectStoreError } from "../../object_store.ts";
 import { CredentialSource } from "./credentials.ts";
-import { Transport } from "./transport.ts";
+import { Transport } from "../http_transport.ts";
 
 const END = "2100-01-01T00:00:00Z";
 const LISTEN = { hostname: "127.0.0.1", port: 0, onListen() {} };
@@ -42,7 +42,7 @@ const CHILD = `
 import os from "node:os";
 os.homedir = () => null; // as for a user id that /etc/passwd lacks
 const { CredentialSource } = await import("${import.meta.resolve("./credentials.ts")}");
-const { Transport } = await import("${import.meta.resolve("./transport.ts")}");
+const { Transport } = await import("${import.meta.resolve("../http_transport.ts")}");
 const { RealClock } = await import("${import.meta.resolve("../clock.ts")}");
 for (const variables of JSON.parse(Deno.args[0])) {
   for (const [name, value] of Object.entries(variables)) Deno.env.set(name, value);

@@ -5,8 +5,8 @@
  * @module
  */
 
-import { ByteWriter } from "../../bytes.ts";
 import { ObjectStoreError } from "../../object_store.ts";
+import { readUntil } from "../http_transport.ts";
 
 /** Size limit for a response that is not an object, in bytes. A list page of 1,000 maximum-length names is 1.5 MB. */
 const DOCUMENT_BYTES_MAX = 8 * 1024 * 1024;
@@ -55,20 +55,6 @@ export async function readResponseBody(
     throw new ObjectStoreError("unavailable", `the server ignores Range, and ${text}`);
   }
   throw new ObjectStoreError(request.bytesMax === undefined ? "unavailable" : "invalid", text);
-}
-
-/** Stops after the chunk that exceeds `bytesMax`. */
-async function readUntil(
-  body: ReadableStream<Uint8Array>,
-  { bytesMax, onProgress }: { bytesMax: number; onProgress: () => void },
-): Promise<Uint8Array> {
-  // Do not collect chunks in an array. The server controls their size, and a 1-byte chunk costs hundreds of bytes.
-  const writer = new ByteWriter();
-  for await (const chunk of body) {
-    onProgress();
-    if (writer.raw(chunk).lengthBytes > bytesMax) break;
-  }
-  return writer.copy();
 }
 
 async function readInPlace(

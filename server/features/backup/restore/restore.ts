@@ -31,6 +31,7 @@ import {
 import {
   encodeSnapshot,
   FIRST_SECRET,
+  hasLogins,
   type MetadataState,
   NEW_BACKUP_HISTORY,
 } from "../../../metadata/mod.ts";
@@ -133,7 +134,7 @@ async function writeDirectory(
     await beginWithSnapshot(store, { id: nodeId, snapshot, clock, logger: silentLogger });
     await store.close();
     await options.beforeFinish?.();
-    await save({ hadUsers: plan.state.users.byName.size > 0, awaitsBucket: true });
+    await save({ hadUsers: hasLogins(plan.state), awaitsBucket: true });
     return { clusterId: identity.clusterId!, holes: partitions.flatMap(({ holes }) => holes) };
   } catch (error) {
     await store.close().catch(() => {});

@@ -7,6 +7,7 @@
  * | operation `All` | one ACL for each operation |
  * | `User:alice` | the user alice |
  * | `IdempotentWrite` on the cluster | `write` on the cluster, with no effect: any producer may be idempotent |
+ * | `Group:oidc:admins` | `group:oidc:admins`: a group in the tokens of the issuer `oidc` |
  * | `User:*` | `*`: all clients, including unauthenticated ones |
  * | `User:ANONYMOUS` | `anonymous`: only unauthenticated clients |
  * | `Deny`, and hosts other than `*` | rejected: ACLs only allow, and apply to all hosts |
@@ -16,6 +17,7 @@
 
 import {
   type AclBinding,
+  GROUP_PREFIX,
   KAFKA_ANONYMOUS,
   type Operation,
   type Resource,
@@ -60,6 +62,7 @@ const CLUSTER = "kafka-cluster";
 /** Matches all resource names, or all hosts. */
 const WILDCARD = "*";
 const USER_PREFIX = "User:";
+const KAFKA_GROUP_PREFIX = "Group:";
 
 const ENTRY = {
   principal: "string",
@@ -210,8 +213,13 @@ function patternFor(
 }
 
 function userOf(principal: string): string {
-  if (!principal.startsWith(USER_PREFIX)) {
-    throw invalidRequest(`invalid principal "${principal}": expected ${USER_PREFIX}<name>`);
+  if (/^Group:.+:./.test(principal)) {
+    return GROUP_PREFIX + principal.slice(KAFKA_GROUP_PREFIX.length);
+  }
+  if (!principal.startsWith(USER_PREFIX) || principal.startsWith(USER_PREFIX + GROUP_PREFIX)) {
+    throw invalidRequest(
+      `invalid principal "${principal}": expected ${USER_PREFIX}<name> or ${KAFKA_GROUP_PREFIX}<issuer>:<name>`,
+    );
   }
   const name = principal.slice(USER_PREFIX.length);
   return name === KAFKA_ANONYMOUS ? ANONYMOUS : name;
@@ -221,7 +229,9 @@ function userOf(principal: string): string {
 async function aclsOf(broker: Broker, filter: Decoded<typeof FILTER>): Promise<Acl[]> {
   const users = await broker.users.list();
   const all = users.flatMap(({ name: user, acls: granted }) => {
-    const principal = USER_PREFIX + (user === ANONYMOUS ? KAFKA_ANONYMOUS : user);
+    const principal = user.startsWith(GROUP_PREFIX)
+      ? KAFKA_GROUP_PREFIX + user.slice(GROUP_PREFIX.length)
+      : USER_PREFIX + (user === ANONYMOUS ? KAFKA_ANONYMOUS : user);
     const entry = { user, principal, host: WILDCARD, permissionType: PERMISSION.allow };
     return [...Map.groupBy(granted, resourceText).values()].flatMap((bindings): Acl[] => {
       const resourceFields = { ...entry, ...resourceOf(bindings[0]!) };
@@ -257,7 +267,7 @@ function matchesFilter(acl: Acl, filter: Decoded<typeof FILTER>): boolean {
     [ANY, PERMISSION.allow].includes(permissionType) &&
     (hostFilter === null || hostFilter === WILDCARD) &&
     (principalFilter === null ||
-      (principalFilter.startsWith(USER_PREFIX) && userOf(principalFilter) === acl.user)) &&
+      [acl.principal, USER_PREFIX + acl.user].includes(principalFilter)) &&
     matchesPattern(acl, filter);
 }
 

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Quota } from "../../../common/mod.ts";
+import { EVERYONE, isUserName, NO_QUOTA, type Quota } from "../../../common/mod.ts";
 import type { Decoded } from "../codec/mod.ts";
 import { api, invalidRequest, outcomeOf, RESULT } from "./api.ts";
 
@@ -54,11 +54,14 @@ export const DescribeClientQuotas = api({
     const entries = users
       .filter(({ name }) =>
         components.every(({ match, matchType }) =>
-          matchType === MATCH.any || (matchType === MATCH.name && match === name)
+          matchType === MATCH.any ||
+          (name === EVERYONE
+            ? matchType === MATCH.default
+            : matchType === MATCH.name && match === name)
         )
       )
-      .map(({ name: entityName, quota }) => ({
-        entity: [{ entityType: USER, entityName }],
+      .map(({ name, quota }) => ({
+        entity: [{ entityType: USER, entityName: name === EVERYONE ? null : name }],
         values: Object.entries(KEYS).flatMap(([key, field]) => {
           const value = quota[field];
           return value === null ? [] : [{ key, value }];
@@ -94,8 +97,8 @@ export const AlterClientQuotas = api({
     ...await outcomeOf(async () => {
       const name = userOf(entity);
       const user = (await (users ??= list())).get(name);
-      if (user === undefined) throw invalidRequest(`user ${name} not found`);
-      const quota: Quota = { ...user.quota, ...Object.fromEntries(ops.map(changeOf)) };
+      if (user === undefined && isUserName(name)) throw invalidRequest(`user ${name} not found`);
+      const quota: Quota = { ...user?.quota ?? NO_QUOTA, ...Object.fromEntries(ops.map(changeOf)) };
       if (!validateOnly) await broker.users.put(name, { quota });
     }),
   })));
@@ -104,11 +107,11 @@ export const AlterClientQuotas = api({
 
 function userOf(entity: Decoded<{ entity: typeof ENTITY }>["entity"]): string {
   const [only] = entity;
-  if (entity.length === 1 && only!.entityType === USER && only!.entityName !== null) {
-    return only!.entityName;
+  if (entity.length === 1 && only!.entityType === USER && only!.entityName !== EVERYONE) {
+    return only!.entityName ?? EVERYONE;
   }
   throw invalidRequest(
-    "quotas are supported only for named users, not for client ids, IPs or defaults",
+    "quotas are supported only for users and the default user, not for client ids or IPs",
   );
 }
 

@@ -20,7 +20,7 @@ Deno.test("AlterClientQuotas changes individual quotas of a user, and DescribeCl
     const { entries } = await client.ask("AlterClientQuotas", 1, { entries: [{ entity, ops }] });
     return entries[0]?.errorMessage;
   };
-  assert.match(await alter("client-id", "consumer_byte_rate") ?? "", /only for named users/);
+  assert.match(await alter("client-id", "consumer_byte_rate") ?? "", /only for users/);
   assert.match(
     await alter("user", "request_percentage") ?? "",
     /unsupported quota request_percentage: use/,

@@ -35,9 +35,14 @@ export const SaslAuthenticate = api({
     authBytes: "bytes",
     sessionLifetimeMs: { type: "int64", since: 1, default: 0 },
   },
-}, async ({ authBytes }, { login }) => {
+}, async ({ authBytes }, { clock, login }) => {
   try {
-    return { ...NO_ERROR, authBytes: await login.next(authBytes) };
+    const response = await login.next(authBytes);
+    return {
+      ...NO_ERROR,
+      authBytes: response,
+      sessionLifetimeMs: login.lifetimeMs(clock.wallMs()),
+    };
   } catch (error) {
     // Clients may treat an error response as fatal. Closing the connection makes them try another node.
     if (errorCodeOf(error) === "unavailable") throw error;

@@ -10,11 +10,14 @@ import {
   type ScramMechanism,
   UnauthenticatedError,
 } from "../../../common/mod.ts";
-import { type Access, parsePlain } from "../../../auth/mod.ts";
+import { type Access, parseOauthBearer, parsePlain } from "../../../auth/mod.ts";
 import { KafkaError } from "./error_table.ts";
 
 export const PLAIN = "PLAIN";
-export const MECHANISMS: readonly string[] = [PLAIN, ...SCRAM_MECHANISMS];
+const OAUTHBEARER = "OAUTHBEARER";
+export const MECHANISMS: readonly string[] = [PLAIN, ...SCRAM_MECHANISMS, OAUTHBEARER];
+/** A shorter session lifetime is extended by the clock skew, in milliseconds. Otherwise clients would do little but log in. */
+const LIFETIME_MS_MIN = 2000;
 export const LENGTH_BYTES = 4;
 export const NOTHING = new Uint8Array(0);
 
@@ -43,6 +46,15 @@ export class SaslLogin {
     return this.#hasFailed;
   }
 
+  /** Returns the time within which the client must authenticate again (KIP-368). ⛔ 0 means never. */
+  lifetimeMs(wallMs: number): number {
+    if (this.#access.identity === null || this.#exchange !== null) return 0;
+    const { endMs, expiryMs } = this.#access.identity;
+    const leftMs = (expiryMs - wallMs < LIFETIME_MS_MIN ? endMs : expiryMs) - wallMs;
+    // Clients convert it to nanoseconds or to a timer, which a larger value would overflow.
+    return Math.min(Math.max(1, Math.floor(leftMs)), 2 ** 31 - 1);
+  }
+
   /** Starts an exchange. Returns false if the mechanism is unsupported. */
   begin(mechanism: string, { isRawToken }: { isRawToken: boolean }): boolean {
     this.#hasFailed = !MECHANISMS.includes(mechanism);
@@ -50,6 +62,8 @@ export class SaslLogin {
     this.#isRawToken = isRawToken;
     this.#exchange = mechanism === PLAIN
       ? (message) => this.#logInPlain(message)
+      : mechanism === OAUTHBEARER
+      ? (message) => this.#logInBearer(message)
       : this.#startScram(mechanism as ScramMechanism);
     return true;
   }
@@ -86,6 +100,18 @@ export class SaslLogin {
       throw new UnauthenticatedError("SASL/PLAIN requires a username and a password");
     }
     await this.#access.logIn(login.user, login.password);
+    return { response: NOTHING, isDone: true };
+  }
+
+  /** It refuses in one step. Several clients take the error challenge of RFC 7628 for a success. */
+  async #logInBearer(message: Uint8Array) {
+    const login = parseOauthBearer(message);
+    if (login === null) {
+      throw new UnauthenticatedError(
+        "invalid SASL/OAUTHBEARER message: expected auth=Bearer and a token",
+      );
+    }
+    await this.#access.logInWithToken(login.token, login.authzId);
     return { response: NOTHING, isDone: true };
   }
 

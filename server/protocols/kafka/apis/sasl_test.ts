@@ -86,7 +86,7 @@ Deno.test("SaslHandshake lists the supported mechanisms if the requested one is 
   const client = (await guarded())();
   const { errorCode, mechanisms } = await client.ask("SaslHandshake", 1, { mechanism: "GSSAPI" });
   assert.equal(errorCode, ERROR_CODES.UNSUPPORTED_SASL_MECHANISM);
-  assert.deepEqual(mechanisms, ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"]);
+  assert.deepEqual(mechanisms, ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"]);
   await client.ended;
 });
 

@@ -1,5 +1,5 @@
 /**
- * HTTP connections to the object store and to AWS STS and SSO. They trust `AWS_CA_BUNDLE`, and honor `HTTP_PROXY`,
+ * HTTP connections to other systems, such as the object store. They can trust a private CA, and honor `HTTP_PROXY`,
  * `HTTPS_PROXY` and `NO_PROXY`.
  *
  * Requests use `fetch`. Its TLS library rejects a self-signed server certificate with `CA:TRUE`, even a trusted one,
@@ -11,8 +11,8 @@
 
 import type { IncomingMessage } from "node:http";
 import type { Agent } from "node:https";
-import { ObjectStoreError } from "../../object_store.ts";
-import { withoutUrlSecrets } from "../../printable.ts";
+import { ByteWriter } from "../bytes.ts";
+import { withoutUrlSecrets } from "../printable.ts";
 
 /** A request body is sent in chunks of this size, in bytes. */
 export const CHUNK_BYTES = 256 * 1024;
@@ -27,7 +27,7 @@ export interface HttpRequest {
   onProgress?: () => void;
 }
 
-/** Owns the connection pools of one `S3Client`. */
+/** Owns the connection pools of one client. */
 export class Transport {
   readonly #caBundle: string | undefined;
   readonly #client: Deno.HttpClient;
@@ -35,18 +35,12 @@ export class Transport {
   readonly #selfSigned = new Set<string>();
   #agent: Agent | null = null;
 
-  /** @param caBundle Additional trusted certificates, as PEM. @throws {ObjectStoreError} if they are malformed. */
+  /** @param caBundle Additional trusted certificates, as PEM. Throws if they are malformed. */
   constructor(caBundle: string | undefined) {
     this.#caBundle = caBundle;
-    try {
-      const caCerts = caBundle === undefined ? [] : [caBundle];
-      // Disable HTTP/2, which would put all uploads and reads on one connection.
-      this.#client = Deno.createHttpClient({ caCerts, http2: false, allowHost: true });
-    } catch (error) {
-      throw new ObjectStoreError("unavailable", `invalid AWS_CA_BUNDLE: ${reasonOf(error)}`, {
-        advice: "Specify a file with certificates in PEM format",
-      });
-    }
+    const caCerts = caBundle === undefined ? [] : [caBundle];
+    // Disable HTTP/2, which would put all uploads and reads on one connection.
+    this.#client = Deno.createHttpClient({ caCerts, http2: false, allowHost: true });
   }
 
   /** Sends one request, without following redirects. */
@@ -164,4 +158,18 @@ class UncopiedBody extends Blob {
       },
     });
   }
+}
+
+/** Reads a body until it ends or exceeds `bytesMax`. */
+export async function readUntil(
+  body: ReadableStream<Uint8Array>,
+  { bytesMax, onProgress }: { bytesMax: number; onProgress?: () => void },
+): Promise<Uint8Array> {
+  // Do not collect chunks in an array. The server controls their size, and a 1-byte chunk costs hundreds of bytes.
+  const writer = new ByteWriter();
+  for await (const chunk of body) {
+    onProgress?.();
+    if (writer.raw(chunk).lengthBytes > bytesMax) break;
+  }
+  return writer.copy();
 }

@@ -1,0 +1,190 @@
+/**
+ * Maps a JSON Web Token to an identity (RFC 7519, with the practices of RFC 8725). `jose` does the cryptography.
+ *
+ * @module
+ */
+
+import { decodeJwt, decodeProtectedHeader, errors, type JWTPayload, jwtVerify } from "jose";
+import { errorMessage, printableJson } from "../../../world/mod.ts";
+import {
+  type BackgroundJobs,
+  type ExternalIdentity,
+  GROUP_PREFIX,
+  isPrincipal,
+  type IssuerConfig,
+  PRINCIPAL_RULE,
+  TOKEN_BYTES_MAX,
+  UnauthenticatedError,
+  UnavailableError,
+} from "../../common/mod.ts";
+import { IssuerKeys, type IssuerKeysDeps } from "./issuer_keys.ts";
+import { Provider, type ProviderDeps } from "./provider.ts";
+
+/** ⛔ Only asymmetric algorithms. With HS256, anyone could sign with the public key. */
+const ALGORITHM = /^([RPE]S(256|384|512)|EdDSA|Ed25519)$/;
+/** Maximum length of a value that an error quotes from a token, in characters. */
+const QUOTED_CHARS_MAX = 200;
+
+/** Dependencies of {@link TokenVerifier}. */
+export interface TokenVerifierDeps extends ProviderDeps, Omit<IssuerKeysDeps, "job"> {
+  readonly jobs: BackgroundJobs;
+}
+
+/** Owns the keys of the node's issuers. It keeps no state for a token or a principal. `AccessControl` calls it. */
+export class TokenVerifier {
+  readonly #deps: TokenVerifierDeps;
+  readonly #issuers: readonly IssuerKeys[];
+
+  constructor(issuers: readonly IssuerConfig[], deps: TokenVerifierDeps) {
+    this.#deps = deps;
+    const job = deps.jobs.register({
+      name: "oidc-keys",
+      impact: "only tokens with a known signing key are accepted, and withdrawn keys stay valid",
+      advice: "Check the identity provider, the network to it, --oidc-issuer and --oidc-ca",
+      graceMs: 0,
+    });
+    this.#issuers = issuers.map((config) =>
+      new IssuerKeys(new Provider(config, deps), { ...deps, job })
+    );
+  }
+
+  stop(): void {
+    for (const keys of this.#issuers) keys.stop();
+  }
+
+  /**
+   * Returns the identity of an access token.
+   *
+   * @throws {UnauthenticatedError} with the reason, which never contains the token.
+   * @throws {UnavailableError} if the token's key is unknown, and the provider is down.
+   */
+  async verify(token: string): Promise<ExternalIdentity> {
+    const { alg, iss, kid } = unverifiedFieldsOf(token);
+    if (typeof alg !== "string" || !ALGORITHM.test(alg)) {
+      throw invalid(`its algorithm is ${quoted(alg)}: expected an RSA, ECDSA or EdDSA signature`);
+    }
+    // ⛔ Only this issuer's keys count. The headers `jku`, `jwk` and `x5u` are ignored.
+    const keys = this.#issuers.find(({ provider }) => provider.config.url === iss);
+    if (keys === undefined) {
+      const urls = this.#issuers.map(({ provider }) => quoted(provider.config.url));
+      throw invalid(`its issuer is ${quoted(iss)}: expected ${urls.join(" or ")}`);
+    }
+    const { config } = keys.provider;
+    let claims = await this.#claimsOf(token, keys);
+    if (claims !== null) return identityOf(claims, config);
+    const isFresh = await keys.refresh();
+    claims = await this.#claimsOf(token, keys);
+    if (claims !== null) return identityOf(claims, config);
+    if (isFresh) throw invalid(`no key of its issuer matches its signature (kid ${quoted(kid)})`);
+    throw new UnavailableError(
+      `the token's key is unknown, and the keys of ${config.url} can't be fetched: retry, or run walrus cli check`,
+    );
+  }
+
+  /** Returns the verified claims, or `null` if no known key has signed the token. */
+  async #claimsOf(
+    token: string,
+    { current, provider: { config } }: IssuerKeys,
+  ): Promise<JWTPayload | null> {
+    if (current === null) return null;
+    const currentDate = new Date(this.#deps.clock.wallMs());
+    try {
+      const { payload } = await jwtVerify(token, current, {
+        issuer: config.url,
+        audience: [...config.audiences],
+        requiredClaims: ["exp"],
+        clockTolerance: config.clockSkewMs / 1000,
+        currentDate,
+      });
+      return payload;
+    } catch (error) {
+      if (
+        error instanceof errors.JWKSNoMatchingKey ||
+        error instanceof errors.JWSSignatureVerificationFailed
+      ) return null;
+      throw invalid(reasonOf(error, { ...config, currentDate }));
+    }
+  }
+}
+
+function unverifiedFieldsOf(token: string): Record<"alg" | "iss" | "kid", unknown> {
+  if (token.length > TOKEN_BYTES_MAX) {
+    throw invalid(`it exceeds ${TOKEN_BYTES_MAX} bytes: let the provider add fewer claims`);
+  }
+  try {
+    const { alg, kid } = decodeProtectedHeader(token);
+    return { alg, kid, iss: decodeJwt(token).iss };
+  } catch {
+    throw invalid("it is not a signed JWT: opaque and encrypted tokens are not supported");
+  }
+}
+
+function reasonOf(
+  error: unknown,
+  { audiences, currentDate }: { audiences: readonly string[]; currentDate: Date },
+): string {
+  if (error instanceof errors.JWTExpired || error instanceof errors.JWTClaimValidationFailed) {
+    const { claim, payload, reason } = error;
+    if (claim === "aud") {
+      return `its audience is ${quoted(payload.aud)}: expected ${
+        audiences.map(quoted).join(" or ")
+      }`;
+    }
+    if (reason === "check_failed" && (claim === "exp" || claim === "nbf")) {
+      const time = new Date(payload[claim]! * 1000).toJSON();
+      return `it ${
+        claim === "exp" ? "expired at" : "is not valid before"
+      } ${time}, and the node's time is ${currentDate.toJSON()}`;
+    }
+  }
+  return quoted(errorMessage(error).replaceAll('"', "")).replaceAll('"', "");
+}
+
+function identityOf(claims: JWTPayload, config: IssuerConfig): ExternalIdentity {
+  const user = claimAt(claims, config.userClaim);
+  if (typeof user !== "string" || user === "") {
+    throw invalid(
+      `its claim ${config.userClaim} is ${
+        quoted(user)
+      }: name a claim with a string in --oidc-user-claim`,
+    );
+  }
+  // ⛔ Many providers let a user enter any address.
+  if (
+    config.userClaim === "email" &&
+    ![undefined, true, "true"].includes(claims.email_verified as string)
+  ) {
+    throw invalid(`the provider has not verified the email address ${quoted(user)}`);
+  }
+  const name = `${config.name}:${user}`;
+  if (!isPrincipal(name)) throw invalid(`its principal is ${quoted(name)}, but ${PRINCIPAL_RULE}`);
+  const groups = [claimAt(claims, config.groupsClaim)].flat()
+    .filter((group) => typeof group === "string")
+    .map((group) => `${GROUP_PREFIX}${config.name}:${group}`).filter(isPrincipal);
+  const expiryMs = claims.exp! * 1000;
+  return {
+    name,
+    groups: [...new Set(groups)].sort(),
+    expiryMs,
+    endMs: expiryMs + config.clockSkewMs,
+  };
+}
+
+/** Resolves a path such as `realm_access.roles`. Names may contain dots, as in `kubernetes.io.namespace`. */
+function claimAt(claims: unknown, path: string): unknown {
+  if (typeof claims !== "object" || claims === null) return undefined;
+  const [name, value] = Object.entries(claims).filter(([name]) => `${path}.`.startsWith(`${name}.`))
+    .sort(([a], [b]) => a.length - b.length)[0] ?? [path];
+  return name === path ? value : claimAt(value, path.slice(name.length + 1));
+}
+
+function invalid(reason: string): UnauthenticatedError {
+  return new UnauthenticatedError(`invalid token: ${reason}`);
+}
+
+/** A stranger's value may be nested too deeply to serialize. */
+function quoted(value: unknown): string {
+  if (value === undefined) return "missing";
+  const isFlat = [value].flat().every((each) => typeof each !== "object");
+  return isFlat ? printableJson(value).slice(0, QUOTED_CHARS_MAX) : "not a string";
+}

@@ -1,0 +1,152 @@
+/**
+ * Connects authentication and quotas to a node's metadata, configuration and peers.
+ *
+ * @module
+ */
+
+import { assert, isLoopback, type Logger } from "../world/mod.ts";
+import { AccessControl, type AccessControlDeps, AuditLog } from "./auth/mod.ts";
+import type { TokenVerifier } from "./auth/oidc/mod.ts";
+import {
+  type BackgroundJobs,
+  LoginThrottle,
+  type NodeConfig,
+  Passwords,
+  type SettingValues,
+} from "./common/mod.ts";
+import {
+  type Change,
+  EXTERNAL_LOGINS,
+  hasLogins,
+  LOGIN_SOURCES,
+  type Metadata,
+  type MetadataState,
+  newUserSecret,
+  requireFormat,
+} from "./metadata/mod.ts";
+import { QUOTA_RPC, StorageQuotas, UserQuotas } from "./quotas/mod.ts";
+import type { Peers } from "./rpc/mod.ts";
+import type { NodeWorld } from "./types.ts";
+
+/** Interval between attempts to record external logins in metadata, in milliseconds. */
+const ENABLE_MS = 1000;
+
+/** Dependencies of {@link NodeAccess}. */
+export interface NodeAccessDeps
+  extends Pick<AccessControlDeps, "areUsersKnown" | "broker" | "mayHaveUsers"> {
+  readonly config: NodeConfig;
+  readonly world: NodeWorld;
+  readonly logger: Logger;
+  readonly jobs: BackgroundJobs;
+  readonly state: () => MetadataState;
+  readonly peers: () => Peers | null;
+}
+
+/** Owns the components that authenticate and throttle clients. The node creates it first. */
+export class NodeAccess {
+  readonly control: AccessControl;
+  readonly passwords: Passwords;
+  readonly loginThrottle: LoginThrottle;
+  readonly storageQuotas: StorageQuotas;
+  readonly userQuotas: UserQuotas;
+  readonly #deps: NodeAccessDeps;
+  /** Describes this node's sources of external identities. Empty if it has none. */
+  readonly #sources: string;
+  /** The cached result of `hasLogins()`, which every request of an open cluster needs. */
+  #hasLogins = false;
+  #verifier: TokenVerifier | null = null;
+
+  constructor(deps: NodeAccessDeps) {
+    const { config, logger, state, world: { auditLogger, clock, random } } = this.#deps = deps;
+    this.#sources = sourcesOf(config);
+    this.passwords = config.passwords ?? new Passwords();
+    this.loginThrottle = new LoginThrottle({ clock, logger, random });
+    this.userQuotas = new UserQuotas({ clock, quotaOf: (user) => state().users.quotaOf(user) });
+    this.storageQuotas = new StorageQuotas({
+      clock,
+      rateOf: (user) => state().users.quotaOf(user).producerByteRate,
+      broadcast: (charges) => {
+        const peers = deps.peers();
+        for (const id of state().nodes.keys()) {
+          if (id !== config.nodeId && peers) QUOTA_RPC.charges.send(peers, id, charges);
+        }
+      },
+    });
+    this.control = new AccessControl({
+      ...deps,
+      clock,
+      random,
+      storageQuotas: this.storageQuotas,
+      auditLog: auditLogger && new AuditLog(auditLogger.child({ node: config.nodeId }), clock),
+      users: () => state().users,
+      hasLogins: () => this.#hasLogins || this.#sources !== "",
+      verifier: () => this.#verifier,
+      passwords: this.passwords,
+      localToken: config.localToken,
+      isProxy: config.isProxy,
+      loginThrottle: this.loginThrottle,
+    });
+  }
+
+  /** The settings that the node registers in metadata. */
+  get registration(): SettingValues {
+    return this.#sources === "" ? {} : { [LOGIN_SOURCES]: this.#sources };
+  }
+
+  /** Starts fetching the issuers' keys, without waiting for a provider. Call it before the node registers. */
+  async open(metadata: Metadata): Promise<void> {
+    const { config: { issuers = [] }, jobs, world: { clock, http, readConfigFile } } = this.#deps;
+    if (issuers.length === 0) return;
+    assert(http && readConfigFile, "a node with an issuer can reach it");
+    const { TokenVerifier } = await import("./auth/oidc/mod.ts");
+    this.#verifier = new TokenVerifier(issuers, { clock, http, jobs, metadata, readConfigFile });
+  }
+
+  /** Records in metadata that the cluster has external logins, if this node has any. It retries in the background. */
+  async start(metadata: Metadata): Promise<void> {
+    const { areUsersKnown, jobs, world: { random } } = this.#deps;
+    if (this.#sources === "" || metadata.state.users.hasExternalLogins) return;
+    const job = jobs.register({
+      name: "external-logins",
+      impact: "only passwords are accepted",
+      advice: "Start the nodes that are down, or run walrus cli upgrade finalize",
+      severity: "error",
+      graceMs: 0,
+    });
+    const enable = async () => {
+      if (metadata.state.users.hasExternalLogins) return job.stop();
+      requireFormat(metadata.state, EXTERNAL_LOGINS);
+      await metadata.propose({ kind: "enableExternalLogins", secret: newUserSecret(random) });
+    };
+    if (areUsersKnown()) await job.run(enable);
+    job.every(ENABLE_MS, enable);
+  }
+
+  stop(): void {
+    this.#verifier?.stop();
+  }
+
+  /** Handles a change of metadata. Returns whether the cluster has users or external logins. */
+  onChange(change: Change | null): boolean {
+    this.control.usersChanged(change);
+    return this.#hasLogins = hasLogins(this.#deps.state());
+  }
+
+  /** Logs that any client has full access, if that is so. */
+  logIfOpen(): void {
+    if (!this.control.isOpen) return;
+    const { config: { clients, raft }, logger } = this.#deps;
+    const text = "authentication is disabled (no users, no password); any client has full access";
+    const isLocal = [raft, ...clients.map(({ listen }) => listen)].every(({ host }) =>
+      isLoopback(host)
+    );
+    logger.log(isLocal ? "info" : "warn", text);
+  }
+}
+
+/** Returns the settings that decide who a client is, as text. `check` compares them between nodes. */
+function sourcesOf({ issuers = [] }: NodeConfig): string {
+  return issuers.map(({ audiences, groupsClaim, name, url, userClaim }) =>
+    `${name}=${url} (audience ${audiences.toSorted()}, claims ${userClaim} and ${groupsClaim})`
+  ).sort().join(", ");
+}
