@@ -26,6 +26,11 @@ const GRANTS: readonly Grant[] = [
     may: ["clock", "node"],
     reason: "uses setImmediate to drain microtasks",
   },
+  {
+    target: "tests/sim/world/crypto_calls.ts",
+    may: ["clock", "node", "random"],
+    reason: "orders the calls of Web Crypto",
+  },
   { target: "storage/disk/", may: ["clock", "deno", "node", "real"], reason: "the real disks" },
   { target: "ffi/", may: ["deno", "node", "random"], reason: "opens, builds and hashes the shim" },
   {

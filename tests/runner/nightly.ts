@@ -63,6 +63,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
   disks: filePart("power cuts, and full, corrupt, missing or rolled-back disks", [
     ...clusterFiles("power_cut", "full_disk", "corrupt_disk", "missing_disk"),
     ...clusterFiles("rolled_back_directory", "trim", "erasure", "deletion_preview", "segment_cost"),
+    ...clusterFiles("principal_memory"),
   ]),
   damage: {
     summary: "200 single corruptions of one real node, and the remedies that it prints",

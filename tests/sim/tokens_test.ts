@@ -218,7 +218,7 @@ Deno.test("An idle event stream and a text connection end with their token", asy
   const stream = await clock.settle(connectTo(cluster, "n1")), startMs = clock.nowMs();
   const headers = { authorization: `Bearer ${token}`, accept: "text/event-stream" };
   await clock.settle(
-    stream.write(encodeHttpRequest({ line: "GET /v1/topics/t/messages", headers })),
+    stream.write(encodeHttpRequest({ line: "GET /v1/topics/t/messages/live", headers })),
   );
   while (await clock.settle(stream.read(new Uint8Array(4096))) !== null);
   assert.ok(Math.abs(clock.nowMs() - startMs - 3600) < 1000);

@@ -19,24 +19,24 @@ const METHODS = [
   "verify",
 ] as const;
 
-let pendingCalls = 0;
-let lastCall: Promise<unknown> = Promise.resolve();
-
 /** Whether a call is running. Simulated time must stand still meanwhile. */
-export function isCryptoPending(): boolean {
-  return pendingCalls > 0;
-}
+export const isCryptoPending: () => boolean = orderCalls();
 
-for (const name of METHODS) {
-  const method = crypto.subtle[name];
-  const value = (...args: unknown[]) => {
-    const result = Reflect.apply(method, crypto.subtle, args);
-    pendingCalls++;
-    lastCall = Promise.allSettled([lastCall, result]).then(() => setImmediate());
-    return lastCall.then(() => {
-      pendingCalls--;
-      return result;
-    });
-  };
-  Object.defineProperty(crypto.subtle, name, { value });
+function orderCalls(): () => boolean {
+  let pendingCalls = 0;
+  let lastCall: Promise<unknown> = Promise.resolve();
+  for (const name of METHODS) {
+    const method = crypto.subtle[name];
+    const value = (...args: unknown[]) => {
+      const result = Reflect.apply(method, crypto.subtle, args);
+      pendingCalls++;
+      lastCall = Promise.allSettled([lastCall, result]).then(() => setImmediate());
+      return lastCall.then(() => {
+        pendingCalls--;
+        return result;
+      });
+    };
+    Object.defineProperty(crypto.subtle, name, { value });
+  }
+  return () => pendingCalls > 0;
 }
