@@ -98,6 +98,23 @@ export function chainExpiryMs(chain: string, authorities: readonly string[]): nu
   return pathExpiryMs(leaf!, others);
 }
 
+/**
+ * Splits the file of `--tls-client-ca`. ⛔ The TLS library lets each of its certificates sign others. So a client whose
+ * own certificate is listed could log in as anyone.
+ *
+ * @throws {FailureError}
+ */
+export function parseClientAuthorities(text: string): string[] {
+  const blocks = text.match(CERTIFICATES) ?? [""],
+    index = blocks.findIndex((pem) => !parseCertificate(pem)?.ca);
+  if (index < 0) return [...blocks];
+  throw new FailureError(
+    `Certificate ${
+      index + 1
+    } in --tls-client-ca is missing, invalid or no CA: list only certificates with CA:TRUE.`,
+  );
+}
+
 function pathExpiryMs(certificate: X509Certificate, others: readonly X509Certificate[]): number {
   const ownMs = Date.parse(certificate.validTo);
   if (certificate.issuer === certificate.subject) return ownMs;

@@ -6,6 +6,8 @@
 
 import { resolve } from "node:path";
 import {
+  choice,
+  type ClientCertificateConfig,
   defineSettings,
   flagOf,
   GROUP_PREFIX,
@@ -76,7 +78,82 @@ export const LOGIN_SETTINGS = defineSettings("process", {
     default: 30_000,
     description: "Time for which a token is accepted before and after its validity.",
   },
+  clientId: {
+    ...PER_ISSUER,
+    name: "oidc.client.id",
+    description: "Client id for the console's single sign-on. Requires --oidc-console-url.",
+  },
+  clientSecretFile: {
+    ...PER_ISSUER,
+    name: "oidc.client.secret.file",
+    description: "File with that client's secret, if it has one.",
+  },
+  consoleUrl: {
+    ...PER_ISSUER,
+    name: "oidc.console.url",
+    description:
+      "URL of the console in a browser. The redirect URI is v1/sign-on-callback below it.",
+  },
+  sessionMs: {
+    name: "oidc.session.lifetime",
+    hasFlag: true,
+    type: milliseconds(1000, 86_400_000),
+    default: 3_600_000,
+    description: "Time after which the console repeats the sign-on.",
+  },
+  cliClientId: {
+    ...PER_ISSUER,
+    name: "oidc.cli.client.id",
+    description: "Id of a public client with the device flow, for walrus cli login.",
+  },
+  scopes: {
+    ...PER_ISSUER,
+    name: "oidc.scopes",
+    default: "profile,email",
+    description: "Scopes that the console and the CLI request, in addition to openid.",
+  },
+  clientCa: {
+    name: "tls.client.ca",
+    hasFlag: true,
+    type: stringType("a path", (text) => text !== ""),
+    default: "",
+    description: "File with the CAs whose client certificates are logins. Requires --tls-cert.",
+  },
+  clientAuth: {
+    name: "tls.client.auth",
+    hasFlag: true,
+    type: choice("requested", "required"),
+    default: "requested",
+    description: "Whether a client needs a certificate even if it has a password or a token.",
+  },
+  clientPrincipal: {
+    name: "tls.client.principal",
+    hasFlag: true,
+    type: choice("subject", "cn", "uri"),
+    default: "subject",
+    description: "Part of a client certificate that is its principal.",
+  },
 });
+
+/** The settings that only one issuer may get. */
+const FOR_ONE_ISSUER: readonly Setting[] = [
+  LOGIN_SETTINGS.providerTokenFile,
+  LOGIN_SETTINGS.clientId,
+  LOGIN_SETTINGS.cliClientId,
+];
+
+/** Returns the settings for client certificates, if those are enabled. @throws {UsageError} */
+export function clientCertificatesOf(values: SettingValues): ClientCertificateConfig | undefined {
+  const { clientAuth, clientCa, clientPrincipal } = LOGIN_SETTINGS;
+  if (clientCa.name in values) {
+    return {
+      field: valueOf(clientPrincipal, values),
+      isRequired: valueOf(clientAuth, values) === "required",
+    };
+  }
+  const given = [clientAuth, clientPrincipal].find(({ name }) => name in values);
+  if (given) throw new UsageError(`${flagOf(given)} requires --tls-client-ca <path>.`);
+}
 
 /** Returns the configured issuers. @throws {UsageError} */
 export function issuersOf(values: SettingValues): IssuerConfig[] {
@@ -95,6 +172,11 @@ export function issuersOf(values: SettingValues): IssuerConfig[] {
   for (const setting of Object.values<Setting>(LOGIN_SETTINGS)) {
     if (setting.name.startsWith("oidc.")) checkNames(setting, { names, values });
   }
+  for (const setting of [LOGIN_SETTINGS.clientId, LOGIN_SETTINGS.cliClientId]) {
+    if (itemsOf(setting, values).length > 1) {
+      throw new UsageError(`${flagOf(setting)} has several values: specify one.`);
+    }
+  }
   return issuers.map((issuer) => issuerOf(issuer, values));
 }
 
@@ -109,7 +191,7 @@ function checkNames(
         `${flagOf(setting)} requires --oidc-issuer ${name ? `${name}=` : ""}<url>.`,
       );
     }
-    if (name === undefined && names.length > 1 && setting === LOGIN_SETTINGS.providerTokenFile) {
+    if (name === undefined && names.length > 1 && FOR_ONE_ISSUER.includes(setting)) {
       throw new UsageError(
         `${flagOf(setting)} must not apply to several issuers: prefix its value with NAME=.`,
       );
@@ -139,6 +221,14 @@ function issuerOf(
       `The issuer ${name} requires --oidc-audience. Without it, a token for any other application could log in.`,
     );
   }
+  const { clientSecretFile, consoleUrl, scopes: scopeList, sessionMs } = LOGIN_SETTINGS;
+  const clientId = one(LOGIN_SETTINGS.clientId), cliClientId = one(LOGIN_SETTINGS.cliClientId);
+  const scopes = [
+    ...new Set([
+      "openid",
+      ...all(scopeList).length > 0 ? all(scopeList) : scopeList.default.split(","),
+    ]),
+  ].join(" ");
   return {
     name,
     url: secureUrl(issuer, url),
@@ -149,7 +239,25 @@ function issuerOf(
     keys: one(keys)?.includes("://") ? secureUrl(keys, one(keys)!) : file(keys),
     caFile: file(ca),
     providerTokenFile: file(providerTokenFile),
+    deviceFlow: cliClientId === undefined ? undefined : { clientId: cliClientId, scopes },
+    signOn: clientId === undefined ? undefined : {
+      clientId,
+      scopes,
+      secretFile: file(clientSecretFile),
+      consoleUrl: consoleUrlOf(one(consoleUrl)),
+      sessionMs: valueOf(sessionMs, values),
+    },
   };
+}
+
+function consoleUrlOf(text: string | undefined): string {
+  if (text === undefined) {
+    throw new UsageError(
+      "--oidc-client-id requires --oidc-console-url <url>, the console's address in a browser.",
+    );
+  }
+  const { origin, pathname } = new URL(secureUrl(LOGIN_SETTINGS.consoleUrl, text));
+  return origin + pathname.replace(/\/?$/, "/");
 }
 
 function itemsOf(

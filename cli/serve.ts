@@ -30,7 +30,13 @@ import {
   unblockedStderrSink,
 } from "../world/real/mod.ts";
 import type { UnixListener } from "../world/real/unix_socket.ts";
-import { chainExpiryMs, parseIdentity, warnIfExpiring, watchCertificate } from "./certificate.ts";
+import {
+  chainExpiryMs,
+  parseClientAuthorities,
+  parseIdentity,
+  warnIfExpiring,
+  watchCertificate,
+} from "./certificate.ts";
 import { startCleanerThread } from "./cleaner_thread.ts";
 import {
   describeError,
@@ -305,7 +311,10 @@ function readTls(
   const authorities = files.authority === null ? [] : [readPem("--tls-ca", files.authority)];
   const endMs = chainExpiryMs(identity.certificate, authorities);
   warnIfExpiring({ clock: new RealClock(), endMs: () => endMs, logger });
-  return { settings: { identity, authorities }, certificateExpiryMs: endMs };
+  const clientAuthorities = files.clientAuthority === undefined
+    ? undefined
+    : parseClientAuthorities(readPem("--tls-client-ca", files.clientAuthority));
+  return { settings: { identity, authorities, clientAuthorities }, certificateExpiryMs: endMs };
 }
 
 async function runNode(

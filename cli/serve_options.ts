@@ -49,7 +49,7 @@ import { type BootstrapMode, bootstrapMode } from "./bootstrap_mode.ts";
 import { PROCESS_SETTINGS } from "./process_settings.ts";
 import { VERSION } from "./version.ts";
 import { settingsInFormat } from "../server/metadata/mod.ts";
-import { issuersOf, LOGIN_SETTINGS } from "./login_options.ts";
+import { clientCertificatesOf, issuersOf, LOGIN_SETTINGS } from "./login_options.ts";
 
 const DATA_DIR_DEFAULT = "./data";
 const DEV_NODE_ID = 1;
@@ -134,6 +134,8 @@ export interface TlsFiles {
   key: string;
   /** CA certificate that signed the other nodes' certificates, or `null` for a public CA. */
   authority: string | null;
+  /** CAs that sign the clients' certificates, if those are logins. */
+  clientAuthority?: string;
 }
 
 /** Creates the `serve` command and its flags. The caller adds the action. */
@@ -200,7 +202,7 @@ export function makeServeCommand(): Command {
       "after",
       `
 Flags and settings can also be environment variables, such as WALRUS_NODE_ID.
-For logins with tokens (--oidc-issuer, --oidc-audience), see man walrus.
+For tokens (--oidc-issuer) and certificates (--tls-client-ca), see man walrus.
 Examples:
   walrus serve --dev                  # a temporary node for the next two lines
   walrus cli put logs hello
@@ -351,6 +353,7 @@ export function planServe(flags: ServeFlags, environment: Environment): ServePla
       clusterSettings: clusterSettingsIn(configured),
       hasPublicMetrics: flags.publicMetrics === true,
       issuers: issuersOf(processValues),
+      clientCertificates: clientCertificatesOf(processValues),
       version: VERSION,
     },
     dataDir: isDev ? null : flags.dataDir ?? DATA_DIR_DEFAULT,
@@ -359,7 +362,7 @@ export function planServe(flags: ServeFlags, environment: Environment): ServePla
       : { url: flags.bucket, bytesPerSecond: settings.backupBytesPerSecond },
     bootstrap: flags.bootstrap ?? "empty",
     proxies: flags.trustedProxy ?? null,
-    tls: tlsFiles(flags),
+    tls: tlsFiles(flags, valueOf(LOGIN_SETTINGS.clientCa, processValues)),
     passwordFile: flags.clusterPasswordFile || null,
     memoryBytes: flags.memory ?? null,
     disableUring: valueOf(disableUring, processValues),
@@ -438,8 +441,12 @@ function bootstrapWaitMs({ dev }: ServeFlags, raftAdvertiseHost: string): number
 }
 
 /** @throws {UsageError} */
-function tlsFiles({ tlsCert, tlsKey, tlsCa }: ServeFlags): TlsFiles | null {
+function tlsFiles(
+  { tlsCert, tlsKey, tlsCa }: ServeFlags,
+  clientAuthority: string,
+): TlsFiles | null {
   if (!tlsCert && !tlsKey) {
+    if (clientAuthority) throw new UsageError("--tls-client-ca requires --tls-cert and --tls-key.");
     if (!tlsCa) return null;
     throw new UsageError(
       "--tls-ca (or WALRUS_TLS_CA) requires --tls-cert and --tls-key: a node is both a TLS server and a TLS client.",
@@ -448,7 +455,12 @@ function tlsFiles({ tlsCert, tlsKey, tlsCa }: ServeFlags): TlsFiles | null {
   if (!tlsCert || !tlsKey) {
     throw new UsageError("--tls-cert and --tls-key must be specified together.");
   }
-  return { certificate: tlsCert, key: tlsKey, authority: tlsCa || null };
+  return {
+    certificate: tlsCert,
+    key: tlsKey,
+    authority: tlsCa || null,
+    ...clientAuthority && { clientAuthority },
+  };
 }
 
 /** @throws {UsageError} if a node's replicas would be replaced before the node is failed over. */

@@ -9,7 +9,7 @@
 
 import "./style.css";
 import { type JSX, render } from "preact";
-import { useState } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
 import {
   AclContext,
   apiPath,
@@ -22,7 +22,7 @@ import {
 } from "./api/mod.ts";
 import { ClusterPage, DocsPage, NodePage, useClusterHistory } from "./cluster/mod.ts";
 import { GroupPage, GroupsPage } from "./groups/mod.ts";
-import { LoginPage, Shell } from "./shell/mod.ts";
+import { LoginPage, Shell, signOn } from "./shell/mod.ts";
 import { TopicPage, TopicsPage } from "./topics/mod.ts";
 import { QueuePage, QueuesPage } from "./queues/mod.ts";
 import { TransactionsPage } from "./transactions/mod.ts";
@@ -44,8 +44,16 @@ function Console(): JSX.Element {
     session.refresh();
     cluster.refresh();
   };
+  const { expiresAt, method, signOnUrl = null } = session.value ?? {};
+  // Repeat a sign-on that has expired. One that ends earlier was a logout, possibly in another tab.
+  const isSignedOn = method === "sign-on" && cluster.error?.status !== 401;
+  const signOnEndMs = isSignedOn ? Date.parse(expiresAt!) : Infinity, lastEndMs = useRef(Infinity);
+  useEffect(() => {
+    if (!isSignedOn && lastEndMs.current <= Date.now() && signOnUrl !== null) signOn(signOnUrl);
+    lastEndMs.current = signOnEndMs;
+  }, [signOnEndMs]);
   if (isLoggingIn || session.value?.mustLogIn || cluster.error?.status === 401) {
-    return <LoginPage onLoggedIn={refresh} />;
+    return <LoginPage onLoggedIn={refresh} signOnUrl={signOnUrl} />;
   }
   // Pages depend on the ACLs.
   if (session.value === null && session.error === null) return <Loading what="the console" />;

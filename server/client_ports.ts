@@ -49,6 +49,7 @@ export async function listenForClients(
         crc32c,
         loadConsole,
         maxFrameBytes,
+        issuers: config.issuers ?? [],
         decompression: deps.decompression,
         hasPublicMetrics: config.hasPublicMetrics ?? false,
         reports: deps.broker,
@@ -85,7 +86,7 @@ async function bindClientPorts(
   const listeners: Listener[] = [];
   try {
     for (const { listen, advertised = listen } of clients) {
-      const listener = await network.listen(listen);
+      const listener = await network.listen(listen, { isForClients: true });
       listeners.push(listener);
       const port = advertised.port || listener.address.port;
       addresses.push({ host: advertised.host, port });

@@ -163,6 +163,7 @@ export class RunningNode implements Node {
       jobs: this.jobs,
       state: () => this.#machine.state,
       peers: () => this.#peers,
+      clusterSecret: () => this.#secret.secret,
       broker: () => this.#broker,
       areUsersKnown: () => this.#isUpToDate,
       mayHaveUsers: () => this.#mayHaveUsers,

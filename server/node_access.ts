@@ -27,6 +27,7 @@ import {
 import { QUOTA_RPC, StorageQuotas, UserQuotas } from "./quotas/mod.ts";
 import type { Peers } from "./rpc/mod.ts";
 import type { NodeWorld } from "./types.ts";
+import type { CertificateLogins } from "./auth/certificate_logins.ts";
 
 /** Interval between attempts to record external logins in metadata, in milliseconds. */
 const ENABLE_MS = 1000;
@@ -40,6 +41,7 @@ export interface NodeAccessDeps
   readonly jobs: BackgroundJobs;
   readonly state: () => MetadataState;
   readonly peers: () => Peers | null;
+  readonly clusterSecret: () => string;
 }
 
 /** Owns the components that authenticate and throttle clients. The node creates it first. */
@@ -55,6 +57,7 @@ export class NodeAccess {
   /** The cached result of `hasLogins()`, which every request of an open cluster needs. */
   #hasLogins = false;
   #verifier: TokenVerifier | null = null;
+  #certificates: CertificateLogins | null = null;
 
   constructor(deps: NodeAccessDeps) {
     const { config, logger, state, world: { auditLogger, clock, random } } = this.#deps = deps;
@@ -81,6 +84,8 @@ export class NodeAccess {
       users: () => state().users,
       hasLogins: () => this.#hasLogins || this.#sources !== "",
       verifier: () => this.#verifier,
+      certificates: () => this.#certificates,
+      isCertificateRequired: config.clientCertificates?.isRequired ?? false,
       passwords: this.passwords,
       localToken: config.localToken,
       isProxy: config.isProxy,
@@ -93,13 +98,29 @@ export class NodeAccess {
     return this.#sources === "" ? {} : { [LOGIN_SOURCES]: this.#sources };
   }
 
-  /** Starts fetching the issuers' keys, without waiting for a provider. Call it before the node registers. */
+  /** Loads the code for external logins, without waiting for a provider. Call it before the node registers. */
   async open(metadata: Metadata): Promise<void> {
-    const { config: { issuers = [] }, jobs, world: { clock, http, readConfigFile } } = this.#deps;
+    const { clusterSecret, config: { clientCertificates, issuers = [] }, jobs } = this.#deps;
+    const { clock, http, random, readConfigFile } = this.#deps.world;
+    if (clientCertificates) {
+      const { CertificateLogins } = await import("./auth/certificate_logins.ts");
+      this.#certificates = new CertificateLogins(
+        clientCertificates.field,
+        issuers.map(({ name }) => name),
+      );
+    }
     if (issuers.length === 0) return;
     assert(http && readConfigFile, "a node with an issuer can reach it");
     const { TokenVerifier } = await import("./auth/oidc/mod.ts");
-    this.#verifier = new TokenVerifier(issuers, { clock, http, jobs, metadata, readConfigFile });
+    this.#verifier = new TokenVerifier(issuers, {
+      clock,
+      clusterSecret,
+      http,
+      jobs,
+      metadata,
+      random,
+      readConfigFile,
+    });
   }
 
   /** Records in metadata that the cluster has external logins, if this node has any. It retries in the background. */
@@ -145,8 +166,10 @@ export class NodeAccess {
 }
 
 /** Returns the settings that decide who a client is, as text. `check` compares them between nodes. */
-function sourcesOf({ issuers = [] }: NodeConfig): string {
-  return issuers.map(({ audiences, groupsClaim, name, url, userClaim }) =>
+function sourcesOf({ clientCertificates: tls, issuers = [] }: NodeConfig): string {
+  const sources = issuers.map(({ audiences, groupsClaim, name, url, userClaim }) =>
     `${name}=${url} (audience ${audiences.toSorted()}, claims ${userClaim} and ${groupsClaim})`
-  ).sort().join(", ");
+  );
+  if (tls) sources.push(`${tls.isRequired ? "required" : "optional"} certificates (${tls.field})`);
+  return sources.sort().join(", ");
 }

@@ -27,7 +27,25 @@ export interface Connection {
   close(): void;
   /** A promise-free interface to the connection. `null` or absent while it is unavailable. */
   readonly direct?: DirectConnection | null;
+  /** The client's certificate, if the listener asked for one and got one. It is final when the first read completes. */
+  readonly certificate?: PeerCertificate | null;
 }
+
+/** A certificate whose chain the TLS library has validated, and whose key the peer has. */
+export interface VerifiedCertificate {
+  readonly problem?: never;
+  readonly der: Uint8Array;
+  /** Unix time in milliseconds. */
+  readonly expiryMs: number;
+  /** Whether it has expired since, or a trusted CA was removed. The peer must then connect again. */
+  isStale(): boolean;
+}
+
+/** A verified certificate, or the reason why a certificate is invalid. */
+export type PeerCertificate = VerifiedCertificate | {
+  readonly problem: string;
+  readonly isStale?: never;
+};
 
 /** Promise-free alternatives to {@link Connection}'s calls. For small requests, a promise costs more than a syscall. */
 export interface DirectConnection {
@@ -87,8 +105,11 @@ export interface Network {
   readonly isEncrypted?: boolean;
   /** A fast native MAC. `null` or absent if the host does not support it. */
   readonly packetMac?: PacketMac | null;
-  /** @throws {NetworkError} for example if the port is in use or the address is not available. */
-  listen(address: Address): Promise<Listener>;
+  /**
+   * @param options `isForClients`: ask for client certificates, if the network has a CA for them.
+   * @throws {NetworkError} for example if the port is in use or the address is not available.
+   */
+  listen(address: Address, options?: { isForClients: boolean }): Promise<Listener>;
   /**
    * @throws {NetworkError} if the connection is refused, the host is unreachable, or `timeoutMs` expires. `Refused`
    * means that all of the host's addresses refused it.

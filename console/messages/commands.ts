@@ -92,7 +92,7 @@ function curl({ loginName, pageUrl }: Connection, path: string): string {
 function kcat({ broker, isEncrypted, loginName }: Connection, topic: string): string {
   const settings = loginName === null ? isEncrypted ? ["security.protocol=SSL"] : [] : [
     `security.protocol=SASL_${isEncrypted ? "SSL" : "PLAINTEXT"}`,
-    "sasl.mechanism=SCRAM-SHA-512",
+    `sasl.mechanism=${loginName === "@token" ? "PLAIN" : "SCRAM-SHA-512"}`,
     // Kafka clients can't use the cluster password.
     `sasl.username=${loginName === "" ? '"$WALRUS_USER"' : quote(loginName)}`,
     `sasl.password=${PASSWORD}`,

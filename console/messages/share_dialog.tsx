@@ -40,7 +40,8 @@ export function ShareDialog({ commandsOf, link, onClose, title }: {
       {session.error !== null && <Notice isWarning>{session.error.message}</Notice>}
       {loginName !== null && (
         <small class="quiet">
-          Set WALRUS_PASSWORD before you run a command.
+          Set WALRUS_PASSWORD{loginName === "@token" && " to an access token"}{" "}
+          before you run a command.
           {loginName === "" &&
             " kcat can't use the cluster password, so it also needs WALRUS_USER."}
         </small>

@@ -10,8 +10,15 @@ import { apiPath, request } from "../api/mod.ts";
 import { Field, Input, Notice, useAction } from "../ui/mod.ts";
 import { Logo } from "./logo.tsx";
 
-/** Prompts for a user name and password, and creates a session. */
-export function LoginPage({ onLoggedIn }: { onLoggedIn: () => void }): JSX.Element {
+/** Leaves for the identity provider, which returns to the current page. */
+export function signOn(url: string): void {
+  location.assign(`${url}?${new URLSearchParams({ page: location.hash })}`);
+}
+
+/** Prompts for a user name and password, and creates a session. It also offers single sign-on, if the node has that. */
+export function LoginPage(
+  { onLoggedIn, signOnUrl }: { onLoggedIn: () => void; signOnUrl: string | null },
+): JSX.Element {
   const [name, setName] = useState("");
   const [password, setPassword] = useState("");
   const { isBusy, problem, run: logIn } = useAction(async (event: Event) => {
@@ -24,6 +31,15 @@ export function LoginPage({ onLoggedIn }: { onLoggedIn: () => void }): JSX.Eleme
       <form onSubmit={logIn}>
         <Logo />
         <h1>Log in to Walrus</h1>
+        {signOnUrl !== null && (
+          <button
+            type="button"
+            class="primary"
+            onClick={() => signOn(signOnUrl)}
+          >
+            Continue with single sign-on
+          </button>
+        )}
         <Field label="User" hint="Leave empty to log in with the cluster password.">
           <Input
             name="username"
@@ -45,7 +61,9 @@ export function LoginPage({ onLoggedIn }: { onLoggedIn: () => void }): JSX.Eleme
           />
         </Field>
         {problem !== null && <Notice isWarning>{problem}</Notice>}
-        <button type="submit" class="primary" disabled={isBusy}>Log in</button>
+        <button type="submit" class={signOnUrl === null ? "primary" : undefined} disabled={isBusy}>
+          Log in
+        </button>
       </form>
     </main>
   );

@@ -14,6 +14,7 @@ import {
   LogLimiter,
   networkOf,
   type Random,
+  type VerifiedCertificate,
 } from "../../world/mod.ts";
 import type { Broker } from "../broker/mod.ts";
 import {
@@ -41,7 +42,8 @@ import { PasswordChecks } from "./password_checks.ts";
 import { unknownUserCredential } from "./scram.ts";
 import { SessionTokens } from "./session_tokens.ts";
 import { ExternalCaller, SharedAcls } from "./external_caller.ts";
-import type { TokenVerifier } from "./oidc/mod.ts";
+import type { SignOn, TokenVerifier } from "./oidc/mod.ts";
+import type { CertificateLogins } from "./certificate_logins.ts";
 
 /** Rate limit for log lines about refused logins: one per minute for each host and kind of reason. */
 const REFUSAL_LOG_LIMIT = { intervalMs: 60_000, keysMax: 20 };
@@ -56,7 +58,10 @@ export interface AccessControlDeps {
   /** Whether the cluster has users or external logins, as far as this node knows. */
   readonly hasLogins: () => boolean;
   /** Returns the verifier of tokens, or `null` if the node has no issuer. It is final once the users are known. */
-  readonly verifier?: () => Pick<TokenVerifier, "verify"> | null;
+  readonly verifier?: () => Pick<TokenVerifier, "signOn" | "verify"> | null;
+  /** Likewise for client certificates. */
+  readonly certificates?: () => CertificateLogins | null;
+  readonly isCertificateRequired?: boolean;
   readonly clock: Clock;
   readonly logger: Logger;
   /**
@@ -136,11 +141,11 @@ export class AccessControl {
    * @param forwardedFor Value of the `X-Forwarded-For` header.
    */
   open(
-    { remote }: Pick<Connection, "remote">,
+    connection: Pick<Connection, "certificate" | "remote">,
     onLogIn: () => void = () => {},
     forwardedFor: string | null = null,
   ): Access {
-    const { isProxy } = this.#deps;
+    const { isProxy } = this.#deps, { remote } = connection;
     const client = {
       remote: forwardedFor === null || !isProxy
         ? remote
@@ -151,6 +156,7 @@ export class AccessControl {
     return new ClientAccess({
       ...this.#deps,
       client,
+      connection,
       onLogIn,
       isLocal: isKnown && isOnThisHost(client),
       caller: this.#anonymous,
@@ -191,15 +197,33 @@ export class AccessControl {
 
   /** Returns the identity of an access token. @throws {UnauthenticatedError | UnavailableError} */
   async verifyToken(token: string): Promise<ExternalIdentity> {
-    const { hasExternalLogins } = this.#knownUsers(), verifier = this.#deps.verifier?.();
+    this.#knownUsers();
+    const verifier = this.#deps.verifier?.();
     if (!verifier) {
       throw new UnauthenticatedError(
         "this node accepts no tokens: start it with --oidc-issuer and --oidc-audience",
       );
     }
-    if (hasExternalLogins) return await verifier.verify(token);
+    this.#requireExternalLogins();
+    return await verifier.verify(token);
+  }
+
+  /** Returns the identity of a certificate. @throws {UnauthenticatedError | UnavailableError} */
+  identityOf(certificate: VerifiedCertificate): ExternalIdentity {
+    this.#requireExternalLogins();
+    return this.#deps.certificates!()!.identityOf(certificate, this.#deps.users());
+  }
+
+  /** Returns the node's single sign-on, if it has one. @throws {UnavailableError} */
+  signOn(): SignOn | null {
+    this.#requireExternalLogins();
+    return this.#deps.verifier?.()?.signOn ?? null;
+  }
+
+  #requireExternalLogins(): void {
+    if (this.#knownUsers().hasExternalLogins) return;
     throw new UnavailableError(
-      "tokens are not enabled yet: retry, or run walrus cli upgrade finalize",
+      "tokens and certificates are not enabled yet: retry, or run walrus cli upgrade finalize",
     );
   }
 
@@ -234,7 +258,12 @@ export class AccessControl {
   /** Returns the caller of a session token, or `null` if the token is invalid. @throws {UnavailableError} */
   async callerWithToken(token: string, nowMs: number): Promise<BrokerCaller | null> {
     const found = await this.tokens.verify(token, nowMs);
-    if (found === null) return null;
+    if (found === null) {
+      const identity = await this.#deps.verifier?.()?.signOn?.resume(token);
+      if (!identity) return null;
+      this.#requireExternalLogins();
+      return this.externalCaller(identity);
+    }
     return this.#ownerNamed(found.name)?.caller ?? this.callerOf(found.name, found.credential);
   }
 

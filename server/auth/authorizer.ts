@@ -6,6 +6,7 @@
 
 import { type Broker, KAFKA_OFFSETS_TOPIC } from "../broker/mod.ts";
 import {
+  ANONYMOUS,
   ForbiddenError,
   type Operation,
   type Owned,
@@ -98,8 +99,11 @@ export class Authorizer {
 
   /** Requires authentication, if it is enabled, but no ACL. */
   readonly loggedIn = (): Broker => {
-    if (this.caller.mustLogIn) throw new UnauthenticatedError("password required: log in first");
-    return this.broker;
+    if (!this.caller.mustLogIn) return this.broker;
+    const advice = this.caller.name === ANONYMOUS
+      ? "log in first"
+      : "the login has expired or was revoked, so log in again";
+    throw new UnauthenticatedError(`password required: ${advice}`);
   };
 
   readonly superuser = (): Broker => {

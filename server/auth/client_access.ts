@@ -4,7 +4,7 @@
  * @module
  */
 
-import { type Connection, errorMessage } from "../../world/mod.ts";
+import { type Connection, errorMessage, hostOf } from "../../world/mod.ts";
 import type { Broker } from "../broker/mod.ts";
 import {
   type AclBinding,
@@ -23,6 +23,7 @@ import type { BrokerCaller } from "./callers.ts";
 import { Authorizer } from "./authorizer.ts";
 import { ScramError, ScramServer } from "./scram.ts";
 import { ExternalCaller } from "./external_caller.ts";
+import type { SignOn } from "./oidc/mod.ts";
 
 const SPACE = 0x20;
 const AUTHENTICATION_DISABLED =
@@ -30,11 +31,16 @@ const AUTHENTICATION_DISABLED =
   "connect without credentials, or create a user first";
 
 /** Dependencies of {@link ClientAccess}. */
-export interface ClientAccessDeps
-  extends Pick<AccessControlDeps, "auditLog" | "broker" | "loginThrottle" | "random"> {
+export interface ClientAccessDeps extends
+  Pick<
+    AccessControlDeps,
+    "auditLog" | "broker" | "isCertificateRequired" | "loginThrottle" | "random"
+  > {
   /** The caller before authentication. */
   readonly caller: BrokerCaller;
   readonly client: Pick<Connection, "remote">;
+  /** The connection, whose peer may be a proxy. */
+  readonly connection: Pick<Connection, "certificate" | "remote">;
   /** Whether the client is on the node's host. */
   readonly isLocal: boolean;
   readonly control: AccessControl;
@@ -46,6 +52,8 @@ export type Access = Pick<ClientAccess, keyof ClientAccess>;
 
 /** Holds the principal of one connection (for HTTP, of one request). Sessions get their broker from it. */
 export class ClientAccess {
+  /** Why a valid certificate did not log the client in, or `null`. */
+  certificateRefusal: string | null = null;
   readonly #deps: ClientAccessDeps;
   #caller: BrokerCaller;
   #cachedView: { readonly view: Broker; readonly audited: Broker } | null = null;
@@ -204,6 +212,59 @@ export class ClientAccess {
     if (caller !== null) this.#setCaller(caller);
   }
 
+  /**
+   * Returns whether the connection has a certificate. ⛔ Call it after the first read, before any other login.
+   *
+   * @throws {UnauthenticatedError} if the certificate is invalid, or is required and missing.
+   */
+  checkCertificate(): boolean {
+    const { client, connection, control, isCertificateRequired } = this.#deps,
+      { certificate } = connection;
+    if (certificate && certificate.problem === undefined) return true;
+    if (!certificate && (!isCertificateRequired || hostOf(connection) === "unix")) return false;
+    const reason = certificate
+      ? `invalid client certificate: ${certificate.problem}`
+      : "a client certificate is required: connect with one from the CA in --tls-client-ca";
+    control.recordRefusal(client, reason);
+    throw new UnauthenticatedError(reason);
+  }
+
+  /**
+   * Logs in as the principal of the connection's certificate, if there is one. As in Kafka, a later login replaces it.
+   *
+   * @throws {UnavailableError}
+   */
+  logInWithCertificate(): void {
+    const { auditLog, client, connection: { certificate }, control } = this.#deps;
+    if (!certificate || certificate.problem !== undefined) return;
+    try {
+      this.#setCaller(control.externalCaller(control.identityOf(certificate)));
+      auditLog?.recordLogin(this.#caller.name, client);
+    } catch (error) {
+      if (!(error instanceof UnauthenticatedError)) throw error;
+      this.certificateRefusal = error.message;
+      control.recordRefusal(client, error.message);
+    }
+  }
+
+  /** See `SignOn.begin()`. The node must have single sign-on. */
+  beginSignOn(page: string): ReturnType<SignOn["begin"]> {
+    return this.#deps.control.signOn()!.begin(page);
+  }
+
+  /** See `SignOn.finish()`. {@link resume} accepts the session token. */
+  async finishSignOn(query: URLSearchParams, flowToken: string): ReturnType<SignOn["finish"]> {
+    const { auditLog, client, control } = this.#deps;
+    try {
+      const result = await control.signOn()!.finish(query, flowToken);
+      auditLog?.recordLogin(result.name, client);
+      return result;
+    } catch (error) {
+      control.recordRefusal(client, errorMessage(error));
+      throw error;
+    }
+  }
+
   /** Starts a SCRAM exchange. */
   startScram(mechanism: ScramMechanism): ScramExchange {
     const { control, random } = this.#deps;
@@ -270,10 +331,13 @@ export class ClientAccess {
   /** Switches the principal. If `onLogIn` throws, restores the previous principal and rethrows. */
   #setCaller(caller: BrokerCaller): void {
     const previous = this.#caller;
+    const methods = [previous, caller].map((each) =>
+      each instanceof ExternalCaller && each.identity.method
+    );
     // KIP-368. As in 0.1.0, a connection may still switch between users with passwords.
     if (
       previous !== this.#deps.caller &&
-      [previous, caller].some((each) => each instanceof ExternalCaller)
+      methods[0] !== "certificate" && methods.includes("token")
     ) {
       throw new UnauthenticatedError(
         `the connection belongs to "${previous.name}": open a new one to log in as "${caller.name}"`,

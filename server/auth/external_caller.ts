@@ -60,7 +60,10 @@ export class ExternalCaller extends BrokerCaller {
   }
 
   get mustLogIn(): boolean {
-    return this.#deps.clock.wallMs() >= this.#identity.endMs;
+    const { clock, users } = this.#deps, { endMs, method } = this.#identity;
+    // ⛔ A user that is created later must not share its ACLs with an open connection.
+    return clock.wallMs() >= endMs ||
+      (method === "certificate" && !!users().byName.get(this.name)?.credentials.length);
   }
 
   get mayChangeUsers(): boolean {

@@ -22,7 +22,7 @@ import {
   UNLIMITED_RATE,
   type ValuesOf,
 } from "./setting.ts";
-import type { IssuerConfig } from "./external_identity.ts";
+import type { ClientCertificateConfig, IssuerConfig } from "./external_identity.ts";
 
 /** The decoded values of {@link NODE_SETTINGS}. */
 export type NodeSettingValues = ValuesOf<typeof NODE_SETTINGS>;
@@ -80,6 +80,8 @@ export interface NodeConfig
   passwords?: Passwords;
   /** The providers whose tokens authenticate clients. Default: none. */
   issuers?: readonly IssuerConfig[];
+  /** Default: certificates are no logins. */
+  clientCertificates?: ClientCertificateConfig | undefined;
   /** Returns the expiry time of the current TLS certificate in Unix milliseconds, or `null` without TLS. */
   certificateExpiryMs?: () => number | null;
   /** Returns the resident memory of the process, in bytes. */

@@ -29,6 +29,36 @@ export interface IssuerConfig {
   readonly caFile?: string | undefined;
   /** File with a bearer token that the provider requires for its keys. */
   readonly providerTokenFile?: string | undefined;
+  /** At most one issuer has it. */
+  readonly signOn?: SignOnConfig | undefined;
+  /** The public client of `walrus cli login`. At most one issuer has it. */
+  readonly deviceFlow?: Pick<SignOnConfig, "clientId" | "scopes"> | undefined;
+}
+
+/** The path of the redirect URI, relative to the console. */
+export const SIGN_ON_CALLBACK_PATH = "v1/sign-on-callback";
+
+/** Single sign-on for the console. */
+export interface SignOnConfig {
+  readonly clientId: string;
+  /** Absent for a public client. */
+  readonly secretFile?: string | undefined;
+  /** Separated by spaces. */
+  readonly scopes: string;
+  /** The console's URL in a browser. It ends with a slash. */
+  readonly consoleUrl: string;
+  /** Time after which the provider must confirm the person again, in milliseconds. */
+  readonly sessionMs: number;
+}
+
+/** The part of a client certificate that is its principal. */
+export type CertificateField = "cn" | "subject" | "uri";
+
+/** Logins by client certificate. The network has their CAs. */
+export interface ClientCertificateConfig {
+  readonly field: CertificateField;
+  /** Whether a client needs a certificate, even if it has a password or a token. */
+  readonly isRequired: boolean;
 }
 
 /** Whether the URL uses TLS or stays on this host, and contains no credentials. */
@@ -41,6 +71,7 @@ export function isSecureUrl(text: string): boolean {
 
 /** A verified identity from outside the cluster. Times are Unix time in milliseconds. */
 export interface ExternalIdentity {
+  readonly method: "certificate" | "sign-on" | "token";
   /** The principal. */
   readonly name: string;
   /** The principals of its groups, sorted. */

@@ -296,6 +296,13 @@ export class ClientListener {
     // A starting node may learn only later that it has users. The client then still needs time to authenticate.
     const loginEndMs = client.acceptedMs + (this.startGate.isClosed ? LOGIN_TIMEOUT_MS : 0);
     const endIfLoggedOut = () => {
+      if (accepted.certificate?.isStale?.()) {
+        return session.end(
+          wireMessage(
+            new UnavailableError("the client certificate must be verified again: reconnect"),
+          ),
+        );
+      }
       if (stopTimer !== null || !access.mustLogIn) return;
       // HTTP authenticates each request, so its idle connections can stay open.
       if (session.protocol === "http") {

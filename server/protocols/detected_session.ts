@@ -15,6 +15,7 @@ import {
   type OpenSession,
   type Session,
 } from "./session.ts";
+import { UnauthenticatedError, UnavailableError, wireMessage } from "../common/mod.ts";
 
 /** Size of the first read, in bytes. Most first requests fit, and an idle new connection needs no other buffer. */
 const FIRST_READ_BYTES = 256;
@@ -93,6 +94,10 @@ export class DetectedSession implements Session {
       // The other protocols have health probes, so their sessions wait for each request.
       const { startGate } = this.#client.budgets;
       if (protocol === "kafka" && startGate.isClosed) await startGate.wait();
+      if (protocol !== "http" && this.#client.access.checkCertificate()) {
+        if (startGate.isClosed) await startGate.wait();
+        this.#client.access.logInWithCertificate();
+      }
       // Yield to the scheduler, because a thousand clients may connect first and then authenticate simultaneously.
       await admitConnection(this.#client.budgets.scheduler);
       if (this.#isEnded) return;
@@ -102,7 +107,10 @@ export class DetectedSession implements Session {
       this.#session = open(this.#client);
       await this.#session.run();
     } catch (error) {
-      this.#onBroken(error);
+      const isRefused = error instanceof UnauthenticatedError || error instanceof UnavailableError;
+      if (isRefused && this.#session === null && this.#protocol === "text") {
+        this.end(wireMessage(error));
+      } else this.#onBroken(error);
     } finally {
       if (!this.#isEnded) this.#client.connection.close();
     }

@@ -43,6 +43,39 @@ export async function makeSelfSigned(path: string): Promise<Omit<Certificates, "
   return { certificate, key };
 }
 
+/** Creates a client's certificate, signed by `ISSUER.crt` and `ISSUER.key`. `subject` is like `/O=Shop/CN=billing`. */
+export async function makeClientCertificate(
+  issuer: string,
+  { days = 2, extension = "", subject }: { subject: string; days?: number; extension?: string },
+): Promise<Omit<Certificates, "authority">> {
+  const path = `${issuer}-${crypto.randomUUID()}`, certificate = `${path}.crt`, key = `${path}.key`;
+  await Deno.writeTextFile(`${path}.ext`, `basicConstraints=CA:FALSE\n${extension}\n`);
+  await openssl(
+    "req",
+    ...NEW_KEY,
+    "-utf8",
+    "-subj",
+    subject,
+    "-keyout",
+    key,
+    "-out",
+    `${path}.csr`,
+  );
+  const by = ["-CA", `${issuer}.crt`, "-CAkey", `${issuer}.key`, "-days", `${days}`];
+  await openssl(
+    "x509",
+    "-req",
+    "-in",
+    `${path}.csr`,
+    ...by,
+    "-extfile",
+    `${path}.ext`,
+    "-out",
+    certificate,
+  );
+  return { certificate, key };
+}
+
 /** Runs `openssl`. Throws if it fails. */
 export async function openssl(...args: string[]): Promise<void> {
   const { success, stderr } = await new Deno.Command("openssl", { args }).output();

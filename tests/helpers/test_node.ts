@@ -25,7 +25,11 @@ import { SeededRandom, SimDrive } from "../sim/world/mod.ts";
  */
 export async function startTestNode(
   changes: Partial<NodeConfig> = {},
-  { dataDir, objectStore }: { dataDir?: string; objectStore?: ObjectStore } = {},
+  { dataDir, network = new RealNetwork(), objectStore }: {
+    dataDir?: string;
+    network?: RealNetwork;
+    objectStore?: ObjectStore;
+  } = {},
 ): Promise<
   { readonly node: Node; readonly address: string } & AsyncDisposable
 > {
@@ -52,7 +56,7 @@ export async function startTestNode(
   }, {
     clock,
     random: new RealRandom(),
-    network: new RealNetwork(),
+    network,
     disk: new SimDrive({ clock, random: new SeededRandom("disk") }).mount(),
     logger: silentLogger,
     http: sendHttpRequest,

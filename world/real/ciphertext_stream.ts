@@ -27,6 +27,7 @@ export interface TlsLayer {
   awaitDemand(): Promise<boolean>;
   /** Returns the free space in the buffer of the pending plaintext read, in bytes. */
   wantedBytes(): number;
+  /** Called before each write. It may close the connection. */
   onWrite(): void;
   onFailed(error: Error): void;
 }

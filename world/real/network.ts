@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { SecureContext } from "node:tls";
+import { connect } from "node:tls";
 import { PendingConnections } from "../accept.ts";
 import { assertLocal } from "../assert.ts";
 import {
@@ -14,6 +14,7 @@ import {
   formatAddress,
   type Listener,
   type Network,
+  NetworkError,
   type OutboundTls,
   type PacketMac,
 } from "../network.ts";
@@ -21,9 +22,15 @@ import { READ_BYTES_MAX } from "./ciphertext_stream.ts";
 import { HandshakeQueue } from "./handshake_queue.ts";
 import { connectOutboundTls } from "./outbound_tls.ts";
 import { ProxiedListener, type TrustedProxies } from "./proxies.ts";
-import { secureContextOf, SecuredConnection, type TlsIdentity } from "./secured_connection.ts";
+import {
+  secureContextOf,
+  SecuredConnection,
+  type SecuredOptions,
+  type TlsIdentity,
+} from "./secured_connection.ts";
 import { connectSocket } from "./socket_connection.ts";
 import { networkErrorFrom, TcpNetwork } from "./tcp_network.ts";
+import { ClientAuthorities, forgeryOf } from "./client_certificates.ts";
 
 /** Maximum unread bytes on a TLS connection before it applies backpressure. */
 const UNREAD_BYTES_MAX = 256 * 1024;
@@ -36,14 +43,19 @@ export interface TlsSettings {
   identity?: TlsIdentity;
   /** Trusted certificate authorities. If empty, the public CAs are trusted. */
   authorities: readonly string[];
+  /** The CAs of client certificates, one PEM block each. ⛔ They are never trusted for nodes. */
+  clientAuthorities?: readonly string[] | undefined;
 }
+
+/** The TLS settings of a listener. */
+type Context = Pick<SecuredOptions, "clients" | "secureContext">;
 
 /** {@link Network} over the system's TCP. With `tls`, all connections use TLS. */
 export class RealNetwork implements Network {
   readonly #tcp: Network;
   #tls: TlsSettings | null;
   /** Created from the identity on first use. */
-  #context: SecureContext | null = null;
+  #contexts: Record<"forClients" | "forNodes", Context> | null = null;
   readonly #queue = new HandshakeQueue();
   readonly #proxies: TrustedProxies | null;
 
@@ -72,19 +84,53 @@ export class RealNetwork implements Network {
   /** Sets the TLS settings for new connections. @throws if the identity is invalid. The old settings then remain. */
   replaceTls(tls: TlsSettings): void {
     assertLocal(this.#tls !== null, "TLS cannot be enabled at run time");
-    this.#context = secureContextOf(tls.identity!);
+    const { clientAuthorities, identity } = tls,
+      forNodes = { secureContext: secureContextOf(identity!) };
+    const forClients = clientAuthorities === undefined ? forNodes : {
+      secureContext: secureContextOf(identity!, clientAuthorities),
+      clients: new ClientAuthorities(clientAuthorities, this.#contexts?.forClients.clients ?? null),
+    };
+    this.#contexts = { forClients, forNodes };
     this.#tls = tls;
   }
 
-  async listen(address: Address): Promise<Listener> {
+  async listen(address: Address, { isForClients } = { isForClients: false }): Promise<Listener> {
     if (this.#tls === null) return await this.#listen(address);
     try {
-      this.#context ??= secureContextOf(this.#tls.identity!);
+      if (this.#contexts === null) this.replaceTls(this.#tls);
     } catch (error) {
       throw networkErrorFrom(error, `Can't listen on ${formatAddress(address)}`);
     }
-    const context = () => this.#context!;
+    const context = () => this.#contexts![isForClients ? "forClients" : "forNodes"];
+    if (context().clients) await this.#mustRefuseForgery(context);
     return new SecuredListener(await this.#listen(address), { context, queue: this.#queue });
+  }
+
+  /**
+   * ⛔ Proves that this runtime reports a forged client certificate, because the verdict comes from its internals.
+   */
+  async #mustRefuseForgery(context: () => Context): Promise<void> {
+    const { certificate, key } = this.#tls!.identity!;
+    const tcp = await this.#tcp.listen({ host: "127.0.0.1", port: 0 });
+    const listener = new SecuredListener(tcp, { context, queue: this.#queue });
+    const client = connect({
+      ...tcp.address,
+      cert: forgeryOf(certificate),
+      key,
+      rejectUnauthorized: false,
+    });
+    const closed = new Promise((resolve) => client.on("error", () => {}).once("close", resolve))
+      .then(() => listener.close());
+    client.resume().write("x");
+    const accepted = await listener.accept();
+    await accepted?.read(new Uint8Array(1)).catch(() => {});
+    accepted?.close();
+    await closed;
+    if (accepted?.certificate?.problem) return;
+    throw new NetworkError(
+      "Other",
+      "This runtime doesn't verify client certificates as expected: use the Deno version of the release, or remove --tls-client-ca.",
+    );
   }
 
   /** Listens without TLS. The PROXY protocol header precedes the TLS handshake, so it is handled here. */
@@ -113,12 +159,12 @@ class SecuredListener implements Listener {
   readonly #queue: HandshakeQueue;
   readonly #handshaking = new PendingConnections(UNFINISHED_HANDSHAKES_MAX);
   readonly #sharedBuffer = new Uint8Array(READ_BYTES_MAX);
-  readonly #context: () => SecureContext;
+  readonly #context: () => Context;
 
   /** @param options `context` returns the current TLS context. */
   constructor(
     tcp: Listener,
-    { context, queue }: { context: () => SecureContext; queue: HandshakeQueue },
+    { context, queue }: { context: () => Context; queue: HandshakeQueue },
   ) {
     this.#tcp = tcp;
     this.#queue = queue;
@@ -134,7 +180,7 @@ class SecuredListener implements Listener {
     if (transport === null) return null;
     const onSettled = () => this.#handshaking.delete(connection);
     const connection = new SecuredConnection(transport, {
-      secureContext: this.#context(),
+      ...this.#context(),
       queue: this.#queue,
       sharedBuffer: this.#sharedBuffer,
       onSettled,

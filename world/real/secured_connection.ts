@@ -12,7 +12,13 @@ import { Buffer } from "node:buffer";
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { createSecureContext, type SecureContext, TLSSocket } from "node:tls";
-import { type Connection, isHttpRequest, isTlsHello, NetworkError } from "../network.ts";
+import {
+  type Connection,
+  isHttpRequest,
+  isTlsHello,
+  NetworkError,
+  type PeerCertificate,
+} from "../network.ts";
 import {
   avoidOutputCopy,
   CiphertextStream,
@@ -21,6 +27,7 @@ import {
 } from "./ciphertext_stream.ts";
 import type { HandshakeQueue } from "./handshake_queue.ts";
 import { SocketConnection } from "./socket_connection.ts";
+import type { ClientAuthorities } from "./client_certificates.ts";
 
 /** Timeout for the TLS handshake, in milliseconds. */
 const HANDSHAKE_TIMEOUT_MS = 10_000;
@@ -52,15 +59,20 @@ export interface TlsIdentity {
  *
  * @throws if the certificate or key is invalid, or if they do not match.
  */
-export function secureContextOf({ certificate: cert, key }: TlsIdentity): SecureContext {
+export function secureContextOf(
+  { certificate: cert, key }: TlsIdentity,
+  clientAuthorities?: readonly string[],
+): SecureContext {
   // Validate the certificate and key here. createSecureContext() accepts anything, and only clients would get errors.
   Deno.listenTls({ hostname: "127.0.0.1", port: 0, cert, key }).close();
-  return createSecureContext({ cert, key });
+  return createSecureContext({ cert, key, ca: clientAuthorities && [...clientAuthorities] });
 }
 
 /** Options of {@link SecuredConnection}. */
 export interface SecuredOptions {
   secureContext: SecureContext;
+  /** If present, the client is asked for a certificate. The context must have the same CAs. */
+  clients?: ClientAuthorities;
   queue: HandshakeQueue;
   /** The buffer for large reads, which all connections of a listener share. */
   sharedBuffer: Uint8Array;
@@ -72,6 +84,7 @@ export interface SecuredOptions {
 /** An accepted TLS connection. The handshake starts automatically, and reads and writes wait for it. */
 export class SecuredConnection implements Connection {
   readonly remote: string;
+  certificate: PeerCertificate | null = null;
   readonly #transport: Connection;
   readonly #handshake: Promise<SocketConnection | null>;
   readonly #queue: HandshakeQueue;
@@ -120,6 +133,7 @@ export class SecuredConnection implements Connection {
         const responded = this.#begin(hello, options);
         this.#tls!.once("secure", () => {
           this.#isSecure = true;
+          this.certificate = options.clients?.verdictOn(this.#tls!) ?? null;
           settle();
         });
         this.#tls!.once("close", settle);
@@ -135,7 +149,10 @@ export class SecuredConnection implements Connection {
   }
 
   /** Resolves after the expensive part of the handshake: when the server's response is written, or on failure. */
-  #begin(hello: Uint8Array, { secureContext, sharedBuffer }: SecuredOptions): Promise<void> {
+  #begin(
+    hello: Uint8Array,
+    { clients, secureContext, sharedBuffer }: SecuredOptions,
+  ): Promise<void> {
     return new Promise((resolve) => {
       const stream: Duplex = new CiphertextStream(this.#transport, {
         hello,
@@ -143,11 +160,19 @@ export class SecuredConnection implements Connection {
         tls: {
           awaitDemand: () => awaitDemand(tls),
           wantedBytes: () => this.#socket!.wantedBytes,
-          onWrite: resolve,
+          onWrite: () => {
+            if (!this.#isSecure && clients?.mayAnswer(tls) === false) this.#transport.close();
+            resolve();
+          },
           onFailed: (error) => tls.destroy(error),
         },
       });
-      const tls = new TLSSocket(stream as Socket, { isServer: true, secureContext });
+      const tls: TLSSocket = new TLSSocket(stream as Socket, {
+        isServer: true,
+        secureContext,
+        requestCert: clients !== undefined,
+        rejectUnauthorized: false,
+      });
       // Without a `tls.Server`, only this event reports an invalid record. TLS would buffer all later input.
       tls.once("_tlsError", (error: Error) => tls.destroy(error));
       avoidOutputCopy(tls);

@@ -29,25 +29,22 @@ export class Provider {
     this.#deps = deps;
   }
 
+  /** The discovery document, if the last {@link fetchKeys} needed it and succeeded. */
+  get discovery(): JsonObject | null {
+    return this.#discovery;
+  }
+
   /** Returns the unvalidated key set. */
   async fetchKeys(): Promise<JsonObject> {
-    const { keys } = this.config;
-    if (keys?.startsWith("/")) return parseObject(await this.readFile(keys), keys);
+    const { keys, signOn } = this.config;
     try {
-      return await this.#get(keys ?? await this.endpoint("jwks_uri"));
+      if (keys === undefined || signOn) this.#discovery ??= await this.#discover();
+      if (keys?.startsWith("/")) return parseObject(await this.readFile(keys), keys);
+      return await this.#get(keys ?? this.#discovery!.jwks_uri as string);
     } catch (error) {
       this.#discovery = null; // the keys may have moved
       throw error;
     }
-  }
-
-  /** Returns a URL from the discovery document. */
-  async endpoint(name: string): Promise<string> {
-    const url = (this.#discovery ??= await this.#discover())[name];
-    const isAllowed = typeof url === "string" && isSecureUrl(url) &&
-      (url.startsWith("https:") || this.config.url.startsWith("http:"));
-    if (isAllowed) return url;
-    throw new Error(`the provider's ${name} is ${JSON.stringify(url)}: expected an https URL`);
   }
 
   /** Sends a request that trusts the provider's certificate authority. */
@@ -70,14 +67,31 @@ export class Provider {
   }
 
   async #discover(): Promise<JsonObject> {
-    const { url } = this.config;
+    const { keys, signOn, url } = this.config;
     const document = await this.#get(`${url.replace(/\/$/, "")}/.well-known/openid-configuration`);
-    if (document.issuer === url) return document;
-    throw new Error(
-      `the provider's issuer is ${
-        JSON.stringify(document.issuer)
-      }, but --oidc-issuer is "${url}": they must be equal`,
-    );
+    if (document.issuer !== url) {
+      throw new Error(
+        `the provider's issuer is ${
+          JSON.stringify(document.issuer)
+        }, but --oidc-issuer is "${url}": they must be equal`,
+      );
+    }
+    for (
+      const name of [
+        ...keys ? [] : ["jwks_uri"],
+        ...signOn ? ["authorization_endpoint", "token_endpoint"] : [],
+      ]
+    ) {
+      const endpoint = document[name];
+      const isAllowed = typeof endpoint === "string" && isSecureUrl(endpoint) &&
+        (endpoint.startsWith("https:") || url.startsWith("http:"));
+      if (!isAllowed) {
+        throw new Error(
+          `the provider's ${name} is ${JSON.stringify(endpoint)}: expected an https URL`,
+        );
+      }
+    }
+    return document;
   }
 
   async #get(url: string): Promise<JsonObject> {

@@ -17,8 +17,9 @@ import {
   UnauthenticatedError,
   UnavailableError,
 } from "../../common/mod.ts";
-import { IssuerKeys, type IssuerKeysDeps } from "./issuer_keys.ts";
+import { IssuerKeys, type IssuerKeysDeps, type KeySet } from "./issuer_keys.ts";
 import { Provider, type ProviderDeps } from "./provider.ts";
+import { SignOn, type SignOnDeps } from "./sign_on.ts";
 
 /** ⛔ Only asymmetric algorithms. With HS256, anyone could sign with the public key. */
 const ALGORITHM = /^([RPE]S(256|384|512)|EdDSA|Ed25519)$/;
@@ -26,12 +27,15 @@ const ALGORITHM = /^([RPE]S(256|384|512)|EdDSA|Ed25519)$/;
 const QUOTED_CHARS_MAX = 200;
 
 /** Dependencies of {@link TokenVerifier}. */
-export interface TokenVerifierDeps extends ProviderDeps, Omit<IssuerKeysDeps, "job"> {
+export interface TokenVerifierDeps
+  extends ProviderDeps, Omit<IssuerKeysDeps, "job">, Pick<SignOnDeps, "clusterSecret" | "random"> {
   readonly jobs: BackgroundJobs;
 }
 
 /** Owns the keys of the node's issuers. It keeps no state for a token or a principal. `AccessControl` calls it. */
 export class TokenVerifier {
+  /** `null` unless an issuer has a client for the console. */
+  readonly signOn: SignOn | null = null;
   readonly #deps: TokenVerifierDeps;
   readonly #issuers: readonly IssuerKeys[];
 
@@ -46,6 +50,13 @@ export class TokenVerifier {
     this.#issuers = issuers.map((config) =>
       new IssuerKeys(new Provider(config, deps), { ...deps, job })
     );
+    for (const keys of this.#issuers) {
+      const { config } = keys.provider, { signOn } = config;
+      if (signOn === undefined) continue;
+      const verifyIdToken = (token: string) =>
+        this.#verify(token, { issuers: [keys], audience: signOn.clientId });
+      this.signOn = new SignOn(signOn, { ...deps, keys, verifyIdToken });
+    }
   }
 
   stop(): void {
@@ -58,22 +69,29 @@ export class TokenVerifier {
    * @throws {UnauthenticatedError} with the reason, which never contains the token.
    * @throws {UnavailableError} if the token's key is unknown, and the provider is down.
    */
-  async verify(token: string): Promise<ExternalIdentity> {
+  verify(token: string): Promise<ExternalIdentity> {
+    return this.#verify(token, { issuers: this.#issuers });
+  }
+
+  async #verify(
+    token: string,
+    { audience, issuers }: { issuers: readonly IssuerKeys[]; audience?: string },
+  ): Promise<ExternalIdentity> {
     const { alg, iss, kid } = unverifiedFieldsOf(token);
     if (typeof alg !== "string" || !ALGORITHM.test(alg)) {
       throw invalid(`its algorithm is ${quoted(alg)}: expected an RSA, ECDSA or EdDSA signature`);
     }
     // ⛔ Only this issuer's keys count. The headers `jku`, `jwk` and `x5u` are ignored.
-    const keys = this.#issuers.find(({ provider }) => provider.config.url === iss);
+    const keys = issuers.find(({ provider }) => provider.config.url === iss);
     if (keys === undefined) {
-      const urls = this.#issuers.map(({ provider }) => quoted(provider.config.url));
+      const urls = issuers.map(({ provider }) => quoted(provider.config.url));
       throw invalid(`its issuer is ${quoted(iss)}: expected ${urls.join(" or ")}`);
     }
-    const { config } = keys.provider;
-    let claims = await this.#claimsOf(token, keys);
+    const config = { ...keys.provider.config, ...audience && { audiences: [audience] } };
+    let claims = await this.#claimsOf(token, keys.current, config);
     if (claims !== null) return identityOf(claims, config);
     const isFresh = await keys.refresh();
-    claims = await this.#claimsOf(token, keys);
+    claims = await this.#claimsOf(token, keys.current, config);
     if (claims !== null) return identityOf(claims, config);
     if (isFresh) throw invalid(`no key of its issuer matches its signature (kid ${quoted(kid)})`);
     throw new UnavailableError(
@@ -84,7 +102,8 @@ export class TokenVerifier {
   /** Returns the verified claims, or `null` if no known key has signed the token. */
   async #claimsOf(
     token: string,
-    { current, provider: { config } }: IssuerKeys,
+    current: KeySet | null,
+    config: IssuerConfig,
   ): Promise<JWTPayload | null> {
     if (current === null) return null;
     const currentDate = new Date(this.#deps.clock.wallMs());
@@ -163,6 +182,7 @@ function identityOf(claims: JWTPayload, config: IssuerConfig): ExternalIdentity 
     .map((group) => `${GROUP_PREFIX}${config.name}:${group}`).filter(isPrincipal);
   const expiryMs = claims.exp! * 1000;
   return {
+    method: "token",
     name,
     groups: [...new Set(groups)].sort(),
     expiryMs,

@@ -7,6 +7,8 @@
 import {
   type AclBinding,
   forEachConcurrently,
+  GROUP_PREFIX,
+  isExternalPrincipal,
   isUserName,
   type Operation,
   OPERATIONS,
@@ -77,7 +79,8 @@ function bindingsOf(acl: SourceAcl, allowed: ReadonlySet<string>): AclBinding[] 
   if (principal === "User:*" || principal === "User:ANONYMOUS") {
     return "they would need no login here";
   }
-  if (!principal.startsWith("User:") || !isUserName(principal.slice("User:".length))) {
+  const name = principal.startsWith("User:") ? principal.slice("User:".length) : "";
+  if (!(isUserName(name) || isExternalPrincipal(name)) || name.startsWith(GROUP_PREFIX)) {
     return "their principal is no valid user name";
   }
   if (host !== "*") return "they name a host";

@@ -37,6 +37,7 @@ import { TRANSACTION_ROUTES } from "./transactions.ts";
 import { TRIM_ROUTE } from "./trim.ts";
 import { USER_ROUTES } from "./users.ts";
 import { DAMAGE_ROUTES } from "./damage.ts";
+import { signOnRoutes } from "./sign_on_routes.ts";
 
 const DESCRIPTION = "The HTTP API for producing, consuming and administering a Walrus cluster. " +
   "Errors use the media type `application/problem+json` and have a stable `code`. " +
@@ -63,7 +64,7 @@ const ROUTES: Readonly<Record<string, readonly Route[]>> = {
 };
 
 /** Paths that require authentication: all except the login, the console's files, OpenAPI and the health checks. */
-const PROTECTED_PATH = /^\/(v1\/(?!session$)|metrics$)/;
+const PROTECTED_PATH = /^\/(v1\/(?!(session|sign-on|sign-on-callback)$)|metrics$)/;
 /** Health probes. They skip authentication and the host check, because load balancers may send any host name. */
 const HEALTH_PATH = /^\/(live|ready)$/;
 /** The only route that streams its body line by line. */
@@ -100,7 +101,9 @@ export function makeApp(deps: HttpDeps): App {
       const loginOrigin = isLogin ? request.headers.get("origin") : loginOriginOf(request);
       const rejection = rejectionOf(request, { isOpen, loginOrigin, ...deps.names() });
       if (rejection !== null || !mustLogIn || !PROTECTED_PATH.test(path)) return rejection;
-      return new UnauthenticatedError("authentication required: use curl -u NAME:PASSWORD");
+      return new UnauthenticatedError(
+        access.certificateRefusal ?? "authentication required: use curl -u NAME:PASSWORD",
+      );
     } catch (error) {
       return error;
     }
@@ -149,6 +152,9 @@ export function makeApp(deps: HttpDeps): App {
     for (const register of routes) register(app, { deps, tag });
   }
   if (deps.loadConsole !== null) app.route("/", consoleRoutes(deps.loadConsole));
+  for (const { signOn } of deps.issuers ?? []) {
+    if (signOn) app.route("/", signOnRoutes(signOn.consoleUrl));
+  }
   app.route("/", metricRoutes(deps));
   app.route("/", healthRoutes(deps));
   // Cache the document. It requires no authentication and takes up to 100 ms to generate.

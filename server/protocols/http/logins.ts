@@ -1,5 +1,5 @@
 /**
- * Authenticates HTTP requests, by `Authorization: Basic` or `Bearer`, or by a browser's session cookie.
+ * Authenticates HTTP requests, by `Authorization: Basic` or `Bearer`, a browser's session cookie, or a certificate.
  *
  * The cookie contains a session token, which is valid on all nodes (auth/session_tokens.ts), and the origin of the
  * login page (request_guard.ts). Its name includes the port, because browsers send cookies to all ports of a host and
@@ -18,6 +18,8 @@ const ACKNOWLEDGEMENT_URL =
 
 /** The start of an `Authorization` header with an access token (RFC 6750). */
 export const BEARER = /^bearer /i;
+/** Headers that only a proxy adds. */
+const PROXY_HEADERS: readonly string[] = ["forwarded", "via", "x-forwarded-for", "x-real-ip"];
 /** Lifetime of a browser session, in milliseconds. */
 const SESSION_MS = 12 * 3600 * 1000;
 
@@ -30,7 +32,8 @@ export async function accessOf(request: Request, session: HttpSession): Promise<
   const header = request.headers.get("authorization");
   const { token } = cookieIn(request);
   const from = forwardedFor(request);
-  if (header === null && token === "") {
+  const hasCertificate = client.access.checkCertificate();
+  if (header === null && token === "" && !hasCertificate) {
     return from === null ? client.access : openAccess(request, session);
   }
   const last = session.lastLogin;
@@ -57,8 +60,10 @@ async function newAccess(
   { header, session, token }: { header: string | null; session: HttpSession; token: string },
 ): Promise<Access> {
   const access = openAccess(request, session);
-  if (header === null) await access.resume(token, session.client.clock.wallMs());
-  else {
+  if (header === null) {
+    if (token !== "") await access.resume(token, session.client.clock.wallMs());
+    if (access.user === null && isFromCertificateHolder(request)) access.logInWithCertificate();
+  } else {
     if (BEARER.test(header)) await access.logInWithToken(header.replace(BEARER, ""));
     else {
       const { name, password } = parseBasic(header);
@@ -67,6 +72,13 @@ async function newAccess(
     session.lastLogin = { header, access, from: forwardedFor(request) };
   }
   return access;
+}
+
+/** ⛔ A browser also presents its certificate for the pages of other sites, and a proxy for all of its clients. */
+function isFromCertificateHolder({ headers, url }: Request): boolean {
+  return !PROXY_HEADERS.some((name) => headers.has(name)) &&
+    ["same-origin", "none"].includes(headers.get("sec-fetch-site") ?? "none") &&
+    URL.parse(headers.get("origin") ?? url)?.host === new URL(url).host;
 }
 
 /** ⛔ Clears the cached login, because the connection is charged to the most recently opened `Access`. */
@@ -94,8 +106,18 @@ export async function logIn(
   const access = openAccess(request, session);
   await access.logIn(name, password);
   const token = await access.issueToken(password, session.client.clock.wallMs() + SESSION_MS);
-  const value = `${token}${ORIGIN_SEPARATOR}${originOf(request) ?? ""}`;
-  return { access, cookie: cookieText(request, { isSecure, value }) };
+  return {
+    access,
+    cookie: sessionCookie(request, { isSecure, origin: originOf(request) ?? "", token }),
+  };
+}
+
+/** Returns the `Set-Cookie` value for a session token. `origin` is that of the login page. */
+export function sessionCookie(
+  request: Request,
+  { isSecure, origin, token }: { isSecure: boolean; origin: string; token: string },
+): string {
+  return cookieText(request, { isSecure, value: token + ORIGIN_SEPARATOR + origin });
 }
 
 /** Returns a `Set-Cookie` value that deletes the session cookie. */

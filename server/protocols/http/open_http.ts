@@ -6,7 +6,7 @@
 
 import type { Crc32c } from "../../../storage/mod.ts";
 import type { Broker } from "../../broker/mod.ts";
-import type { ConsoleFiles } from "../../common/mod.ts";
+import type { ConsoleFiles, IssuerConfig } from "../../common/mod.ts";
 import type { DecompressionBudget } from "../../records/mod.ts";
 import type { OpenSession } from "../mod.ts";
 import { HttpSession } from "./http_session.ts";
@@ -27,6 +27,8 @@ export interface HttpDeps {
   /** Whether `/metrics` is served without authentication. */
   readonly hasPublicMetrics: boolean;
   readonly names: () => NodeNames;
+  /** The token issuers. Default: none. */
+  readonly issuers?: readonly IssuerConfig[];
 }
 
 /** Returns a factory that creates a session for each client. */

@@ -12,6 +12,8 @@ import { HttpError } from "./problems.ts";
 import { jsonOf, noContent, type Route, route } from "./routes.ts";
 import { AclBinding, aclJson } from "./users.ts";
 import { only } from "./schemas.ts";
+import type { HttpDeps } from "./open_http.ts";
+import { TOKEN_USER } from "../../common/mod.ts";
 
 /** Maximum body size of these routes, in bytes. Keep it small, because unauthenticated clients can reach them. */
 const BODY_BYTES_MAX = 16 * 1024;
@@ -33,11 +35,23 @@ const Login = only({
 /** The client's principal and ACLs. */
 export const Session = z.object({
   user: z.string().nullable().describe("null if the client is not logged in"),
-  loginName: z.string().nullable().describe("Like `user`, but empty for the cluster password"),
+  loginName: z.string().nullable().describe(
+    "The name for Basic authentication. Empty for the cluster password",
+  ),
   groups: z.array(z.string()).describe("The principals of the groups in the client's token"),
   expiresAt: z.string().nullable().describe(
     "When the credential expires (RFC 3339). null for a password",
   ),
+  method: z.enum(["password", "token", "certificate", "sign-on"]).nullable().describe(
+    "How the client has logged in",
+  ),
+  signOnUrl: z.string().nullable().describe("Where a browser starts single sign-on"),
+  deviceFlow: z.object({
+    issuer: z.string(),
+    clientId: z.string(),
+    scopes: z.string(),
+    audience: z.string(),
+  }).nullable().describe("How a terminal gets a token (RFC 8628)"),
   isEncrypted: z.boolean().describe("Whether the node uses TLS, regardless of any proxy"),
   mustLogIn: z.boolean().describe("Whether the client must log in before other requests"),
   isClusterOpen: z.boolean().describe("Whether the cluster has no users and no password"),
@@ -76,12 +90,22 @@ export const SESSION_ROUTES: readonly Route[] = [
 
 function sessionOf(
   { mustLogIn, isClusterOpen, acls, identity, user }: Access,
-  { isEncrypted }: { isEncrypted: boolean },
+  { isEncrypted, issuers = [] }: HttpDeps,
 ): Session {
-  const loginName = user === CLUSTER_OWNER || user === LOCAL_OWNER ? "" : user;
+  const isOwner = user === CLUSTER_OWNER || user === LOCAL_OWNER;
+  const method = user === null ? null : identity?.method ?? "password";
+  const [signOnUrl = null] = issuers.flatMap(({ signOn }) =>
+    signOn ? `${signOn.consoleUrl}v1/sign-on` : []
+  );
+  const [deviceFlow = null] = issuers.flatMap(({ audiences, deviceFlow, url }) =>
+    deviceFlow ? { ...deviceFlow, issuer: url, audience: audiences[0]! } : []
+  );
   return {
     user,
-    loginName,
+    method,
+    signOnUrl,
+    deviceFlow,
+    loginName: method === "certificate" ? null : identity ? TOKEN_USER : isOwner ? "" : user,
     groups: [...identity?.groups ?? []],
     expiresAt: identity && new Date(identity.expiryMs).toJSON(),
     isEncrypted,

@@ -1,0 +1,220 @@
+/**
+ * Single sign-on for browsers: the authorization code flow with PKCE (OpenID Connect Core 1.0, section 3.1; RFC 7636).
+ *
+ * Nodes keep no state for it, so each request may reach another node. The browser holds two signed JWTs in cookies:
+ *
+ * | audience | claims | lifetime |
+ * | --- | --- | --- |
+ * | `flow` | `state`, `nonce`, `verifier`, and the console's `page` | {@link FLOW_MS} |
+ * | `session` | the principal's `name` and `groups` | `SignOnConfig.sessionMs` |
+ *
+ * ⛔ Their key derives from the cluster secret, which no backup contains. A rotation of it ends all sessions.
+ *
+ * @module
+ */
+
+import { type JWTPayload, jwtVerify, SignJWT } from "jose";
+import * as oauth from "oauth4webapi";
+import {
+  type Clock,
+  errorMessage,
+  NetworkError,
+  printableJson,
+  type Random,
+  sha256Of,
+} from "../../../world/mod.ts";
+import {
+  type ExternalIdentity,
+  SIGN_ON_CALLBACK_PATH,
+  type SignOnConfig,
+  UnauthenticatedError,
+  UnavailableError,
+} from "../../common/mod.ts";
+import type { Metadata } from "../../metadata/mod.ts";
+import type { IssuerKeys } from "./issuer_keys.ts";
+
+/** Time that a person has at the provider, in milliseconds. */
+const FLOW_MS = 600_000;
+/** Maximum length of a session token. Browsers silently drop a cookie above 4,096 bytes. */
+const SESSION_CHARS_MAX = 3700;
+/** Maximum number of concurrent requests to the token endpoint, which strangers can cause. */
+const EXCHANGES_MAX = 32;
+
+type Flow = Record<"nonce" | "page" | "state" | "verifier", string>;
+
+/** Dependencies of {@link SignOn}. */
+export interface SignOnDeps {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly metadata: Pick<Metadata, "state">;
+  readonly clusterSecret: () => string;
+  readonly keys: IssuerKeys;
+  readonly verifyIdToken: (token: string) => Promise<ExternalIdentity>;
+}
+
+/** Runs sign-ons with one provider. All methods throw `UnauthenticatedError` or `UnavailableError`. */
+export class SignOn {
+  readonly #config: SignOnConfig;
+  readonly #deps: SignOnDeps;
+  #exchanges = 0;
+
+  constructor(config: SignOnConfig, deps: SignOnDeps) {
+    this.#config = config;
+    this.#deps = deps;
+  }
+
+  /** Returns the provider's login page, and the token that {@link finish} needs. */
+  async begin(page: string): Promise<{ location: string; flowToken: string }> {
+    const { random } = this.#deps, { clientId, scopes } = this.#config;
+    const flow: Flow = {
+      page,
+      nonce: random.uuid(),
+      state: random.uuid(),
+      verifier: random.uuid() + random.uuid(),
+    };
+    const url = new URL((await this.#server()).authorization_endpoint!);
+    const parameters = {
+      response_type: "code",
+      client_id: clientId,
+      redirect_uri: this.#callbackUrl,
+      scope: scopes,
+      state: flow.state,
+      nonce: flow.nonce,
+      code_challenge: await oauth.calculatePKCECodeChallenge(flow.verifier),
+      code_challenge_method: "S256",
+    };
+    for (const [name, value] of Object.entries(parameters)) url.searchParams.set(name, value);
+    return { location: url.href, flowToken: await this.#sign("flow", flow, FLOW_MS) };
+  }
+
+  /** Handles the provider's callback. Returns the token for {@link resume}, and the page from {@link begin}. */
+  async finish(
+    query: URLSearchParams,
+    flowToken: string,
+  ): Promise<{ name: string; page: string; sessionToken: string }> {
+    const flow = await this.#verify<Flow>("flow", flowToken);
+    if (flow === null) {
+      throw new UnauthenticatedError(
+        "the sign-on has expired, was used, or began in another browser: start again",
+      );
+    }
+    const { groups, name } = await this.#deps.verifyIdToken(await this.#exchange(query, flow));
+    const { acls } = this.#deps.metadata.state.users;
+    for (const kept of [groups, groups.filter((group) => acls.has(group))]) {
+      const sessionToken = await this.#sign(
+        "session",
+        { name, groups: kept },
+        this.#config.sessionMs,
+      );
+      if (sessionToken.length <= SESSION_CHARS_MAX) return { name, page: flow.page, sessionToken };
+    }
+    throw new UnauthenticatedError(
+      `too many groups of "${name}" have ACLs to fit in a cookie: grant the ACLs to fewer groups`,
+    );
+  }
+
+  /** Returns the identity of a session, or `null` if its token is invalid or expired. */
+  async resume(sessionToken: string): Promise<ExternalIdentity | null> {
+    const claims = await this.#verify<Pick<ExternalIdentity, "groups" | "name">>(
+      "session",
+      sessionToken,
+    );
+    if (claims === null) return null;
+    const endMs = claims.exp! * 1000;
+    return { method: "sign-on", name: claims.name, groups: claims.groups, expiryMs: endMs, endMs };
+  }
+
+  /** Returns the ID token for a code. The provider accepts each code once. */
+  async #exchange(query: URLSearchParams, flow: Flow): Promise<string> {
+    const server = await this.#server();
+    const { clock, keys: { provider } } = this.#deps, { clientId, secretFile } = this.#config;
+    if (this.#exchanges >= EXCHANGES_MAX) {
+      throw new UnavailableError("too many sign-ons are in progress: retry");
+    }
+    this.#exchanges++;
+    try {
+      // The library reads the system clock. `verifyIdToken` checks the times instead.
+      const client = { client_id: clientId, [oauth.clockTolerance]: clock.wallMs() / 1000 };
+      const parameters = oauth.validateAuthResponse(server, client, query, flow.state);
+      // Providers disagree on the encoding of Basic credentials, so prefer the body.
+      const withSecret =
+        server.token_endpoint_auth_methods_supported?.includes("client_secret_post")
+          ? oauth.ClientSecretPost
+          : oauth.ClientSecretBasic;
+      const credentials = secretFile
+        ? withSecret(await provider.readFile(secretFile))
+        : oauth.None();
+      const response = await oauth.authorizationCodeGrantRequest(
+        server,
+        client,
+        credentials,
+        parameters,
+        this.#callbackUrl,
+        flow.verifier,
+        {
+          [oauth.allowInsecureRequests]: true, // `Provider` has validated the URL
+          [oauth.customFetch]: async (url, { body, headers, method }) => {
+            const { status, text } = await provider.send(url, { body: `${body}`, headers, method });
+            return new Response(text, { status, headers: { "content-type": "application/json" } });
+          },
+        },
+      );
+      const expected = { expectedNonce: flow.nonce, requireIdToken: true };
+      return (await oauth.processAuthorizationCodeResponse(server, client, response, expected))
+        .id_token!;
+    } catch (error) {
+      if (error instanceof NetworkError) {
+        throw new UnavailableError(`the provider is unreachable: ${error.message}`);
+      }
+      const isRefusal = error instanceof oauth.AuthorizationResponseError ||
+        error instanceof oauth.ResponseBodyError;
+      throw new UnauthenticatedError(
+        isRefusal
+          ? `the provider refused the sign-on: ${
+            printableJson(`${error.error} ${error.error_description ?? ""}`.trim().slice(0, 500))
+          }`
+          : `the sign-on failed: ${errorMessage(error)}`,
+      );
+    } finally {
+      this.#exchanges--;
+    }
+  }
+
+  /** Discovery shares the schedule of the keys, so that strangers can't flood the provider. */
+  async #server(): Promise<oauth.AuthorizationServer> {
+    const { keys } = this.#deps, { provider } = keys;
+    if (provider.discovery === null) await keys.refresh();
+    if (provider.discovery !== null) return provider.discovery as oauth.AuthorizationServer;
+    throw new UnavailableError(
+      `the provider ${provider.config.url} is unavailable: log in with a password, and run walrus cli check`,
+    );
+  }
+
+  #sign(aud: string, claims: JWTPayload, lifetimeMs: number): Promise<string> {
+    const exp = Math.floor((this.#deps.clock.wallMs() + lifetimeMs) / 1000);
+    return new SignJWT({ ...claims, aud, exp }).setProtectedHeader({ alg: "HS256" }).sign(
+      this.#key,
+    );
+  }
+
+  #verify<Claims>(audience: string, token: string): Promise<Claims & JWTPayload | null> {
+    const options = {
+      algorithms: ["HS256"],
+      audience,
+      currentDate: new Date(this.#deps.clock.wallMs()),
+    };
+    return jwtVerify<Claims>(token, this.#key, options).then(({ payload }) => payload, () => null);
+  }
+
+  get #callbackUrl(): string {
+    return this.#config.consoleUrl + SIGN_ON_CALLBACK_PATH;
+  }
+
+  get #key(): Uint8Array {
+    const secret = this.#deps.clusterSecret(), { name, url } = this.#deps.keys.provider.config;
+    if (secret === "") throw new UnavailableError("the node has not joined a cluster yet: retry");
+    return Uint8Array.fromHex(
+      sha256Of(new TextEncoder().encode(`sign-on ${name} ${url} ${secret}`)),
+    );
+  }
+}

@@ -1,0 +1,109 @@
+/**
+ * Reads the TLS library's verdict on a client's certificate. ⛔ Deno 2.9 completes the handshake for any certificate:
+ *
+ * - Only the handle's `verifyError()` tells whether the chain is valid. It is no public API.
+ * - A resumed session has the certificate of its first handshake, but no error, even if that certificate is forged.
+ *   Resumption can't be disabled.
+ * - A certificate that equals a trusted CA's is not validated. If it has X.509 version 1, not even its key is needed.
+ *
+ * @module
+ */
+
+import { X509Certificate } from "node:crypto";
+import type { TLSSocket } from "node:tls";
+import type { PeerCertificate } from "../network.ts";
+
+/** Maximum number of certificates whose sessions can be resumed. */
+const VERIFIED_MAX = 50_000;
+
+/** Owns the trusted CAs for clients, and the certificates that were verified with them. `RealNetwork` replaces it. */
+export class ClientAuthorities {
+  readonly #fingerprints: ReadonlySet<string>;
+  /** Shared with the previous instance, unless a CA was removed. */
+  readonly #verified: { readonly expiriesMs: Map<string, number>; isWithdrawn: boolean };
+
+  /** Whether a socket had a certificate before the node could ask for one. It is a second sign of resumption. */
+  readonly #hadCertificate = new WeakMap<TLSSocket, boolean>();
+
+  /** @param certificates One PEM block each. */
+  constructor(certificates: readonly string[], previous: ClientAuthorities | null) {
+    this.#fingerprints = new Set(
+      certificates.map((pem) => new X509Certificate(pem).fingerprint256),
+    );
+    const isKept = previous !== null && previous.#fingerprints.isSubsetOf(this.#fingerprints);
+    if (previous !== null && !isKept) previous.#verified.isWithdrawn = true;
+    this.#verified = isKept ? previous.#verified : { expiriesMs: new Map(), isWithdrawn: false };
+  }
+
+  /**
+   * Whether the node may answer the ClientHello. A refused resumption must fail this early. Otherwise the client would
+   * get a new ticket, and never attempt a full handshake.
+   */
+  mayAnswer(socket: TLSSocket): boolean {
+    try {
+      if (!this.#hadCertificate.has(socket)) {
+        this.#hadCertificate.set(socket, !!socket.getPeerX509Certificate());
+      }
+      return !this.#isResumed(socket) || !this.verdictOn(socket)?.problem;
+    } catch {
+      return false; // the ticket has a malformed certificate
+    }
+  }
+
+  #isResumed(socket: TLSSocket): boolean {
+    return this.#hadCertificate.get(socket) !== false || socket.isSessionReused() !== false;
+  }
+
+  /** Returns the certificate of a completed or resumed handshake, or `null` if the client has sent none. */
+  verdictOn(socket: TLSSocket): PeerCertificate | null {
+    try {
+      const leaf = socket.getPeerX509Certificate();
+      if (!leaf) return null;
+      const expiryMs = this.#verify(socket, leaf), verified = this.#verified;
+      const isStale = () => verified.isWithdrawn || Date.now() >= expiryMs;
+      if (isStale()) {
+        return { problem: "its chain has expired, or the trusted CAs have just changed" };
+      }
+      return { der: new Uint8Array(leaf.raw), expiryMs, isStale };
+    } catch (error) {
+      return { problem: (error as Error).message };
+    }
+  }
+
+  /** Returns the expiry of a valid certificate, in Unix milliseconds. Throws for any other. */
+  #verify(socket: TLSSocket, leaf: X509Certificate): number {
+    const { fingerprint256: fingerprint, issuerCertificate: issuer = leaf } = leaf,
+      { expiriesMs } = this.#verified;
+    if (this.#isResumed(socket)) return expiriesMs.get(fingerprint) ?? 0;
+    const error = (socket as unknown as { _handle: { verifyError(): unknown } })._handle
+      .verifyError();
+    if (this.#fingerprints.has(fingerprint)) {
+      throw new Error("it belongs to the CA itself: issue one for the client");
+    }
+    if (error !== "" && error !== null) throw new Error(problemOf(leaf));
+    // A client may also send an expired issuer that the library did not use.
+    const issuerMs = Date.parse(issuer.validTo);
+    const expiryMs = Math.min(
+      Date.parse(leaf.validTo) || 0,
+      issuerMs > Date.now() ? issuerMs : Infinity,
+    );
+    expiriesMs.set(fingerprint, expiryMs);
+    if (expiriesMs.size > VERIFIED_MAX) expiriesMs.delete(expiriesMs.keys().next().value!);
+    return expiryMs;
+  }
+}
+
+/** The library reports the same code for most problems. */
+function problemOf({ subject = "", validFrom, validTo }: X509Certificate): string {
+  const name = JSON.stringify(subject.slice(0, 200).split("\n").reverse().join());
+  return Date.now() < Date.parse(validFrom) || Date.now() > Date.parse(validTo)
+    ? `the validity of ${name} is from ${validFrom} to ${validTo}: renew it`
+    : `no valid chain leads from ${name} to --tls-client-ca. It must also have X.509 version 3, allow clientAuth, and be no CA`;
+}
+
+/** Returns a copy of the first certificate with an invalid signature, in PEM format. */
+export function forgeryOf(pem: string): string {
+  const der = Uint8Array.from(new X509Certificate(pem).raw);
+  der[der.length - 1]! ^= 1;
+  return new X509Certificate(der).toString();
+}
