@@ -16,11 +16,13 @@ import {
   OutcomeUnknownError,
   ProtocolError,
   RequestTimeoutError,
+  ServerError,
   UnavailableError,
 } from "./errors.ts";
 import { type ExchangeOptions, HttpConnection, type HttpResponse } from "./http_connection.ts";
 import type { NodeSelector, NodeState } from "./node_selector.ts";
 import { errorFrom } from "./response_values.ts";
+import type { TokenSource } from "./token_source.ts";
 
 /** Maximum number of pooled idle connections per node. */
 const IDLE_CONNECTIONS_MAX = 64;
@@ -37,6 +39,9 @@ const STALL_THRESHOLD_MS = 250;
 const FAILOVER_STATUSES: readonly number[] = [408, 429, 503];
 /** Statuses that mean a proxy received no response from the node. */
 const LOST_RESPONSE_STATUSES: readonly number[] = [502, 504];
+/** A long poll may always wait this long, so that an expiring token causes no busy loop. */
+const TOKEN_WAIT_MS_MIN = 500;
+const WAIT_MS = /(?<=[?&]waitMs=)\d{1,6}(?=&|$)/;
 
 /**
  * Method and path, such as `GET /v1/topics?limit=10`.
@@ -83,6 +88,7 @@ export interface HttpTransportOptions {
   clock: Clock;
   user: string | undefined;
   password: string | undefined;
+  tokens: TokenSource | null;
   timeoutMs: number;
   connectTimeoutMs: number;
 }
@@ -156,7 +162,32 @@ export class HttpTransport {
     });
   }
 
-  async #send<T>(request: HttpRequest, options: SendOptions<T>): Promise<T> {
+  #send<T>(request: HttpRequest, options: SendOptions<T>): Promise<T> {
+    return this.#options.tokens === null
+      ? this.#sendToAny(request, options)
+      : this.#sendWithToken(request, options);
+  }
+
+  /** A request whose token is refused has no effect, so it is retried once if there is a new token. */
+  async #sendWithToken<T>(request: HttpRequest, options: SendOptions<T>): Promise<T> {
+    const tokens = this.#options.tokens!;
+    for (let isRetry = false;; isRetry = true) {
+      const token = tokens.current() ?? await tokens.get();
+      const headers = { authorization: `Bearer ${token}`, ...options.headers };
+      // End a long poll before the token expires. Otherwise its response, which may contain leased jobs, could be lost.
+      const waitMsMax = Math.max(TOKEN_WAIT_MS_MIN, Math.floor(tokens.remainingMs / 2));
+      const shortened = request.replace(WAIT_MS, (ms) => `${Math.min(Number(ms), waitMsMax)}`);
+      try {
+        return await this.#sendToAny(shortened as HttpRequest, { ...options, headers });
+      } catch (error) {
+        if (!(error instanceof ServerError) || error.code !== "unauthenticated") throw error;
+        if (!isRetry && await tokens.replace(token)) continue;
+        throw Object.assign(new ServerError(tokens.explain(error.message)), { code: error.code });
+      }
+    }
+  }
+
+  async #sendToAny<T>(request: HttpRequest, options: SendOptions<T>): Promise<T> {
     const { body, headers, signal, timeoutMs = this.#options.timeoutMs } = options;
     const { decode = jsonOf, isIdempotent = isRead(request) } = options;
     signal?.throwIfAborted();
@@ -332,7 +363,7 @@ function isRead(request: HttpRequest): boolean {
 }
 
 function waitMsOf(request: HttpRequest): number {
-  return Number(/[?&]waitMs=(\d{1,6})(&|$)/.exec(request)?.[1] ?? 0);
+  return Number(WAIT_MS.exec(request)?.[0] ?? 0);
 }
 
 function jsonOf({ body }: HttpResponse): unknown {

@@ -79,6 +79,10 @@ export class Pipeline {
     this.#receive();
   }
 
+  get connection(): Connection {
+    return this.#connection;
+  }
+
   get inFlight(): number {
     return this.#inFlight.length - this.#responseCount;
   }

@@ -15,6 +15,7 @@ import {
   NetworkError,
 } from "../world/network.ts";
 import { isUnavailable } from "./response_values.ts";
+import { TOKEN_USER, type TokenSource } from "./token_source.ts";
 import { FrameReader, parseResponse, RequestWriter } from "./wire/mod.ts";
 
 /** Maximum size of the response, which is `OK` or an error. */
@@ -25,6 +26,8 @@ const RESPONSE_BYTES_MAX = 4096;
  * Redis. Kafka reads an invalid length, and TLS reads a complete record header of an unknown type.
  */
 const FIRST_REQUEST_BYTES = 10;
+/** A newer connection is never replaced. Otherwise no request would be sent if tokens change faster than a login. */
+const LOGIN_AGE_MS_MIN = 100;
 
 const TLS_REQUIRED = "The node uses TLS: connect with the tls option, or with --tls-ca <path>.";
 const NO_RESPONSE = "The connection was closed without a response: is this a Walrus client port?";
@@ -35,10 +38,17 @@ export interface VerifiedNetworkOptions {
   /** The user's password, or the cluster password if there is no user. `undefined` skips authentication. */
   password: string | undefined;
   user?: string | undefined;
+  /** Replaces `user` and `password`. */
+  tokens?: TokenSource | null;
   /** Whether the client can fail over. If so, a stopping node tells the client to disconnect. */
   hasOtherAddresses: boolean;
   clock: Clock;
 }
+
+type Login = Pick<VerifiedNetworkOptions, "password" | "user">;
+
+/** The server is reachable, but didn't accept the client. */
+class HandshakeError extends NetworkError {}
 
 /**
  * Authenticates or probes each new connection, and returns the connection after the node responds.
@@ -48,25 +58,46 @@ export interface VerifiedNetworkOptions {
 export class VerifiedNetwork implements Pick<Network, "connect"> {
   readonly #network: Pick<Network, "connect">;
   readonly #clock: Clock;
-  readonly #commands: readonly string[];
+  readonly #options: VerifiedNetworkOptions;
+  readonly #tokenLogins: WeakMap<Connection, { token: string; atMs: number }> = new WeakMap();
 
-  constructor(
-    network: Pick<Network, "connect">,
-    { clock, hasOtherAddresses, password, user }: VerifiedNetworkOptions,
-  ) {
+  constructor(network: Pick<Network, "connect">, options: VerifiedNetworkOptions) {
     this.#network = network;
-    this.#clock = clock;
-    // `PING` also tells the node that this client can fail over. An empty request just returns an error.
-    const check = (hasOtherAddresses ? "PING" : "").padEnd(FIRST_REQUEST_BYTES, "\n");
-    if (password === undefined) this.#commands = [check];
-    else {
-      const login = ["AUTH", user, password].filter((word) => word !== undefined).join(" ");
-      this.#commands = hasOtherAddresses ? [login, check] : [login];
-    }
+    this.#clock = options.clock;
+    this.#options = options;
   }
 
   /** @throws {NetworkError} if connecting fails, the node doesn't respond, or authentication fails. */
   async connect(address: Address, { timeoutMs }: { timeoutMs: number }): Promise<Connection> {
+    const { password, tokens, user } = this.#options;
+    if (!tokens) return await this.#connect(address, { password, user, timeoutMs });
+    const token = await tokens.get();
+    try {
+      const connection = await this.#connect(address, {
+        user: TOKEN_USER,
+        password: token,
+        timeoutMs,
+      });
+      this.#tokenLogins.set(connection, { token, atMs: this.#clock.nowMs() });
+      return connection;
+    } catch (error) {
+      if (!(error instanceof HandshakeError)) throw error;
+      await tokens.replace(token); // for the next attempt
+      throw new NetworkError("Other", tokens.explain(error.message));
+    }
+  }
+
+  /** Returns whether the connection logged in with a token that has been replaced, or is about to expire. */
+  hasOldToken(connection: Connection): boolean {
+    const login = this.#tokenLogins.get(connection);
+    if (login === undefined || this.#clock.nowMs() - login.atMs < LOGIN_AGE_MS_MIN) return false;
+    return this.#options.tokens!.current() !== login.token;
+  }
+
+  async #connect(
+    address: Address,
+    { timeoutMs, ...login }: Login & { timeoutMs: number },
+  ): Promise<Connection> {
     const action = `Can't connect to ${formatAddress(address)}`;
     const endMs = this.#clock.nowMs() + timeoutMs;
     const connection = await this.#network.connect(address, { timeoutMs });
@@ -75,21 +106,32 @@ export class VerifiedNetwork implements Pick<Network, "connect"> {
       hasTimedOut = true;
       connection.close(); // This interrupts the pending read.
     });
-    const rejection = await this.#handshake(connection).catch((error: Error) => error.message);
+    const rejection = await this.#handshake(connection, login).catch((error: Error) =>
+      error.message
+    );
     timer.cancel();
     if (rejection === null && !hasTimedOut) return connection;
     connection.close();
-    if (!hasTimedOut) throw new NetworkError("Other", `${action}: ${rejection}`);
+    if (!hasTimedOut) throw new HandshakeError("Other", `${action}: ${rejection}`);
     throw new NetworkError("Timeout", `${action}: no response within ${timeoutMs} ms.`);
   }
 
+  #commandsOf({ password, user }: Login): string[] {
+    const { hasOtherAddresses } = this.#options;
+    // `PING` also tells the node that this client can fail over. An empty request just returns an error.
+    const check = (hasOtherAddresses ? "PING" : "").padEnd(FIRST_REQUEST_BYTES, "\n");
+    if (password === undefined) return [check];
+    const login = ["AUTH", user, password].filter((word) => word !== undefined).join(" ");
+    return hasOtherAddresses ? [login, check] : [login];
+  }
+
   /** Sends the initial requests. Returns `null` if the node accepts the client, otherwise the reason. */
-  async #handshake(connection: Connection): Promise<string | null> {
-    const request = new RequestWriter();
-    for (const command of this.#commands) request.addTextFrame(command);
+  async #handshake(connection: Connection, login: Login): Promise<string | null> {
+    const request = new RequestWriter(), commands = this.#commandsOf(login);
+    for (const command of commands) request.addTextFrame(command);
     await connection.write(request.bytes);
     const reader = new FrameReader({ maxFrameBytes: RESPONSE_BYTES_MAX });
-    for (const command of this.#commands) {
+    for (const command of commands) {
       const rejection = await readRejection(connection, reader, {
         isLogin: command.startsWith("AUTH "),
       });

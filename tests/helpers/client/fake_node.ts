@@ -56,7 +56,7 @@ export class FakeNode {
   metrics: Record<string, unknown> = { id: 1, state: "Leader" };
   readonly topics = new Map<string, FakeTopic>();
   /** Returns the response to a request such as `GET /v1/nodes` (without its query string), or `null` to stall. */
-  httpResponse: (request: string) => string | null = (request) =>
+  httpResponse: (request: string, head: string) => string | null = (request) =>
     request === "GET /v1/node"
       ? `HTTP/1.1 200 OK\r\n\r\n{"id":1,"raftLeader":1,"nodeCount":1}`
       : "HTTP/1.1 404 Not Found\r\n\r\n{}";
@@ -150,7 +150,9 @@ export class FakeNode {
     const isProbe = request === "GET /live";
     if (!isProbe) this.requests.push(request!);
     if (this.behaviour === "hung") return void await connection.read(new Uint8Array(1));
-    const response = isProbe ? "HTTP/1.1 200 OK\r\n\r\nlive\n" : this.httpResponse(request!);
+    const response = isProbe
+      ? "HTTP/1.1 200 OK\r\n\r\nlive\n"
+      : this.httpResponse(request!, text(head));
     if (response === null) return void await connection.read(new Uint8Array(1));
     const closing = response.replace("\r\n", "\r\nConnection: close\r\n");
     await connection.write(new TextEncoder().encode(closing));
