@@ -25,6 +25,8 @@ async function run(...args: string[]): Promise<{ code: number; out: string; erro
 
 /** Maximum length of a command's help, so that it fits on one screen. */
 const HELP_LINES_MAX = 44;
+/** The help of `walrus cli` has a line for each of its commands. */
+const SHELL_HELP_LINES_MAX = 47;
 
 Deno.test("a usage error doesn't quote the password of a URL", async () => {
   const commands = [
@@ -280,7 +282,8 @@ Deno.test("Every command's help fits a screen and shows two examples", async () 
     const { code, out, error } = await run(...path.split(" ").slice(1), "--help");
     deepStrictEqual([code, error], [0, ""], path);
     const lines = out.trimEnd().split("\n");
-    ok(lines.length <= HELP_LINES_MAX, `${path} --help has ${lines.length} lines`);
+    const linesMax = path === "walrus cli" ? SHELL_HELP_LINES_MAX : HELP_LINES_MAX;
+    ok(lines.length <= linesMax, `${path} --help has ${lines.length} lines`);
     const examplesAt = lines.indexOf("Examples:");
     const tooWide = lines.slice(0, examplesAt).filter((line) => line.length > HELP_COLUMNS);
     deepStrictEqual(tooWide, [], path);

@@ -7,12 +7,13 @@
  */
 
 import { FrameReader } from "../../client/wire/mod.ts";
-import type { Clock, Connection } from "../../world/mod.ts";
+import type { Clock } from "../../world/mod.ts";
 import { closedError, type LatencySink, type LoadRequest, repeated } from "./load.ts";
+import type { LoadConnection } from "./renewed_connection.ts";
 
 /** Options of {@link OpenLoad}. */
 export interface OpenLoadOptions {
-  connection: Connection;
+  connection: LoadConnection;
   clock: Clock;
   request: LoadRequest;
   /** Interval between requests on this connection. */

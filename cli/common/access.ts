@@ -8,7 +8,7 @@
 import { type Command, Option } from "commander";
 import type { ClientOptions } from "../../client/mod.ts";
 import { MAX_PASSWORD_BYTES } from "../../server/common/passwords.ts";
-import { FailureError, systemReason } from "./exit.ts";
+import { FailureError, systemReason, UsageError } from "./exit.ts";
 import { ownerAccessOf } from "./owner_socket.ts";
 import { promptSecretAtTerminal } from "./secret.ts";
 import type { Output } from "./terminal.ts";
@@ -18,12 +18,21 @@ export interface AccessFlags {
   tlsCa?: string;
   user?: string;
   passwordFile?: string;
+  tokenFile?: string;
+  /** From `WALRUS_TOKEN`. It has no flag, because other users of the host can see a process's arguments. */
+  token?: string;
   /** Data directory of a local node. Overrides the address, TLS and credentials. */
   dataDir?: string;
 }
 
 /** The client options for connecting and authenticating to a cluster. */
-export type Access = Pick<ClientOptions, "network" | "password" | "tls" | "user">;
+export type Access = Pick<
+  ClientOptions,
+  "network" | "password" | "tls" | "token" | "tokenFile" | "user"
+>;
+
+/** The flags of each login method. */
+const LOGIN_METHODS = [["user", "passwordFile"], ["tokenFile"], ["token"]] as const;
 
 /** Creates the `--tls-ca` option, for nodes and client commands. */
 export function tlsCaOption(description: string): Option {
@@ -39,7 +48,21 @@ export function addAccessOptions(command: Command): Command {
       new Option("--password-file <path>", "file with the user or cluster password").env(
         "WALRUS_PASSWORD_FILE",
       ),
-    );
+    )
+    .addOption(
+      new Option("--token-file <path>", "file with an OIDC access token").env("WALRUS_TOKEN_FILE"),
+    )
+    .hook("preAction", selectLoginMethod);
+}
+
+/** A login method on the command line overrides the other methods in the environment. */
+function selectLoginMethod(command: Command): void {
+  command.setOptionValueWithSource("token", Deno.env.get("WALRUS_TOKEN"), "env");
+  const isFlag = (key: string) =>
+    command.getOptionValueSource(key) === "cli" && command.getOptionValue(key) !== "";
+  const others = LOGIN_METHODS.filter((keys) => !keys.some(isFlag));
+  if (others.length === LOGIN_METHODS.length) return;
+  for (const key of others.flat()) command.setOptionValue(key, undefined);
 }
 
 /**
@@ -47,6 +70,7 @@ export function addAccessOptions(command: Command): Command {
  *
  * @param promptPassword Called if a user is set without a password file.
  * @throws {FailureError} if a file is unreadable or malformed.
+ * @throws {UsageError} if several login methods are set.
  */
 export function accessOf(
   { dataDir, tlsCa, ...login }: AccessFlags,
@@ -60,9 +84,18 @@ export function accessOf(
 }
 
 function loginOf(
-  { passwordFile, user }: Pick<AccessFlags, "passwordFile" | "user">,
+  flags: AccessFlags,
   promptPassword: (user: string) => string,
-): Pick<Access, "password" | "user"> {
+): Access {
+  if (LOGIN_METHODS.filter((keys) => keys.some((key) => flags[key])).length > 1) {
+    throw new UsageError(
+      "Several logins are set. Use only one of --token-file (WALRUS_TOKEN_FILE), WALRUS_TOKEN, " +
+        "and --user or --password-file (WALRUS_USER, WALRUS_PASSWORD_FILE).",
+    );
+  }
+  const { passwordFile, token, tokenFile, user } = flags;
+  if (tokenFile) return { tokenFile };
+  if (token) return { token };
   if (passwordFile) {
     return { ...user && { user }, password: readPasswords("--password-file", passwordFile)[0]! };
   }

@@ -60,7 +60,7 @@ const USER_ERROR_NAMES: ReadonlySet<string> = new Set([
 const LOGIN_NEEDED =
   /password required: send AUTH <password> first|authentication required: use curl -u NAME:PASSWORD/g;
 const LOGIN_HINT =
-  "authentication required: specify --user <name> and --password-file <path> (omit --user for the cluster password)";
+  "authentication required: specify --user <name> and --password-file <path> (omit --user for the cluster password), or --token-file <path>";
 
 /** CLI-specific advice, appended to a client error whose message contains the given text. */
 const HINTS: readonly (readonly [words: string, hint: string])[] = [

@@ -147,7 +147,8 @@ async function connect(
 
 const SHELL_HELP = `
 Exit codes: 0 success, 1 error, 2 usage error, 3 no messages, 4 outcome unknown
-Environment: WALRUS_ADDR, WALRUS_TLS_CA, WALRUS_USER, WALRUS_PASSWORD_FILE.
+Environment: WALRUS_ADDR, WALRUS_TLS_CA, WALRUS_USER, WALRUS_PASSWORD_FILE,
+WALRUS_TOKEN_FILE, WALRUS_TOKEN (the token itself).
 
 Examples:
   walrus cli --addr 127.0.0.1:9091,127.0.0.1:9092

@@ -14,6 +14,7 @@ import { queuesCommand } from "./queue_commands.ts";
 import { registerCommand, topicsCommand } from "./topic_commands.ts";
 import { transactionsCommand } from "./transaction_commands.ts";
 import { userCommands } from "./user_commands.ts";
+import { whoamiCommand } from "./whoami.ts";
 
 /** Creates new command objects on each call, because a command retains the values that it has parsed. */
 export function shellCommands(deps: ShellDeps): Command[] {
@@ -27,5 +28,6 @@ export function shellCommands(deps: ShellDeps): Command[] {
     ...clusterCommands(deps),
     mirrorCommand(deps),
     ...userCommands(deps),
+    whoamiCommand(deps),
   ];
 }

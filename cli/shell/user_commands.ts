@@ -107,7 +107,7 @@ function usersTable(users: readonly User[], columns?: number): string[] {
 }
 
 /** Formats ACLs in the syntax of `grant`: `read,write topic logs*`. */
-function aclsByResource(acls: readonly AclBinding[]): string[] {
+export function aclsByResource(acls: readonly AclBinding[]): string[] {
   const resourceOf = ({ name, resource }: AclBinding) =>
     `${resourceWord(resource)} ${name}`.trimEnd();
   return [...Map.groupBy(acls, resourceOf)].map(([label, resourceAcls]) =>
@@ -347,7 +347,7 @@ function parseChoice<Word extends string>(
 }
 
 /** Returns whether the ACL makes its user a superuser. */
-function isSuperuserAcl({ operation, resource }: AclBinding): boolean {
+export function isSuperuserAcl({ operation, resource }: AclBinding): boolean {
   return operation === "alter" && resource === "cluster";
 }
 

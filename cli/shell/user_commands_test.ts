@@ -41,6 +41,11 @@ async function userOf(cli: Cli, name: string): Promise<User> {
   return users.find((user) => user.name === name)!;
 }
 
+Deno.test("walrus cli whoami shows the owner of an open cluster as a superuser", () =>
+  withCli(async (cli) => {
+    deepStrictEqual(await cli("whoami"), [0, "user     @local\naccess   full: superuser\n", ""]);
+  }));
+
 Deno.test("walrus cli users adds, changes and removes users", async () => {
   await withCli(async (cli, password) => {
     const [code, out, error] = await cli("users", "add", "alice", "--new-password-file", password);

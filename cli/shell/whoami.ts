@@ -1,0 +1,52 @@
+/**
+ * `whoami`: shows the principal of the current login, and its ACLs.
+ *
+ * @module
+ */
+
+import type { Command } from "commander";
+import type { Session } from "../../server/protocols/http/api.ts";
+import { printableText } from "../../world/mod.ts";
+import { EXIT } from "../common/mod.ts";
+import { type JsonFlag, printTable, shellCommand, type ShellDeps } from "./parts.ts";
+import { aclsByResource, isSuperuserAcl } from "./user_commands.ts";
+
+const LABEL_COLUMNS = 9;
+
+/** Creates the `whoami` command. */
+export function whoamiCommand(deps: ShellDeps): Command {
+  return shellCommand(deps, {
+    name: "whoami",
+    summary: "Show your user, groups and ACLs.",
+    note: "Needs no ACL. The exit code is 1 if a required login is missing or refused.",
+    examples: ["whoami", "whoami --json"],
+  }).option("--json", "print the session as JSON")
+    .clientAction(async (client, { json }: JsonFlag) => {
+      const session = await client.http<Session>("GET /v1/session");
+      printTable(deps, session, { json, table: sessionLines });
+      return session.mustLogIn ? EXIT.failure : EXIT.ok;
+    });
+}
+
+/** Never shortens a name, because it is the argument for `grant`. Older nodes omit groups and expiry. */
+function sessionLines(session: Session): string[] {
+  const { expiresAt, groups = [], user } = session;
+  return Object.entries({
+    user: [user ?? "not logged in"],
+    groups,
+    expires: expiresAt ? [expiresAt] : [],
+    access: accessLines(session),
+  }).flatMap(([label, values]) =>
+    values.map((value, i) => (i === 0 ? label : "").padEnd(LABEL_COLUMNS) + printableText(value))
+  );
+}
+
+function accessLines({ acls, isClusterOpen, mustLogIn, user }: Session): string[] {
+  if (mustLogIn) return ["none: log in with --token-file, or with --user and --password-file"];
+  if (isClusterOpen && user === null) return ["full: the cluster requires no login"];
+  if (acls.some(isSuperuserAcl)) return ["full: superuser"];
+  // A user and its groups may have the same ACL.
+  const distinct = new Map(acls.map((acl) => [JSON.stringify(acl), acl]));
+  if (distinct.size > 0) return aclsByResource([...distinct.values()]);
+  return ["none: a superuser can add ACLs with grant"];
+}
