@@ -38,6 +38,30 @@ usersJob:
   podLabels: {}
   podAnnotations: {}
 
+# Logins with tokens. The nodes and the Job still use the cluster password.
+oidc:
+  # Accepts this cluster's service accounts, as k8s:system:serviceaccount:<namespace>:<name>.
+  kubernetes:
+    enabled: false
+    # Default: https://kubernetes.default.svc.<clusterDomain>. Managed clusters have another one, which
+    # `kubectl get --raw /.well-known/openid-configuration` shows.
+    issuer: ""
+    # Default: <full name>.<namespace>.svc.
+    audience: ""
+  # The key is the prefix of the issuer's principals. url and audience are required.
+  #   sso:
+  #     url: https://login.example.com/realms/shop
+  #     audience: walrus
+  #     userClaim: sub
+  #     groupsClaim: realm_access.roles
+  #     keysUrl: https://keycloak.sso.svc/realms/shop/protocol/openid-connect/certs
+  #     caConfigMap: internal-ca  # with the key ca.crt
+  issuers: {}
+  # ACLs by principal, which the users Job adds.
+  #   k8s:system:serviceaccount:shop:billing: ["read,write topic orders*"]
+  #   group:sso:admins: ["alter cluster"]
+  acls: {}
+
 # Set existingSecret or issuerRef to enable TLS.
 tls:
   # A Secret with the keys tls.crt, tls.key and ca.crt.

@@ -1,6 +1,10 @@
 import assert from "node:assert/strict";
+import { WalrusClient } from "../../client/mod.ts";
 import { ROOT } from "../../packaging/tools.ts";
-import { until } from "../cluster/load.ts";
+import type { Session } from "../../server/protocols/http/api.ts";
+import { findFreePorts, LocalNode } from "../../tools/local/mod.ts";
+import { READY_TIMEOUT_MS, STOP_TIMEOUT_MS, until } from "../cluster/mod.ts";
+import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { inFolder } from "../helpers/world/mod.ts";
 import { shell } from "./artifacts.ts";
 import {
@@ -17,6 +21,12 @@ import {
 } from "./helm.ts";
 
 const MINIMAL = { auth: { existingSecret: "walrus" } };
+const SSO = { url: "https://sso.test/a", audience: "walrus" };
+const OIDC = {
+  kubernetes: { enabled: true },
+  issuers: { sso: { ...SSO, groupsClaim: "realm_access.roles", caConfigMap: "ca" } },
+  acls: { "group:sso:Shop admins": ["read topic a*"] },
+};
 /** The values that the page's example doesn't use. */
 const OTHER = {
   ...MINIMAL,
@@ -24,6 +34,7 @@ const OTHER = {
   zones: 0,
   tls: { existingSecret: "tls" },
   users: { "Carol@example.com": { existingSecret: "123" } },
+  oidc: OIDC,
   bucket: { url: "s3://backups/prod", existingSecret: "aws" },
   restore: { cluster: "12", at: "2026-12-20T10:00Z", ignoreNewer: "ab", acceptLoss: true },
   external: { host: "{id}.example.com", port: 443, loadBalancerSourceRanges: ["192.0.2.0/24"] },
@@ -78,6 +89,13 @@ Deno.test("The chart rejects invalid values, and names them", () =>
         { auth: { enabled: false }, external: { host: "{id}.example.com" } },
         /auth.enabled is false/,
       ],
+      [{ auth: { enabled: false }, oidc: OIDC }, /need the cluster password to join/],
+      [{ oidc: { issuers: { sso: { url: SSO.url } } } }, /audience/],
+      [{ oidc: { issuers: { sso: { ...SSO, url: "http://sso.test" } } } }, /sso\/url/],
+      [{ oidc: { issuers: { sso: { ...SSO, audience: "a,b" } } } }, /sso\/audience/],
+      [{ oidc: { issuers: { k8s: SSO } } }, /k8s/],
+      [{ oidc: { ...OIDC, acls: { "system:serviceaccount:a:b": [] } } }, /belongs to no issuer/],
+      [{ oidc: { ...OIDC, acls: { "sso:a';id": [] } } }, /does not match pattern/],
       [{ monitoring: { podMonitor: true } }, /monitoring.existingSecret is empty/],
     ];
     for (const [values, error] of cases) {
@@ -117,6 +135,31 @@ Deno.test("The chart applies labels, annotations, probes and listen hosts", () =
       { name: "WALRUS_CLIENT_HOST", value: "::" },
       { name: "WALRUS_RAFT_HOST", value: "0.0.0.0" },
     ]);
+  }));
+
+Deno.test("The chart configures each issuer separately, and grants ACLs to its principals", () =>
+  inFolder(async (folder) => {
+    assert.doesNotMatch(JSON.stringify(await render(folder, { values: MINIMAL })), /oidc/i);
+    const objects = await render(folder, { values: { ...MINIMAL, oidc: OIDC } });
+    const { containers: [{ env }], volumes } = objectOf(objects, "StatefulSet").spec.template.spec;
+    const lines: string[] = env.map(({ name, value }: Manifest) => `${name} ${value}`);
+    assert.deepEqual(lines.filter((line) => line.includes("OIDC")), [
+      "WALRUS_OIDC_ISSUER k8s=https://kubernetes.default.svc.cluster.local,sso=https://sso.test/a",
+      "WALRUS_OIDC_AUDIENCE k8s=walrus.logs.svc,sso=walrus",
+      "WALRUS_OIDC_GROUPS_CLAIM sso=realm_access.roles",
+      "WALRUS_OIDC_KEYS k8s=https://kubernetes.default.svc/openid/v1/jwks",
+      "WALRUS_OIDC_CA k8s=/etc/walrus/oidc/k8s/ca.crt,sso=/etc/walrus/oidc/sso/ca.crt",
+      "WALRUS_OIDC_PROVIDER_TOKEN_FILE k8s=/etc/walrus/oidc/k8s/token",
+    ]);
+    assert.deepEqual(JSON.stringify(volumes).match(/(?<="path":")[^"]+/g), [
+      "k8s/token",
+      "k8s/ca.crt",
+      "sso/ca.crt",
+    ]);
+    assert.match(
+      objectOf(objects, "Job").spec.template.spec.containers[0].args[0],
+      /^walrus cli grant 'group:sso:Shop admins' 'read' 'topic' 'a\*'$/m,
+    );
   }));
 
 Deno.test("The chart's certificate covers the full cluster name and the extra names", () =>
@@ -264,6 +307,67 @@ Deno.test("The page's command applies a corrected value to pods that were never 
     await podsHave("s3://new s3://new s3://new");
   }));
 
+Deno.test("Nodes with the chart's variables join, pass their probes, and accept a service account", () =>
+  inFolder(async (folder) => {
+    await using processes = new AsyncDisposableStack();
+    const kubectl = await startApiServer(folder, processes);
+    for (const name of ["walrus", "billing"]) await kubectl(`create serviceaccount ${name}`);
+    // This replaces the kubelet's volumes and the cluster's DNS.
+    await shell(
+      folder,
+      "mkdir -p auth oidc/k8s; echo sesame >auth/password; cp apiserver.crt oidc/k8s/ca.crt",
+    );
+    await kubectl("create token walrus >oidc/k8s/token");
+    const server = await kubectl("config view -o jsonpath={..server}");
+    const values = { ...MINIMAL, oidc: { kubernetes: { enabled: true } } };
+    const [{ env, livenessProbe, readinessProbe }] =
+      objectOf(await render(folder, { values }), "StatefulSet").spec.template.spec.containers;
+    const environment: Record<string, string> = {};
+    for (const { name, value } of env.filter(({ name }: Manifest) => /OIDC|PASSWORD/.test(name))) {
+      environment[name] = value.replace("/etc/walrus", folder).replace(
+        "https://kubernetes.default.svc/",
+        `${server}/`,
+      );
+    }
+    const ports = findFreePorts(4);
+    for (const i of [0, 1]) {
+      const node = new LocalNode({
+        nodeId: i + 1,
+        dataDir: `${folder}/${i}`,
+        raftPort: ports[i]!,
+        clientPort: ports[i + 2]!,
+        ...i > 0 && { joinPort: ports[0]! },
+        environment,
+        access: { password: "sesame" },
+      });
+      node.start();
+      processes.defer(async () => void await node.stop({ timeoutMs: STOP_TIMEOUT_MS }));
+      await node.ready({ timeoutMs: READY_TIMEOUT_MS });
+      for (const { httpGet: { path } } of [livenessProbe, readinessProbe]) {
+        await until(`${path} succeeds`, async () => {
+          const response = await fetch(`http://${node.clientAddress}${path}`);
+          await response.body?.cancel();
+          return response.ok;
+        });
+      }
+      const userOf = async (flags: string) => {
+        const token = await kubectl(`create token billing ${flags}`);
+        await using client = await WalrusClient.connect(node.clientAddress, {
+          ...LONG_TIMEOUT,
+          token,
+        });
+        return (await client.http<Session>("GET /v1/session")).user;
+      };
+      await until(
+        "the account logs in",
+        async () =>
+          await userOf("--audience=walrus.logs.svc") ===
+            "k8s:system:serviceaccount:default:billing",
+      );
+      await assert.rejects(userOf(""), /audience/);
+    }
+  }));
+
 /** Returns a CustomResourceDefinition that accepts any content. */
 function definitionOf(kind: string, group: string): object {
   const plural = `${kind.toLowerCase()}s`;
@@ -311,7 +415,8 @@ async function startApiServer(
     "--advertise-address=192.0.2.1",
     "--cert-dir=.",
     "--token-auth-file=tokens",
-    "--service-account-issuer=test",
+    "--service-account-issuer=https://kubernetes.default.svc.cluster.local",
+    "--authorization-mode=RBAC",
     "--service-account-key-file=key",
     "--service-account-signing-key-file=key",
   ]);

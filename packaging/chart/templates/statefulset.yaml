@@ -1,6 +1,7 @@
 {{- $name := include "walrus.fullname" . }}
 {{- $tls := include "walrus.tlsSecret" . }}
 {{- $scheme := empty $tls | ternary "HTTP" "HTTPS" }}
+{{- $oidcFiles := include "walrus.oidcFiles" . | trim }}
 {{- $isCluster := gt (int .Values.replicas) 1 }}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -93,6 +94,7 @@ spec:
             - { name: WALRUS_TLS_KEY, value: /etc/walrus/tls/tls.key }
             - { name: WALRUS_TLS_CA, value: /etc/walrus/tls/ca.crt }
             {{- end }}
+            {{- with include "walrus.oidcEnv" . | trim }}{{ nindent 12 . }}{{ end }}
             {{- with .Values.bucket.url }}
             - { name: WALRUS_BUCKET, value: {{ quote . }} }
             {{- end }}
@@ -127,6 +129,9 @@ spec:
             {{- if $tls }}
             - { name: tls, mountPath: /etc/walrus/tls, readOnly: true }
             {{- end }}
+            {{- if $oidcFiles }}
+            - { name: oidc, mountPath: /etc/walrus/oidc, readOnly: true }
+            {{- end }}
             {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
         {{- with .Values.extraContainers }}{{ toYaml . | nindent 8 }}{{ end }}
       volumes:
@@ -137,6 +142,12 @@ spec:
         {{- end }}
         {{- if $tls }}
         - { name: tls, secret: { secretName: {{ quote $tls }} } }
+        {{- end }}
+        {{- with $oidcFiles }}
+        - name: oidc
+          projected:
+            sources:
+              {{- nindent 14 . }}
         {{- end }}
         {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
   volumeClaimTemplates:

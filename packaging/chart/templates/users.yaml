@@ -5,7 +5,7 @@
 {{- $acls := list "describe cluster" "describe topic *" "describe group *" }}
 {{- $_ := set $users "prometheus" (dict "existingSecret" . "acls" $acls) }}
 {{- end }}
-{{- if and $users .Values.replicas }}
+{{- if and (or $users .Values.oidc.acls) .Values.replicas }}
 # Not a hook: a hook would wait for the pods of a parent chart, which may need their users to become ready.
 apiVersion: batch/v1
 kind: Job
@@ -40,6 +40,11 @@ spec:
               set_password {{ $user }}
               {{- range $spec.acls }}
               walrus cli grant {{ $user }}{{ range splitList " " . }} {{ squote . }}{{ end }}
+              {{- end }}
+              {{- end }}
+              {{- range $principal, $acls := .Values.oidc.acls }}
+              {{- range $acls }}
+              walrus cli grant {{ squote $principal }}{{ range splitList " " . }} {{ squote . }}{{ end }}
               {{- end }}
               {{- end }}
           env:

@@ -25,6 +25,16 @@
 {{- if and (not .auth.enabled) (or .auth.existingSecret .users .external.host .monitoring.existingSecret) }}
 {{- fail "auth.enabled is false: enable it, or remove auth.existingSecret, users, external.host and monitoring.existingSecret" }}
 {{- end }}
+{{- $issuers := keys (.oidc.issuers | default dict) }}
+{{- if .oidc.kubernetes.enabled }}{{ $issuers = append $issuers "k8s" }}{{ end }}
+{{- if and $issuers (not .auth.enabled) }}
+{{- fail "auth.enabled is false, but with oidc the nodes need the cluster password to join: enable it, and set auth.existingSecret" }}
+{{- end }}
+{{- range $principal, $_ := .oidc.acls }}
+{{- if not (has (trimPrefix "group:" $principal | splitList ":" | first) $issuers) }}
+{{- fail (printf "oidc.acls names %s, which belongs to no issuer: start it with a key of oidc.issuers, or with k8s: if oidc.kubernetes.enabled is set" $principal) }}
+{{- end }}
+{{- end }}
 {{- if and .tls.existingSecret .tls.issuerRef }}
 {{- fail "tls.existingSecret and tls.issuerRef are both set: choose one" }}
 {{- end }}
