@@ -181,7 +181,8 @@ export class HttpTransport {
         return await this.#sendToAny(shortened as HttpRequest, { ...options, headers });
       } catch (error) {
         if (!(error instanceof ServerError) || error.code !== "unauthenticated") throw error;
-        if (!isRetry && await tokens.replace(token)) continue;
+        // If the token expired during a long poll, only a new login reports that as the reason.
+        if (!isRetry && (await tokens.replace(token) || tokens.remainingMs <= 0)) continue;
         throw Object.assign(new ServerError(tokens.explain(error.message)), { code: error.code });
       }
     }

@@ -105,7 +105,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
   protocols: filePart("ports, logins, proxies, bad clients and Prometheus", [
     ...clusterFiles("one_port", "mixed_protocols", "batch", "partitions", "listeners", "serve"),
     ...clusterFiles("access", "users", "secret_rotation", "inter_node_port", "proxy"),
-    ...clusterFiles("bad_clients", "http_fuzz", "bug_report", "prometheus"),
+    ...clusterFiles("bad_clients", "http_fuzz", "bug_report", "prometheus", "client_tokens"),
   ]),
   console: filePart("tasks in the web console, with a real browser", [
     "tests/console/topics_test.ts",
