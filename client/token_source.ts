@@ -6,7 +6,9 @@
  * @module
  */
 
+import { resolve } from "node:path";
 import type { Clock } from "../world/clock.ts";
+import { readConfigFile } from "../world/real/config_file.ts";
 import type { ClientOptions } from "./client_options.ts";
 import { ConnectError, InvalidRequestError } from "./errors.ts";
 
@@ -63,7 +65,11 @@ export class TokenSource {
     if (JWT.test(tokenFile)) {
       throw new InvalidRequestError("Expected the path of a token file, but got a token.");
     }
-    const read = async () => (await import("node:fs/promises")).readFile(tokenFile, "utf8");
+    const path = resolve(tokenFile);
+    const read = () =>
+      readConfigFile(path).catch(({ message }) => {
+        throw new Error(`${path}: ${message}`);
+      });
     return new TokenSource(read, deps);
   }
 
