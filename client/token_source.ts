@@ -6,11 +6,10 @@
  * @module
  */
 
-import { resolve } from "node:path";
 import type { Clock } from "../world/clock.ts";
-import { readConfigFile } from "../world/real/config_file.ts";
 import type { ClientOptions } from "./client_options.ts";
 import { ConnectError, InvalidRequestError } from "./errors.ts";
+import { tokenFileReader } from "./token_file.ts";
 
 /** The user name with which a node accepts a token in place of a password. */
 export const TOKEN_USER = "@token";
@@ -65,12 +64,7 @@ export class TokenSource {
     if (JWT.test(tokenFile)) {
       throw new InvalidRequestError("Expected the path of a token file, but got a token.");
     }
-    const path = resolve(tokenFile);
-    const read = () =>
-      readConfigFile(path).catch(({ message }) => {
-        throw new Error(`${path}: ${message}`);
-      });
-    return new TokenSource(read, deps);
+    return new TokenSource(tokenFileReader(tokenFile), deps);
   }
 
   /** Estimated time until the token expires. It is negative afterwards. */
