@@ -7,20 +7,13 @@ set -u
 shift
 [ $# -gt 0 ] || set -- confluent-kafka aiokafka kafka-python platformatic kafkajs java franz-go kafka-go sarama
 
-go_ready() {
-  mkdir -p "$CACHE/go-hostile" && (cd "$CACHE/go-hostile" && cp "$HERE/clients/hostile.go" main.go &&
-    { [ -e go.mod ] || go mod init hostile; } &&
-    go get github.com/IBM/sarama@v1.62.0 github.com/segmentio/kafka-go@v0.4.51 github.com/twmb/franz-go/pkg/kgo@v1.22.4 &&
-    nice -n 10 go build -p 1 -o hostile .)
-}
-
 logs=$(mktemp -d)
 for client; do
   flags=()
   case $client in
     java) tools='java mvn' ready=kafka_jars run=(java -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp "$CACHE/kafka/libs/*" "$HERE/clients/Hostile.java") ;;
     kafkajs | platformatic) tools='node npm' ready=node_ready run=(env -C "$CACHE/node" node "$HERE/clients/hostile.mjs" "$client") ;;
-    sarama | *-go) tools=go ready=go_ready run=("$CACHE/go-hostile/hostile" "$client") ;;
+    sarama | *-go) tools=go ready='go_driver hostile' run=("$CACHE/go-hostile/hostile" "$client") ;;
     *) tools=python3 ready=python_ready run=("$CACHE/venv/bin/python" "$HERE/clients/hostile.py" "$client") ;;
   esac
   [ "$client" = kafka-go ] && flags=(--not-idempotent)

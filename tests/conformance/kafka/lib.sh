@@ -64,6 +64,14 @@ node_ready() {
     kafkajs@2.2.4 kafkajs-snappy@1.1.0 @platformatic/kafka@1.35.0 && touch ok) # the last version that runs on Node 20
 }
 
+# go_driver NAME: builds clients/NAME.go with the three Go clients, as $CACHE/go-NAME/NAME.
+go_driver() {
+  mkdir -p "$CACHE/go-$1" && (cd "$CACHE/go-$1" && cp "$HERE/clients/$1.go" main.go &&
+    { [ -e go.mod ] || go mod init "$1"; } &&
+    go get github.com/IBM/sarama@v1.62.0 github.com/segmentio/kafka-go@v0.4.51 github.com/twmb/franz-go/pkg/kgo@v1.22.4 &&
+    nice -n 10 go build -p 1 -o "$1" .)
+}
+
 # maven_jars DIR GROUP:ARTIFACT:VERSION…: downloads libraries and their dependencies to DIR/libs.
 maven_jars() {
   [ -e "$1/downloaded" ] && return

@@ -37,6 +37,7 @@ const SCRIPTS: Readonly<Record<SuiteName, readonly string[]>> = {
   defaults: ["defaults.sh"],
   hostile: ["hostile.sh"],
   logins: ["logins.sh"],
+  tokens: ["tokens.sh"],
   transactions: ["transactions.sh"],
   workers: ["workers.sh"],
   "zones-3": ["zones.sh"],
@@ -52,6 +53,7 @@ const SERVERS: Readonly<Partial<Record<SuiteName, typeof withOpenNode>>> = {
   defaults: withBackup,
   hostile: (_, use) => use(NO_SERVER),
   logins: withSecuredCluster,
+  tokens: (_, use) => use(NO_SERVER),
   "zones-3": (options, use) => withZones({ ...options, nodes: 3 }, use),
   "zones-6": (options, use) => withZones({ ...options, nodes: 6 }, use),
 };
@@ -165,7 +167,7 @@ for (const suite of suites) {
   const missing = whyNotInstalled("bash", ...suite === "logins" ? ["openssl"] : []);
   if (missing !== null) record(suite, { name: suite, status: "skipped", why: missing });
   else if (values.server === undefined) await runWithServer(run);
-  else if (suite === "hostile" || suite === "defaults") {
+  else if (["defaults", "hostile", "tokens"].includes(suite)) {
     record(suite, { name: suite, status: "skipped", why: "needs its own nodes" });
   } else await runSuite(run, { address: values.server, environment: {} });
 }

@@ -16,6 +16,7 @@ export const SUITES = [
   "defaults",
   "hostile",
   "logins",
+  "tokens",
   "transactions",
   "workers",
   "zones-3",
