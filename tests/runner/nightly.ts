@@ -171,6 +171,13 @@ export const PARTS: Readonly<Record<string, Part>> = {
     phases: () => [oneByOne(taskStep("test:differential", "exit code"))],
   },
   "kafka-hostile": kafkaPart(["hostile"]),
+  tokens: {
+    summary: "logins with the tokens of a real OpenID provider and of a Kubernetes API server",
+    phases: () => [oneByOne(
+      taskStep("test:kafka tokens"),
+      fileStep("tests/release/service_account_test.ts"),
+    )],
+  },
   "kafka-franz-go": kafkaPart(["franz-go"]),
   "kafka-librdkafka": kafkaPart(["librdkafka"]),
   "kafka-tools": kafkaPart(["configs", "defaults", "workers", "streams", "perf", "zones-6"]),
