@@ -110,15 +110,13 @@ class Scenario implements AsyncDisposable {
   /** Waits until each client has written and read a new message in each partition. */
   async #untilProgress(event: string): Promise<void> {
     const nowMs = Date.now();
-    console.error(`${new Date(nowMs).toISOString()} waiting for progress after ${event}`);
-    await Promise.all(
-      [...this.#drivers].map(([name, driver]) =>
-        until(`progress after ${event}`, () => {
-          this.#note(name, driver.problems());
-          return this.#problems.has(name) || driver.history.hasPassed(nowMs);
-        }).catch((error) => this.#note(name, [error.message]))
-      ),
-    );
+    await Promise.all([...this.#drivers].map(async ([name, driver]) => {
+      await until(`progress after ${event}`, () => {
+        this.#note(name, driver.problems());
+        return this.#problems.has(name) || driver.history.hasPassed(nowMs);
+      }).catch((error) => this.#note(name, [error.message]));
+      console.error(`waited ${Date.now() - nowMs} ms for ${name} after ${event}`);
+    }));
   }
 
   #note(name: string, [problem]: readonly string[]): void {
