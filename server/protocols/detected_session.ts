@@ -15,7 +15,8 @@ import {
   type OpenSession,
   type Session,
 } from "./session.ts";
-import { UnauthenticatedError, UnavailableError, wireMessage } from "../common/mod.ts";
+import { UnauthenticatedError, UnavailableError } from "../common/mod.ts";
+import { errorText } from "./text/mod.ts";
 
 /** Size of the first read, in bytes. Most first requests fit, and an idle new connection needs no other buffer. */
 const FIRST_READ_BYTES = 256;
@@ -109,7 +110,7 @@ export class DetectedSession implements Session {
     } catch (error) {
       const isRefused = error instanceof UnauthenticatedError || error instanceof UnavailableError;
       if (isRefused && this.#session === null && this.#protocol === "text") {
-        this.end(wireMessage(error));
+        this.end(errorText(error));
       } else this.#onBroken(error);
     } finally {
       if (!this.#isEnded) this.#client.connection.close();

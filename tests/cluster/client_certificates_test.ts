@@ -154,7 +154,7 @@ Deno.test("A runtime that hides a resumption or an invalid chain lets nobody in"
   const { prototype } = TLSSocket, { isSessionReused } = prototype;
   site.defer(() => void (prototype.isSessionReused = isSessionReused));
   const hideError = function (this: TLSSocket) {
-    Object.defineProperty((this as unknown as { _handle: object })._handle, "verifyError", {
+    Object.defineProperty(Reflect.get(this, "_handle"), "verifyError", {
       value: () => "",
       configurable: true,
     });

@@ -49,7 +49,7 @@ const SHORT_FILES = [
 /** `deno task test:cluster`: the scenarios of the original Walrus, and then the main ones of this implementation. */
 const CLUSTER_FILES = [
   ...clusterFiles("protocol", "real_logs", "rollover", "crash", "shared_cursor", "multi_topic"),
-  ...clusterFiles("kafka_producers", "http", "queues", "synced", "mirror"),
+  ...clusterFiles("kafka_producers", "http", "queues", "synced", "mirror", "client_certificates"),
 ];
 
 /** Builds the executable, and tests a cluster of it. */

@@ -6,3 +6,4 @@
  */
 
 export * from "./open_text.ts";
+export { errorText } from "./error_text.ts";
