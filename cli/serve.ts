@@ -188,6 +188,7 @@ async function serveFrom(
     scratch: scratchIn(dataDir),
     readConfigFile,
     http: sendHttpRequest,
+    openSchemas: plan.openSchemas,
     startCleaner: () => startCleanerThread(worker),
     ...(objectStore &&
       { objectStore, buildObject: objectStore.buildObject, sha256: sha256InBackground }),

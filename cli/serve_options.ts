@@ -50,6 +50,7 @@ import { PROCESS_SETTINGS } from "./process_settings.ts";
 import { VERSION } from "./version.ts";
 import { settingsInFormat } from "../server/metadata/mod.ts";
 import { clientCertificatesOf, issuersOf, LOGIN_SETTINGS } from "./login_options.ts";
+import { REGISTRY_SETTINGS, registryOf } from "./schema_registry.ts";
 
 const DATA_DIR_DEFAULT = "./data";
 const DEV_NODE_ID = 1;
@@ -126,6 +127,8 @@ export interface ServePlan {
   auditLog: string | null;
   /** Directory for a trace that tests check against the specification, or `null` to disable tracing. */
   traceDirectory: string | null;
+  /** Absent without a schema registry. */
+  openSchemas?: ReturnType<typeof registryOf>;
 }
 
 /** Paths of the PEM files that a node needs for TLS. */
@@ -192,7 +195,7 @@ export function makeServeCommand(): Command {
   for (const setting of Object.values<Setting>(NODE_SETTINGS)) {
     if (setting.hasFlag) command.addOption(optionOf(setting));
   }
-  for (const setting of Object.values<Setting>(LOGIN_SETTINGS)) {
+  for (const setting of Object.values<Setting>({ ...LOGIN_SETTINGS, ...REGISTRY_SETTINGS })) {
     command.addOption(optionOf(setting).hideHelp());
   }
   return command
@@ -202,7 +205,7 @@ export function makeServeCommand(): Command {
       "after",
       `
 Flags and settings can also be environment variables, such as WALRUS_NODE_ID.
-For tokens (--oidc-issuer) and certificates (--tls-client-ca), see man walrus.
+For --oidc-issuer, --tls-client-ca and --schema-registry, see man walrus.
 Examples:
   walrus serve --dev                  # a temporary node for the next two lines
   walrus cli put logs hello
@@ -331,7 +334,12 @@ export function planServe(flags: ServeFlags, environment: Environment): ServePla
   checkTimeouts(settings);
   const hasEntryLimit = NODE_SETTINGS.maxSegmentEntries.name in configured;
   const { disableUring, logThreshold } = PROCESS_SETTINGS;
-  const processValues = configuredValues({ disableUring, logThreshold, ...LOGIN_SETTINGS }, {
+  const processValues = configuredValues({
+    disableUring,
+    logThreshold,
+    ...LOGIN_SETTINGS,
+    ...REGISTRY_SETTINGS,
+  }, {
     ...flags,
     config: {},
   }, environment);
@@ -371,6 +379,7 @@ export function planServe(flags: ServeFlags, environment: Environment): ServePla
     logFile: flags.logFile ?? null,
     logFormat: flags.logFormat,
     auditLog: flags.auditLog || null,
+    openSchemas: registryOf(processValues),
     traceDirectory: environment("WALRUS_TRACE") || null,
   };
 }

@@ -10,6 +10,7 @@ import { whyUnsupportedDeno, whyUnsupportedSystem } from "./prerequisites.ts";
 import type { ProgramOptions } from "./program.ts";
 import { VERSION } from "./version.ts";
 import { maybeRestartWithV8Flags } from "./v8_flags.ts";
+import { SANDBOX_COMMAND, workerInSource } from "./workers.ts";
 
 /** Runs one command line and returns the exit code. Never throws: an error becomes one line on stderr. */
 export async function start(
@@ -26,6 +27,11 @@ export async function start(
   if (unsupported !== null) {
     Deno.stderr.writeSync(new TextEncoder().encode(`walrus: ${unsupported}\n`));
     return 1;
+  }
+  if (args[0] === SANDBOX_COMMAND) {
+    const { serveConversions } = await import(await (options.worker ?? workerInSource)("schemas"));
+    await serveConversions();
+    return 0;
   }
   if (args[0] === "serve") maybeRestartWithV8Flags();
   const { runProgram } = await import("./program.ts");

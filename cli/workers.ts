@@ -8,7 +8,11 @@
 export const WORKERS = {
   cleaner: new URL("./cleaner_worker.ts", import.meta.url),
   bucket: new URL("./bucket_worker.ts", import.meta.url),
+  schemas: new URL("./schema_worker.ts", import.meta.url),
 } as const;
+
+/** The internal command that runs the worker `schemas`, which is a process of its own. */
+export const SANDBOX_COMMAND = "schema-sandbox";
 /** A key of {@link WORKERS}. */
 export type WorkerName = keyof typeof WORKERS;
 

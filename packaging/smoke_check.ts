@@ -65,6 +65,18 @@ const STEPS: Readonly<Record<string, (node: CheckedNode) => unknown>> = {
   "worker": async (node) => {
     while ((await readValues(node)).includes("replaced")) await delay(POLL_MS);
   },
+  "schema sandbox": async (node) => {
+    const answer = () => Response.json({ id: 1, schema: '"int"' });
+    await using _registry = Deno.serve({
+      hostname: "127.0.0.1",
+      port: node.registryPort,
+      onListen: () => {},
+    }, answer);
+    assert.match(
+      await node.request("/v1/topics/t/decode", [{ value: "\0\0\0\0\x01\x54" }]),
+      /"json":"42"/,
+    );
+  },
   "SIGUSR1": (node) => {
     const ignored = BigInt(`0x${/^SigIgn:\s+(\w+)/m.exec(node.readProc("status"))![1]}`);
     assert(ignored & 1n << BigInt(constants.signals.SIGUSR1 - 1), "the signal is not ignored");
@@ -99,8 +111,9 @@ class CheckedNode implements AsyncDisposable {
   log = "";
   readonly #executable: string;
   readonly #folder: string;
-  /** The client port, then the Raft port. */
-  readonly #ports = findFreePorts(2);
+  /** The ports for clients, for Raft, and of the schema registry. */
+  readonly #ports = findFreePorts(3);
+  readonly registryPort = this.#ports[2]!;
   #child: Deno.ChildProcess | null = null;
   #exitCode = Promise.resolve(0);
 
@@ -125,6 +138,7 @@ class CheckedNode implements AsyncDisposable {
         TMPDIR: this.#folder,
         NODE_OPTIONS: "--require ./for-another-program.js",
         WALRUS_LOG_LEVEL: "debug",
+        WALRUS_SCHEMA_REGISTRY: `http://127.0.0.1:${this.registryPort}`,
         WALRUS_MAX_SEGMENT_ENTRIES: "2",
       },
       stdin: "null",

@@ -16,6 +16,7 @@ import { ClientListener, type ClientListenerDeps } from "./protocols/mod.ts";
 import { openText } from "./protocols/text/mod.ts";
 import type { DecompressionBudget } from "./records/mod.ts";
 import type { NodeWorld } from "./types.ts";
+import type { SchemaCodec } from "./schemas/mod.ts";
 
 /** Dependencies of {@link listenForClients}. */
 export interface ClientPortDeps extends Pick<ClientListenerDeps, "bugs" | "logger" | "memory"> {
@@ -50,6 +51,7 @@ export async function listenForClients(
         loadConsole,
         maxFrameBytes,
         issuers: config.issuers ?? [],
+        schemas: schemasOf(world),
         decompression: deps.decompression,
         hasPublicMetrics: config.hasPublicMetrics ?? false,
         reports: deps.broker,
@@ -96,4 +98,13 @@ async function bindClientPorts(
     throw error;
   }
   return { addresses, listeners };
+}
+
+function schemasOf({ clock, openSchemas }: NodeWorld): (() => Promise<SchemaCodec>) | undefined {
+  if (openSchemas === undefined) return undefined;
+  let codec: Promise<SchemaCodec> | undefined;
+  return () =>
+    codec ??= import("./schemas/mod.ts").then(async ({ SchemaCodec }) =>
+      new SchemaCodec(await openSchemas(), clock)
+    );
 }

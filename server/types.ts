@@ -18,6 +18,7 @@ import type { MetricRegistry } from "./metrics/mod.ts";
 import type { BucketReport } from "./reports/mod.ts";
 import type { StorageQuotas } from "./quotas/mod.ts";
 import type { SegmentEvents, Segments } from "./replication/mod.ts";
+import type { SchemaWorld } from "./schemas/mod.ts";
 
 /** A running node. */
 export interface Node {
@@ -66,6 +67,8 @@ export interface NodeWorld extends World, BucketWorld {
   readConfigFile?: (path: string) => Promise<string>;
   /** Sends requests to other systems, such as identity providers. */
   http?: HttpClient;
+  /** Connects to the schema registry, if there is one. It is called once, at the first use. */
+  openSchemas?: (() => Promise<SchemaWorld>) | undefined;
   /** Describes the process for a bug report. */
   describeProcess?: () => ProcessReport;
 }

@@ -21,7 +21,8 @@ export interface HttpOptions {
 /**
  * Sends one request, and reads the entire response. It follows no redirect.
  *
- * @throws {NetworkError} if there is no complete response within the limits.
+ * @throws {NetworkError} if there is no complete response in time.
+ * @throws {RangeError} if the response is too large.
  */
 export type HttpClient = (
   url: string,

@@ -17,6 +17,7 @@ import {
   templateOption,
 } from "./message_format.ts";
 import { shellCommand, type ShellDeps, topicName } from "./parts.ts";
+import { decodeAll, isDecoding } from "./schemas.ts";
 
 /** Creates the `lookup` command. */
 export function lookupCommand(deps: ShellDeps): Command {
@@ -33,7 +34,11 @@ export function lookupCommand(deps: ShellDeps): Command {
           `GET /v1/topics/${topic}/keys/${encodeKey(key)}`,
         );
         if (found.losses) deps.warn("The value may be stale, because a restore lost messages.");
-        messagePrinter(deps.output, flags)(decodeMessage(found));
+        const messages = ReadableStream.from([decodeMessage(found)]);
+        const printed = await isDecoding(client, flags)
+          ? decodeAll(messages, { client, mayReadAhead: false, topic })
+          : messages;
+        for await (const message of printed) messagePrinter(deps.output, flags)(message);
         return EXIT.ok;
       } catch (error) {
         if (!(error instanceof ServerError) || error.code !== "unknownKey") throw error;

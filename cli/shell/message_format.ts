@@ -19,6 +19,7 @@
  * | `key` | omitted if the message has no key |
  * | `headers` | an array of `{"name":"…","text":"…"}`; omitted if empty |
  * | `text` | the value, which may be `null` |
+ * | `decoded` | as in the HTTP API; the text and template formats print its JSON instead of the bytes |
  *
  * @module
  */
@@ -28,6 +29,7 @@ import type { Message, NewMessage } from "../../client/mod.ts";
 import { concatBytes, printableJson } from "../../world/mod.ts";
 import { FailureError, type Output } from "../common/mod.ts";
 import { printable } from "./show.ts";
+import type { DecodedParts } from "../../server/protocols/http/api.ts";
 
 /** The flags `--raw`, `--null`, `--json`, `--hex` and `--format`. At most one is set. */
 export interface FormatFlags {
@@ -39,7 +41,9 @@ export interface FormatFlags {
 }
 
 /** A message value, with any other fields that are available. */
-export type PrintedMessage = Pick<Message, "value"> & Partial<Message>;
+export type PrintedMessage = Pick<Message, "value"> & Partial<Message> & {
+  decoded?: DecodedParts | undefined;
+};
 
 /** Returns one field of a message. A missing field is printed as empty text. */
 type Field = (message: PrintedMessage) => Uint8Array | string | number | null | undefined;
@@ -58,8 +62,8 @@ const EXCERPT_LENGTH_MAX = 60;
 
 /** The placeholders and escapes of `--format`. The letters are those of kcat. */
 const PLACEHOLDERS: Readonly<Record<string, string | Field>> = {
-  "%s": ({ value }) => value,
-  "%k": ({ key }) => key,
+  "%s": (message) => shown(message, "value"),
+  "%k": (message) => shown(message, "key"),
   "%p": ({ partition }) => partition,
   "%o": ({ offset }) => offset,
   "%T": ({ timestampMs }) => timestampMs,
@@ -125,15 +129,22 @@ export function messagePrinter(
   if (json) return (message) => output.out(`${jsonOf(message)}\n`);
   if (hex) return ({ value }) => output.out(hexOf(value ?? NO_BYTES));
   if (output.isTerminal && !raw && !isNulTerminated) {
-    return ({ value }) => output.out(`${printable(value ?? NO_BYTES)}\n`);
+    return (message) => output.out(`${printable(shown(message, "value"))}\n`);
   }
-  return ({ value }) => {
-    output.outBytes(value ?? NO_BYTES);
+  return (message) => {
+    output.outBytes(shown(message, "value"));
     if (!raw) output.outBytes(isNulTerminated ? NUL : LINE_FEED);
   };
 }
 
-function jsonOf({ partition, offset, timestampMs, key, headers, value }: PrintedMessage): string {
+function shown(message: PrintedMessage, part: "key" | "value"): Uint8Array {
+  const json = message.decoded?.[part]?.json;
+  return json === undefined ? message[part] ?? NO_BYTES : new TextEncoder().encode(json);
+}
+
+function jsonOf(
+  { partition, decoded, offset, timestampMs, key, headers, value }: PrintedMessage,
+): string {
   return printableJson({
     partition,
     offset,
@@ -143,6 +154,7 @@ function jsonOf({ partition, offset, timestampMs, key, headers, value }: Printed
       ? headers.map((header) => ({ name: header.name, ...toJsonField(header.value) }))
       : undefined,
     ...toJsonField(value),
+    decoded,
   });
 }
 

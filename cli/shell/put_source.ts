@@ -4,13 +4,14 @@
  * @module
  */
 
-import type { Bytes, NewMessage } from "../../client/mod.ts";
+import type { Bytes, NewMessage, WalrusClient } from "../../client/mod.ts";
 import { readLines } from "../../world/mod.ts";
 import { FailureError, systemReason, UsageError } from "../common/mod.ts";
 import { messageOfJson } from "./message_format.ts";
+import { encodeAll, type SchemaFlags } from "./schemas.ts";
 
 /** Flags of `put`. */
-export interface PutFlags {
+export interface PutFlags extends SchemaFlags {
   file?: string;
   null?: boolean;
   json?: boolean;
@@ -93,8 +94,31 @@ export function withFlags(
   { key, header }: Pick<PutFlags, "key" | "header">,
 ): Bytes | NewMessage {
   if (key === undefined && header === undefined) return message;
-  const fields = typeof message !== "string" && "value" in message ? message : { value: message };
-  return { ...fields, ...key !== undefined && { key }, ...header && { headers: header } };
+  return {
+    ...fieldsOf(message),
+    ...key !== undefined && { key },
+    ...header && { headers: header },
+  };
+}
+
+function fieldsOf(message: Bytes | NewMessage): NewMessage {
+  return typeof message !== "string" && "value" in message ? message : { value: message };
+}
+
+/** Returns the source with the flags applied, and encoded with their schemas. */
+export async function withSchemas(
+  source: PutSource,
+  options: { client: WalrusClient; topic: string; flags: PutFlags },
+): Promise<PutSource> {
+  async function* all() {
+    for await (const message of source.kind === "one" ? [source.message] : source.messages) {
+      yield fieldsOf(withFlags(message, options.flags));
+    }
+  }
+  const messages = encodeAll(all(), options);
+  return source.kind === "one"
+    ? { kind: "one", message: (await messages.next()).value }
+    : { ...source, messages };
 }
 
 /** Opens a file for reading. @throws {FailureError} */

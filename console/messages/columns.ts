@@ -7,7 +7,7 @@
 import { ExactNumber } from "../../world/exact_json.ts";
 import { valuesAt } from "../../world/json_path.ts";
 import type { Message } from "../api/mod.ts";
-import { decode, type Format } from "./decoding.ts";
+import { decode, type Format, shown } from "./decoding.ts";
 import { objectOf } from "./values.ts";
 
 /** Distinguishes a header's column from a field's. */
@@ -66,6 +66,7 @@ export function namesIn(messages: readonly Message[]): { fields: string[]; heade
   return { fields: [...fields], headers: [...headers].slice(0, NAMES_MAX) };
 }
 
-function jsonOf({ value }: Message): object | undefined {
+function jsonOf(message: Message): object | undefined {
+  const value = shown(message, "value");
   return objectOf(value && decode(value).text);
 }

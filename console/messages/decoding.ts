@@ -1,12 +1,12 @@
 /**
- * Turns keys, values and headers into text. Every view calls {@link decode}, so a new format, such as Avro with a
- * schema registry, is one entry in {@link DECODERS}. If its text is JSON, the tree view and the columns use it.
+ * Turns keys, values and headers into text. The node decodes those with a schema: see {@link shown}.
  *
  * @module
  */
 
 import type { Bytes } from "../api/mod.ts";
 import { firstBytes, hexOf } from "./values.ts";
+import type { Message } from "../../server/protocols/http/api.ts";
 
 /** Number of bytes in the preview of a binary value. */
 const PREVIEW_BYTES = 24;
@@ -63,6 +63,15 @@ const DECODERS = {
 export type Format = keyof typeof DECODERS;
 /** All formats. */
 export const FORMATS = Object.keys(DECODERS) as readonly Format[];
+
+/** Returns the decoded JSON of a key or a value, unless it has none or the user has chosen a format for its bytes. */
+export function shown(
+  message: Message,
+  part: "key" | "value",
+  chosen: Format | null = null,
+): Bytes | null {
+  return (chosen === null ? message.decoded?.[part]?.json : null) ?? message[part];
+}
 
 /** Returns the formats that the bytes can have. */
 export function formatsOf(bytes: Bytes): Format[] {

@@ -6,7 +6,7 @@
 
 import { apiPath, type Bytes, type Message, type MessagePage, request } from "../api/mod.ts";
 import { cellsOf, type Display } from "./columns.ts";
-import { decode, type Format } from "./decoding.ts";
+import { decode, type Format, shown } from "./decoding.ts";
 import { firstPageQuery, type View } from "./message_window.ts";
 import { firstBytes } from "./values.ts";
 
@@ -38,14 +38,14 @@ export function csvHead({ columns }: Display): string {
 
 /** Returns a message as a CSV line with the columns of the list. */
 export function csvRow(message: Message, { columns, keyAs, valueAs }: Display): string {
-  const { key, offset, partition, timestamp, value } = message;
+  const { offset, partition, timestamp } = message;
   return csvLine([
     timestamp ?? "",
     `${partition}`,
     `${offset}`,
-    fullText(key ?? "", keyAs),
+    fullText(shown(message, "key", keyAs) ?? "", keyAs),
     ...cellsOf(message, columns),
-    fullText(value ?? "", valueAs),
+    fullText(shown(message, "value", valueAs) ?? "", valueAs),
   ]);
 }
 

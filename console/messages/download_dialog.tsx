@@ -39,6 +39,9 @@ export function DownloadDialog({ display, onClose, view, window }: {
         break;
       }
       if (page.unreadable.length > 0) warning = "some record batches are corrupt or too large";
+      if (page.undecoded && window.isFiltered) {
+        warning = "the search could not decode some messages";
+      }
       const part = new Blob(
         page.messages.map((each) => isCsv ? csvRow(each, display) : `${JSON.stringify(each)}\n`),
       );

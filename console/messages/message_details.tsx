@@ -38,6 +38,8 @@ import type { View } from "./message_window.ts";
 import { ShareDialog } from "./share_dialog.tsx";
 import { linkToMessage } from "./view_query.ts";
 import { firstBytes, hexDump, lengthOf, objectOf, truncateText } from "./values.ts";
+import { SchemaLink } from "./schema_link.tsx";
+import type { DecodedParts } from "../../server/protocols/http/api.ts";
 
 /** Maximum number of characters shown of a key or a header. */
 const FACT_CHARACTERS_MAX = 1000;
@@ -58,7 +60,7 @@ export interface MessageDetailsProps {
 export function MessageDetails(props: MessageDetailsProps): JSX.Element {
   const { display, hasPartitions, message, onClose, onFilter, onSend, view } = props,
     { topic } = view;
-  const { headers, key, offset, partition, timestamp, value } = message;
+  const { decoded, headers, key, offset, partition, timestamp, value } = message;
   const may = useMay();
   const [isSharing, setSharing] = useState(false);
   const queue = sourceQueueOf(topic, message);
@@ -102,9 +104,12 @@ export function MessageDetails(props: MessageDetailsProps): JSX.Element {
           <Fact
             name="Key"
             bytes={key}
+            json={decoded?.key?.json}
             preferred={display.keyAs}
             onFilter={(key) => onFilter({ key })}
           />
+          <SchemaLink name="Key schema" decoded={decoded?.key} topic={topic} />
+          <SchemaLink name="Value schema" decoded={decoded?.value} topic={topic} />
           {headers.map(({ name, value }, index) => (
             <Fact
               key={`${index} ${name}`}
@@ -120,6 +125,7 @@ export function MessageDetails(props: MessageDetailsProps): JSX.Element {
           : (
             <Value
               value={value}
+              decoded={decoded?.value}
               preferred={display.valueAs}
               fileName={fileName}
               onFilter={(field) => onFilter({ fields: [...view.fields, field] })}
@@ -139,14 +145,15 @@ export function MessageDetails(props: MessageDetailsProps): JSX.Element {
 }
 
 /** Shows the key or a header. */
-function Fact({ bytes, isHeader = false, name, onFilter, preferred = null }: {
+function Fact({ bytes, isHeader = false, json, name, onFilter, preferred = null }: {
   name: string;
   bytes: Bytes | null;
   isHeader?: boolean;
+  json?: string | undefined;
   preferred?: Format | null;
   onFilter: (literal: string) => void;
 }): JSX.Element {
-  const [chosen, setChosen] = useState<Format | null>(null);
+  const [chosen, setChosen] = useState<Format | "JSON" | null>(null);
   const term = isHeader ? <dt class="mono" title="Header">{name}</dt> : <dt>{name}</dt>;
   if (bytes === null) {
     return (
@@ -156,18 +163,23 @@ function Fact({ bytes, isHeader = false, name, onFilter, preferred = null }: {
       </>
     );
   }
-  const { format } = decode(bytes, chosen ?? preferred), literal = literalOf(bytes);
+  const wanted = chosen ?? preferred ?? "JSON", isJson = wanted === "JSON" && json !== undefined;
+  const { format } = decode(bytes, wanted === "JSON" ? null : wanted), literal = literalOf(bytes);
   const canFilter = /^[^=]+$/.test(name) && name.length + literal.length < CONDITION_CHARACTERS_MAX;
   return (
     <>
       {term}
       <dd class="fact">
-        <span class="mono">{preview(bytes, FACT_CHARACTERS_MAX, { format })}</span>
+        <span class="mono">
+          {isJson
+            ? preview(json, FACT_CHARACTERS_MAX)
+            : preview(bytes, FACT_CHARACTERS_MAX, { format })}
+        </span>
         {(isBinary(bytes) || format !== "Text") && (
           <Select
             label={`Show ${name} as`}
-            options={formatsOf(bytes)}
-            value={format}
+            options={[...json === undefined ? [] : ["JSON"] as const, ...formatsOf(bytes)]}
+            value={isJson ? "JSON" : format}
             onChange={setChosen}
           />
         )}
@@ -192,20 +204,25 @@ function Timestamp({ time }: { time: string }): JSX.Element {
   );
 }
 
-function Value({ fileName, onFilter, preferred, value }: {
+function Value({ decoded, fileName, onFilter, preferred, value }: {
+  decoded: DecodedParts["value"];
   value: Bytes;
   preferred: Format | null;
   fileName: string;
   onFilter: (condition: string) => void;
 }): JSX.Element {
-  const json = useMemo(() => objectOf(decode(value).text), [value]);
-  const forms = [...json === undefined ? [] : ["JSON"] as const, ...formatsOf(value)];
+  const json = useMemo(() => objectOf(decoded?.json ?? decode(value).text), [decoded, value]);
+  const forms = [
+    ...(json ?? decoded?.json) === undefined ? [] : ["JSON"] as const,
+    ...formatsOf(value),
+  ];
   const [requested, setRequested] = useState<Format | "JSON" | null>(null);
   const form =
     ([requested, preferred, "JSON"] as const).find((form) => form && forms.includes(form)) ??
       decode(value).format;
-  const { format, text } = decode(value, form === "JSON" ? null : form);
-  const copied = useMemo(() => fullText(value, format), [value, format]);
+  const content = form === "JSON" ? decoded?.json ?? value : value;
+  const { format, text } = decode(content, form === "JSON" ? null : form);
+  const copied = useMemo(() => fullText(content, format), [content, format]);
   const extension = isBinary(value) ? "bin" : json === undefined ? "txt" : "json";
   return (
     <section class="message-value">
@@ -224,11 +241,11 @@ function Value({ fileName, onFilter, preferred, value }: {
           </button>
         </span>
       </div>
-      {form === "JSON"
+      {form === "JSON" && json !== undefined
         ? <JsonTree value={json} onFilter={onFilter} />
         : form !== "Hex" && <pre class="text">{escapeControls(truncateText(text))}</pre>}
-      {form === "Schema" && (
-        <p class="quiet">Walrus doesn't decode schemas. Look up the id in your schema registry.</p>
+      {form === "Schema" && decoded === undefined && (
+        <p class="quiet">To decode it, start the nodes with --schema-registry.</p>
       )}
       {(form === "Hex" || form === "Schema") && <pre class="hex">{hexDump(value)}</pre>}
     </section>

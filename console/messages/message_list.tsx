@@ -9,7 +9,7 @@ import { useMemo } from "preact/hooks";
 import type { Bytes, Message } from "../api/mod.ts";
 import { count, day, timeOfDay, VirtualTable } from "../ui/mod.ts";
 import { cellsOf, type Display } from "./columns.ts";
-import { decode, type Format, preview } from "./decoding.ts";
+import { decode, type Format, preview, shown } from "./decoding.ts";
 import type { Direction, MessageWindow } from "./message_window.ts";
 import { objectOf } from "./values.ts";
 
@@ -41,8 +41,8 @@ export function MessageList(props: MessageListProps): JSX.Element {
     () =>
       Math.max(
         0,
-        ...messages.slice(-MEASURED_KEYS).map(({ key }) =>
-          preview(key ?? "", KEY_CHARACTERS, { format: keyAs }).length
+        ...messages.slice(-MEASURED_KEYS).map((message) =>
+          preview(shown(message, "key", keyAs) ?? "", KEY_CHARACTERS, { format: keyAs }).length
         ),
       ),
     [messages, keyAs],
@@ -108,12 +108,13 @@ export function MessageList(props: MessageListProps): JSX.Element {
               <span role="gridcell" class="number offset">{count(message.offset)}</span>
               {hasKeys && (
                 <span role="gridcell" class="key">
-                  {message.key !== null && preview(message.key, KEY_CHARACTERS, { format: keyAs })}
+                  {message.key !== null &&
+                    preview(shown(message, "key", keyAs)!, KEY_CHARACTERS, { format: keyAs })}
                 </span>
               )}
               <Cells message={message} columns={columns} />
               <span role="gridcell" class="value">
-                <ValuePreview value={message.value} format={valueAs} />
+                <ValuePreview value={shown(message, "value", valueAs)} format={valueAs} />
               </span>
             </div>
           );

@@ -78,6 +78,8 @@ export class MessageWindow {
   hasNew = false;
   /** Number of messages that the node has scanned for this view. */
   scanned = 0;
+  /** Number of those whose schema it could not apply. */
+  undecoded = 0;
   /** Error of the last request. It blocks loading until {@link retry} is called. */
   error: RequestError | null = null;
   /** Whether the user stopped the search. It blocks loading until {@link retry} is called. */
@@ -131,6 +133,7 @@ export class MessageWindow {
         if (signal.aborted) return;
         found += page.messages.length;
         this.scanned += page.scanned;
+        this.undecoded += page.undecoded ?? 0;
         if (page.isEnd) this.ended.add(direction);
         this.add(direction, page);
         if (page.isEnd || !this.isFiltered) break;
@@ -219,7 +222,8 @@ export class MessageWindow {
     let messages = 0;
     for (const page of this.#pages) {
       messages += page.messages.length;
-      for (const { value } of page.messages) {
+      for (const { decoded, value } of page.messages) {
+        characters += decoded?.value?.json?.length ?? 0;
         characters += typeof value === "string" ? value.length : value?.base64.length ?? 0;
       }
     }
@@ -244,7 +248,7 @@ export class MessageWindow {
 
 /** Returns the API's parameters for the filters on a message's content. */
 export function filterQuery({ fields, filter, headers, key }: Omit<View, "topic">): Query {
-  return { search: filter, key, header: headers, field: fields };
+  return { search: filter, key, header: headers, field: fields, decode: "true" };
 }
 
 /** Returns the API's parameters for reading an entire view forward. */

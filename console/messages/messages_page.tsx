@@ -191,6 +191,7 @@ export function MessagesPage({ topic }: { topic: TopicDetails }): JSX.Element {
       )}
       {sending !== null && (
         <ProduceDialog
+          sample={window.messages.findLast(({ value }) => value !== null)}
           topic={topic.name}
           partitionCount={topic.partitionCount}
           original={sending.original}
@@ -379,6 +380,7 @@ function Status(
         : window.after !== null && <span>{counted(messages.length, "message")} shown</span>}
       {isFiltered && messages.length > 0 && loading.size === 0 && !window.isStopped &&
         window.ended.size < 2 && <span>Scroll for more</span>}
+      {window.undecoded > 0 && <span>{count(window.undecoded)} could not be decoded</span>}
       {unreadable.length > 0 && <Unreadable ranges={unreadable} />}
       {isFiltered && (loading.size > 0 || window.isStopped) && (
         <button

@@ -11,5 +11,5 @@
  */
 
 export * from "./messages_page.tsx";
-export { literalOf, preview } from "./decoding.ts";
+export { literalOf, preview, shown } from "./decoding.ts";
 export { linkToMessage } from "./view_query.ts";

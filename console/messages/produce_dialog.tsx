@@ -7,7 +7,7 @@
 import type { JSX } from "preact";
 import { useRef, useState } from "preact/hooks";
 import type { MessagePosition } from "../../client/message_types.ts";
-import { apiPath, type Bytes, type Message, request } from "../api/mod.ts";
+import { apiPath, type Bytes, type Message, request, usePolled } from "../api/mod.ts";
 import {
   bytesText,
   Choice,
@@ -22,11 +22,13 @@ import {
 } from "../ui/mod.ts";
 import { isBinary, preview } from "./decoding.ts";
 import { objectOf, TEXT_CHARACTERS_MAX } from "./values.ts";
+import type { Session } from "../../server/protocols/http/api.ts";
 
 const SOURCES = ["Text", "File", "Tombstone"] as const;
 /** No node accepts a larger message, and encoding a much larger file would crash the page. */
 const FILE_BYTES_MAX = 16 * 1024 * 1024;
 const PREVIEW_CHARACTERS = 80;
+const SESSION_REFRESH_MS = 60_000;
 
 /** Props of {@link ProduceDialog}. */
 export interface ProduceDialogProps {
@@ -34,6 +36,8 @@ export interface ProduceDialogProps {
   partitionCount: number;
   /** The message to resend, or `null` for a new message. */
   original: Message | null;
+  /** A message of the topic. A new message gets a schema for the parts in which this one has a schema. */
+  sample: Message | undefined;
   onClose: () => void;
   /** Called after the message is acknowledged. */
   onProduced: () => void;
@@ -56,6 +60,11 @@ export function ProduceDialog(props: ProduceDialogProps): JSX.Element {
   const [position, setPosition] = useState<MessagePosition | null>(null);
   /** A retry of the same message reuses its idempotency key, so a lost response causes no duplicate. */
   const attempt = useRef({ text: "", key: "" });
+  const hasRegistry = usePolled<Session>(apiPath(["session"]), SESSION_REFRESH_MS).value
+    ?.hasSchemaRegistry;
+  const decoded = original === null ? props.sample?.decoded : undefined;
+  const [keySchema, setKeySchema] = useState(decoded?.key?.json ? "latest" : "");
+  const [valueSchema, setValueSchema] = useState(decoded?.value ? "latest" : "");
   const send = async () => {
     const body = {
       ...(key !== "" && { key }),
@@ -67,15 +76,18 @@ export function ProduceDialog(props: ProduceDialogProps): JSX.Element {
       headers: headers.filter(({ name }) => name !== ""),
       ...(partition !== "" && { partition: Number(partition) }),
     };
-    const text = JSON.stringify(body);
+    const text = JSON.stringify([body, keySchema, valueSchema]);
     if (attempt.current.text !== text) attempt.current = { text, key: randomKey() };
     setPosition(null);
     setPosition(
-      await request<MessagePosition>(apiPath(["topics", topic, "messages"]), {
-        method: "POST",
-        headers: { "idempotency-key": attempt.current.key },
-        body,
-      }),
+      await request<MessagePosition>(
+        apiPath(["topics", topic, "messages"], { keySchema, valueSchema }),
+        {
+          method: "POST",
+          headers: { "idempotency-key": attempt.current.key },
+          body,
+        },
+      ),
     );
     attempt.current.text = "";
     onProduced();
@@ -142,9 +154,21 @@ export function ProduceDialog(props: ProduceDialogProps): JSX.Element {
             )
             : <input disabled aria-label="Value" value={placeholderText} />}
           <small>
-            {placeholderText === null ? hintFor(value as string) : "The value is sent unchanged."}
+            {placeholderText === null
+              ? (valueSchema ? "JSON that fits the schema." : hintFor(value as string))
+              : "The value is sent unchanged."}
           </small>
         </Field>
+      )}
+      {hasRegistry && original?.decoded === undefined && (
+        <div class="side-by-side">
+          <Field label="Key schema" hint="Leave empty to send the text unchanged.">
+            <Input value={keySchema} onText={setKeySchema} />
+          </Field>
+          <Field label="Value schema" hint="latest, a version, or subject@version.">
+            <Input value={valueSchema} onText={setValueSchema} />
+          </Field>
+        </div>
       )}
       <fieldset class="headers">
         <legend>Headers</legend>

@@ -6,7 +6,7 @@
 
 import type { JSX } from "preact";
 import { apiPath, type KeyPage, type Message, type TopicDetails, usePolled } from "../api/mod.ts";
-import { linkToMessage, literalOf, preview } from "../messages/mod.ts";
+import { linkToMessage, literalOf, preview, shown } from "../messages/mod.ts";
 import {
   ago,
   type Column,
@@ -31,18 +31,18 @@ export function Keys({ topic: { name } }: { topic: TopicDetails }): JSX.Element 
   const after = query.get("after") ?? undefined;
   const path = ["topics", name, "keys"];
   const { error, refresh, value } = usePolled<KeyPage>(
-    apiPath(path, { search, after }),
+    apiPath(path, { search, after, decode: "true" }),
     REFRESH_MS,
   );
   const columns: Column<Message>[] = [
     [
       "Key",
       (message) => (
-        <a href={linkToMessage(name, message)}>{preview(message.key!, KEY_CHARACTERS)}</a>
+        <a href={linkToMessage(name, message)}>{preview(shown(message, "key")!, KEY_CHARACTERS)}</a>
       ),
       "mono",
     ],
-    ["Value", (message) => preview(message.value!, VALUE_CHARACTERS), "mono"],
+    ["Value", (message) => preview(shown(message, "value")!, VALUE_CHARACTERS), "mono"],
     ["Updated", ({ timestamp }) => ago(timestamp), "quiet"],
     [
       "History",

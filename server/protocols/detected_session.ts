@@ -15,8 +15,7 @@ import {
   type OpenSession,
   type Session,
 } from "./session.ts";
-import { UnauthenticatedError, UnavailableError } from "../common/mod.ts";
-import { errorText } from "./text/mod.ts";
+import { UnauthenticatedError, UnavailableError, wireMessage } from "../common/mod.ts";
 
 /** Size of the first read, in bytes. Most first requests fit, and an idle new connection needs no other buffer. */
 const FIRST_READ_BYTES = 256;
@@ -110,7 +109,11 @@ export class DetectedSession implements Session {
     } catch (error) {
       const isRefused = error instanceof UnauthenticatedError || error instanceof UnavailableError;
       if (isRefused && this.#session === null && this.#protocol === "text") {
-        this.end(errorText(error));
+        this.end(
+          error instanceof UnavailableError
+            ? wireMessage(new UnavailableError(error.message))
+            : error.message,
+        );
       } else this.#onBroken(error);
     } finally {
       if (!this.#isEnded) this.#client.connection.close();

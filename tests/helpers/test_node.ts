@@ -8,7 +8,7 @@ import { listenOnOwnerSocket, writeOwnerToken } from "../../cli/common/mod.ts";
 import { FAILURE_TIMEOUT_MS_MAX } from "../../server/common/mod.ts";
 import { WalrusClient } from "../../client/mod.ts";
 import { LONG_TIMEOUT } from "./client/mod.ts";
-import { type Node, type NodeConfig, startNode } from "../../server/mod.ts";
+import { type Node, type NodeConfig, type NodeWorld, startNode } from "../../server/mod.ts";
 import { formatAddress, type ObjectStore, silentLogger } from "../../world/mod.ts";
 import {
   readConfigFile,
@@ -25,11 +25,13 @@ import { SeededRandom, SimDrive } from "../sim/world/mod.ts";
  */
 export async function startTestNode(
   changes: Partial<NodeConfig> = {},
-  { dataDir, network = new RealNetwork(), objectStore }: {
-    dataDir?: string;
-    network?: RealNetwork;
-    objectStore?: ObjectStore;
-  } = {},
+  { dataDir, network = new RealNetwork(), objectStore, openSchemas }:
+    & Pick<NodeWorld, "openSchemas">
+    & {
+      dataDir?: string;
+      network?: RealNetwork;
+      objectStore?: ObjectStore;
+    } = {},
 ): Promise<
   { readonly node: Node; readonly address: string } & AsyncDisposable
 > {
@@ -60,6 +62,7 @@ export async function startTestNode(
     disk: new SimDrive({ clock, random: new SeededRandom("disk") }).mount(),
     logger: silentLogger,
     http: sendHttpRequest,
+    openSchemas,
     readConfigFile,
     ...(ownerListener && { ownerListener }),
     ...(objectStore && { objectStore }),

@@ -61,6 +61,11 @@ const GRANTS: readonly Grant[] = [
     may: ["node"],
     reason: "hashing is pure",
   },
+  {
+    target: "server/schemas/formats/",
+    may: ["clock", "node"],
+    reason: "Buffer, and Temporal only for parsing",
+  },
   { target: "server/rpc/proof.ts", may: ["node"], reason: "HMACs are pure" },
   { target: "server/auth/scram.ts", may: ["node"], reason: "hashes and HMACs are pure" },
   {

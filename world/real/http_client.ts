@@ -22,9 +22,12 @@ export async function sendHttpRequest(url: string, options: HttpOptions): Return
       body: new TextEncoder().encode(options.body),
     });
     const bytes = body === null ? new Uint8Array(0) : await readUntil(body, { bytesMax });
-    if (bytes.length > bytesMax) throw new Error(`the response exceeds ${bytesMax} bytes`);
+    if (bytes.length > bytesMax) {
+      throw new RangeError(`${url}: the response exceeds ${bytesMax} bytes`);
+    }
     return { status, text: new TextDecoder().decode(bytes) };
   } catch (error) {
+    if (error instanceof RangeError) throw error;
     throw signal.aborted
       ? new NetworkError("Timeout", `${url}: no response within ${timeoutMs} ms`)
       : new NetworkError("Other", `${url}: ${reasonOf(error)}`);

@@ -26,3 +26,4 @@ export type * from "./topics.ts";
 export type * from "./transactions.ts";
 export type * from "./trim.ts";
 export type * from "./users.ts";
+export type { SchemaText } from "./registry.ts";

@@ -38,6 +38,7 @@ import { TRIM_ROUTE } from "./trim.ts";
 import { USER_ROUTES } from "./users.ts";
 import { DAMAGE_ROUTES } from "./damage.ts";
 import { signOnRoutes } from "./sign_on_routes.ts";
+import { REGISTRY_ROUTES } from "./registry.ts";
 
 const DESCRIPTION = "The HTTP API for producing, consuming and administering a Walrus cluster. " +
   "Errors use the media type `application/problem+json` and have a stable `code`. " +
@@ -53,7 +54,7 @@ const ROUTES: Readonly<Record<string, readonly Route[]>> = {
     ...IMPORT_ROUTES,
     LIST_OFFSETS_ROUTE,
   ],
-  Messages: [...MESSAGE_ROUTES, ...BATCH_ROUTES, POLL_ROUTE, ...KEY_ROUTES],
+  Messages: [...MESSAGE_ROUTES, ...BATCH_ROUTES, POLL_ROUTE, ...KEY_ROUTES, ...REGISTRY_ROUTES],
   Groups: [COMMIT_OFFSETS_ROUTE, ...GROUP_ROUTES],
   Session: SESSION_ROUTES,
   Transactions: TRANSACTION_ROUTES,

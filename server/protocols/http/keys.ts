@@ -11,6 +11,7 @@ import { PAGE_BYTES_MAX } from "./messages.ts";
 import { HttpError, invalidRequest } from "./problems.ts";
 import { jsonOf, type Route, route } from "./routes.ts";
 import { count, integer, TopicPath } from "./schemas.ts";
+import { DECODE_QUERY, decodedFields, decoderOf } from "./registry.ts";
 
 /** Maximum time to wait for a key's next message, in milliseconds. */
 const WAIT_MS_MAX = 60_000;
@@ -50,20 +51,31 @@ export const KEY_ROUTES: readonly Route[] = [
     summary: "List the keys of a compacted topic",
     params: TopicPath,
     query: z.object({
+      ...DECODE_QUERY,
       limit: integer(1, PAGE_ROWS_MAX).default(50),
       after: base64.optional().describe("`next` from the previous page"),
       search: z.string().max(200).default("").describe("A substring of the key"),
     }),
     response: jsonOf(KeyPage, "Messages sorted by key bytes"),
-  }, async ({ broker, largeValues, params, query: { after, limit, search }, session }) => {
+  }, async (call) => {
+    const { broker, largeValues, params, query: { after, limit, search }, session } = call;
     const page = await broker.tables.page(params.topic, {
       search: ENCODER.encode(search),
       after: after === undefined ? null : decode("after", after),
       count: limit,
       bytesMax: session.admission.responses.reserve(PAGE_BYTES_MAX),
     });
-    const messages = page.rows.map((row) => messageJson(row.partition, row.message, largeValues));
-    const next = page.next?.toBase64({ alphabet: "base64url" }) ?? null;
+    const fields = await decodedFields(
+        page.rows.map(({ message }) => message),
+        await decoderOf(call),
+      ),
+      rows = page.rows.slice(0, fields.length);
+    const messages = rows.map((row, i) => ({
+      ...messageJson(row.partition, row.message, largeValues),
+      ...fields[i],
+    }));
+    const lastKey = rows.length < page.rows.length ? rows.at(-1)!.message.key : page.next;
+    const next = lastKey?.toBase64({ alphabet: "base64url" }) ?? null;
     const omitted = page.hasLargeKeys ? { hasLargeKeys: true } : {};
     return { messages, next, ...lossesField(page), ...omitted };
   }),
@@ -75,6 +87,7 @@ export const KEY_ROUTES: readonly Route[] = [
       "Returns 404 `unknownKey` if the key has no value or was deleted.",
     params: TopicPath.extend({ key: z.string().max(KEY_CHARS_MAX) }),
     query: z.object({
+      ...DECODE_QUERY,
       encoding: z.enum(["text", "base64url"]).default("text").describe("Encoding of the key"),
       waitMs: integer(0, WAIT_MS_MAX).default(0).describe(
         "Maximum time to wait for the key's next message, in milliseconds. Then the current value is returned",
@@ -85,7 +98,8 @@ export const KEY_ROUTES: readonly Route[] = [
         ),
     }),
     response: jsonOf(KeyValue, "The latest message with this key"),
-  }, async ({ broker: { tables }, closed, largeValues, params, query, session }) => {
+  }, async (call) => {
+    const { broker: { tables }, closed, largeValues, params, query, session } = call;
     const { key: text, topic } = params;
     const { encoding, seen, waitMs } = query;
     const key = encoding === "text" ? ENCODER.encode(text) : decode("key", text);
@@ -98,7 +112,12 @@ export const KEY_ROUTES: readonly Route[] = [
     }
     const { row } = result;
     if (row === null) throw unknownKey(`${topic} has no value for ${text}`, result);
-    return { ...messageJson(row.partition, row.message, largeValues), ...lossesField(result) };
+    const [decoded] = await decodedFields([row.message], await decoderOf(call));
+    return {
+      ...messageJson(row.partition, row.message, largeValues),
+      ...decoded,
+      ...lossesField(result),
+    };
   }),
 ];
 

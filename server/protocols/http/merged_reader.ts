@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Scheduler } from "../../../world/mod.ts";
+import { copyShort, type Scheduler } from "../../../world/mod.ts";
 import type { Broker, TopicOffsets } from "../../broker/mod.ts";
 import { errorCodeOf, READ_BYTES_MAX, UnavailableError } from "../../common/mod.ts";
 import { partitionName } from "../../metadata/mod.ts";
@@ -12,9 +12,10 @@ import { type DecompressionBudget, MessageReader, type StoredRecords } from "../
 import type { FetchedMessages } from "../../partitions/mod.ts";
 import { WouldBlockError } from "../../replication/mod.ts";
 import { FilterScan } from "./filter_scan.ts";
-import type { MessageFilter } from "./message_filter.ts";
+import type { FilteredMessage, MessageFilter } from "./message_filter.ts";
 import { type LargeValueSink, type Message, messageJson } from "./message_json.ts";
 import type { UnreadableRange } from "./schemas.ts";
+import type { MessageDecoder } from "./registry.ts";
 
 /** Number of messages in a partition's first chunk. The next chunk doubles if the messages are small. */
 const CHUNK_MESSAGES_MIN = 10;
@@ -46,6 +47,8 @@ export interface ReaderOptions {
   readonly isBackward: boolean;
   /** `null` matches all messages. */
   readonly filter: MessageFilter | null;
+  /** Decodes messages before they are filtered. */
+  readonly decoder?: MessageDecoder | null;
   /** Awaited before each read. See `searchPacer()`. */
   readonly maybePause?: () => Promise<void> | undefined;
   readonly scheduler: Scheduler;
@@ -67,12 +70,21 @@ export interface ReadMessage {
   /** `null` if the message is filtered out or unreadable. */
   readonly found: Message | null;
   readonly unreadable: UnreadableRange | null;
+  /** Whether it has a schema id, but could not be decoded. */
+  readonly isUndecoded?: boolean;
 }
 
 /** A buffered message. */
 interface ReadyMessage extends ReadMessage {
   /** A large message isn't buffered, but read again when returned. Otherwise every partition could hold one. */
   readonly isLarge: boolean;
+}
+
+/** A scanned message that waits for the decoder. `index` is its position among the scanned messages. */
+interface EncodedMessage {
+  readonly index: number;
+  readonly message: FilteredMessage;
+  readonly sizeBytes: number;
 }
 
 /** Owns one buffered source per partition and merges them. The page and live routes create one per request. */
@@ -316,8 +328,8 @@ class PartitionSource {
     records: StoredRecords,
     { end, allowsLarge, start }: { start: number; end: number; allowsLarge: boolean },
   ): Promise<{ bytes: number; end: number; messages: ReadyMessage[] }> {
-    const { filter, decompression } = this.#options;
-    const messages: ReadyMessage[] = [];
+    const { decoder, decompression, filter } = this.#options;
+    const messages: ReadyMessage[] = [], encoded: EncodedMessage[] = [];
     let bytes = 0, next = start;
     const scan = filter && new FilterScan(filter, this.#options);
     try {
@@ -354,6 +366,12 @@ class PartitionSource {
             continue;
           }
           bytes += sizeBytes;
+          const message = decoder && reader.message();
+          if (message && decoder.hasSchema(message)) {
+            encoded.push({ index: messages.length, message: copyOf(message), sizeBytes });
+            messages.push(this.#convert(reader, { isLarge: false, matches: false }));
+            continue;
+          }
           const result = scan?.matches(reader) ?? true;
           const matches = typeof result === "boolean" ? result : await result;
           const isLarge = !allowsLarge && sizeBytes > this.#maxBytes;
@@ -365,8 +383,47 @@ class PartitionSource {
     } finally {
       scan?.close();
     }
+    const kept = encoded.length === 0
+      ? Infinity
+      : await this.#decode(encoded, { allowsLarge, messages });
+    if (kept < messages.length) next = messages.splice(kept)[0]!.offset;
     // If no message was found, skip the entire gap.
     return { bytes, end: messages.length === 0 ? next : Math.min(next, end), messages };
+  }
+
+  /** Decodes and filters messages, and replaces their entries. Returns how many of `messages` fit in the byte limit. */
+  async #decode(
+    encoded: readonly EncodedMessage[],
+    { allowsLarge, messages }: { allowsLarge: boolean; messages: ReadyMessage[] },
+  ): Promise<number> {
+    const { decoder, filter, largeValues, scheduler } = this.#options, maxBytes = this.#maxBytes;
+    for (let at = 0, bytes = 0; at < encoded.length;) {
+      for (
+        const decoded of await decoder!.decode(encoded.slice(at).map(({ message }) => message))
+      ) {
+        const { index, message, sizeBytes: rawBytes } = encoded[at++]!, { key, value } = decoded;
+        const steps = filter?.({ ...message, decoded });
+        let step;
+        do {
+          if (scheduler.isTimeUp) await scheduler.next("request");
+          step = steps?.next();
+        } while (step?.done === false);
+        if ((key?.error ?? value?.error) !== undefined) {
+          messages[index] = { ...messages[index]!, isUndecoded: true };
+        }
+        if (step?.value === false) {
+          continue;
+        }
+        const sizeBytes = rawBytes + JSON.stringify(decoded).length,
+          isLarge = !allowsLarge && sizeBytes > maxBytes;
+        const found = isLarge
+          ? null
+          : { ...messageJson(this.partition, message, largeValues), decoded };
+        messages[index] = { ...messages[index]!, found, isLarge, sizeBytes };
+        if ((bytes += sizeBytes) >= maxBytes) return index + 1;
+      }
+    }
+    return messages.length;
   }
 
   /** Converts the reader's current message. */
@@ -406,4 +463,16 @@ function tailWithin(messages: ReadyMessage[], maxBytes: number): ReadyMessage[] 
     return bytes > maxBytes && index < messages.length - 1;
   });
   return messages.slice(tooLarge + 1);
+}
+
+/** A message refers to its decompressed batch, which must not be retained while the registry responds. */
+function copyOf({ headers, key, offset, timestampMs, value }: FilteredMessage): FilteredMessage {
+  const copy = (bytes: Uint8Array | null) => bytes && copyShort(bytes);
+  return {
+    offset,
+    timestampMs,
+    key: copy(key),
+    value: copy(value),
+    headers: headers.map(({ name, value }) => ({ name, value: copy(value) })),
+  };
 }

@@ -15,10 +15,13 @@ import {
 import type { Message } from "../../records/mod.ts";
 import { literalMatcher } from "./bytes_literal.ts";
 import { hasMoreValues } from "./json_limit.ts";
-import { characterStart, timeMsOf } from "./message_json.ts";
+import { characterStart, type DecodedParts, timeMsOf } from "./message_json.ts";
+
+/** A message. Searches and field conditions apply to its decoded JSON instead of its bytes. */
+export type FilteredMessage = Message & { decoded?: DecodedParts };
 
 /** Tests whether a message matches. Each step of the generator takes bounded time. */
-export type MessageFilter = (message: Message) => Generator<void, boolean, void>;
+export type MessageFilter = (message: FilteredMessage) => Generator<void, boolean, void>;
 
 /** A condition such as `user.id=42`. */
 export const CONDITION = /^([^=!<>]+)(=|!=|<=|>=|<|>)(.*)$/s;
@@ -61,7 +64,8 @@ export function filterOf(
   const tests = header.map(parseHeaderCondition);
   if (key !== undefined) {
     const isKey = literalMatcher(key);
-    tests.push((message) => isKey(message.key));
+    const asJson: unknown[] = [key, JSON.stringify(key)];
+    tests.push((message) => isKey(message.key) || asJson.includes(message.decoded?.key?.json));
   }
   if (since !== undefined) {
     const sinceMs = timeMsOf(since);
@@ -79,9 +83,9 @@ export function filterOf(
     }
     for (const matches of searches) if (!(yield* matches(message))) return false;
     if (conditions.length === 0) return true;
-    const { value } = message;
+    const { decoded, value } = message;
     const isParsable = value !== null && value.length <= JSON_BYTES_MAX;
-    const json = isParsable ? parseJson(DECODER.decode(value)) : undefined;
+    const json = parseJson(decoded?.value?.json ?? (isParsable ? DECODER.decode(value) : ""));
     for (const condition of conditions) {
       yield;
       if (!condition(json)) return false;
@@ -92,17 +96,21 @@ export function filterOf(
 
 function substringOf(text: string): MessageFilter {
   const search = new LinearSearch(foldCase(text));
-  return function* ({ key, value }) {
-    return (yield* contains(key, search)) || (yield* contains(value, search));
+  return function* ({ decoded, key, value }) {
+    return (yield* contains(decoded?.key?.json ?? key, search)) ||
+      (yield* contains(decoded?.value?.json ?? value, search));
   };
 }
 
 /** Also matches binary data that the text denotes, so that users find a number by typing what the console shows. */
 function textSearchOf(text: string): MessageFilter {
   const search = new LinearSearch(foldCase(text)), isLiteral = literalMatcher(text);
-  return function* ({ headers, key, value }) {
+  return function* ({ decoded, headers, key, value }) {
     if (isLiteral(key) || isLiteral(value)) return true;
-    if ((yield* contains(key, search)) || (yield* contains(value, search))) return true;
+    if (
+      (yield* contains(decoded?.key?.json ?? key, search)) ||
+      (yield* contains(decoded?.value?.json ?? value, search))
+    ) return true;
     let stepBytes = 0;
     for (const { value } of headers) {
       if (isLiteral(value) || (yield* contains(value, search))) return true;
@@ -114,15 +122,22 @@ function textSearchOf(text: string): MessageFilter {
   };
 }
 
-function parseHeaderCondition(text: string): (message: Message) => boolean {
+function parseHeaderCondition(text: string): (message: FilteredMessage) => boolean {
   const [wanted, operand] = text.split(/=(.*)/s);
   const isValue = operand === undefined ? () => true : literalMatcher(operand);
   return ({ headers }) => headers.some(({ name, value }) => name === wanted && isValue(value));
 }
 
-/** Searches UTF-8 bytes for a case-folded string. */
-function* contains(bytes: Uint8Array | null, search: LinearSearch): Generator<void, boolean, void> {
-  if (bytes === null) return false;
+/** Searches text or UTF-8 bytes for a case-folded string. */
+function* contains(
+  content: Uint8Array | string | null,
+  search: LinearSearch,
+): Generator<void, boolean, void> {
+  if (content === null) return false;
+  if (typeof content === "string" && content.length <= STEP_BYTES) {
+    return search.scan(foldCase(content), 0) === search.length;
+  }
+  const bytes = typeof content === "string" ? new TextEncoder().encode(content) : content;
   for (let start = 0, matched = 0;; yield) {
     const end = characterStart(bytes, start + STEP_BYTES);
     matched = search.scan(foldCase(CHUNK_DECODER.decode(bytes.subarray(start, end))), matched);

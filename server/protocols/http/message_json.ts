@@ -23,6 +23,17 @@ export type Bytes = z.infer<typeof Bytes>;
 export const Header = z.object({ name: z.string(), value: Bytes.nullable() }).openapi("Header");
 export type Header = z.infer<typeof Header>;
 
+const DecodedPart = z.object({
+  schemaId: z.string().describe("A number or a GUID"),
+  json: z.string().optional().describe("The JSON as text, which keeps its numbers exact"),
+  error: z.string().optional().describe("Why there is no JSON"),
+}).openapi("DecodedPart");
+
+/** The parts of a message that have a schema id. */
+export const DecodedParts = z.object({ key: DecodedPart.optional(), value: DecodedPart.optional() })
+  .openapi("DecodedParts");
+export type DecodedParts = z.infer<typeof DecodedParts>;
+
 /** A message in a topic. */
 export const Message = z.object({
   partition: count,
@@ -31,6 +42,7 @@ export const Message = z.object({
   key: Bytes.nullable(),
   value: Bytes.nullable(),
   headers: z.array(Header),
+  decoded: DecodedParts.optional(),
 }).openapi("Message");
 export type Message = z.infer<typeof Message>;
 
@@ -80,11 +92,21 @@ export function messageJson(
   message: StoredMessage,
   largeValues?: LargeValueSink,
 ): Message {
-  const { headers, key, offset, timestampMs, value } = message;
+  const { offset, timestampMs } = message;
   return {
     partition,
     offset,
     timestamp: timeText(timestampMs),
+    ...contentJson(message, largeValues),
+  };
+}
+
+/** The part of {@link messageJson} that a message has before it is stored. */
+export function contentJson(
+  { headers, key, value }: NewBytes,
+  largeValues?: LargeValueSink,
+): Pick<Message, "headers" | "key" | "value"> {
+  return {
     key: bytesJson(key, largeValues),
     value: bytesJson(value, largeValues),
     headers: headers.map(({ name, value }) => ({ name, value: bytesJson(value, largeValues) })),

@@ -36,6 +36,7 @@ import {
   TopicPath,
   UnreadableRange,
 } from "./schemas.ts";
+import { DECODE_QUERY, decoderOf, ENCODE_QUERY, maybeEncode } from "./registry.ts";
 
 /** Maximum size of a page's messages, in bytes. A single large message may exceed it. */
 export const PAGE_BYTES_MAX: number = 4 * READ_BYTES_MAX;
@@ -70,6 +71,9 @@ export const MessagePage = z.object({
   before: z.string().describe("Cursor for the previous page. Pass it as `before`"),
   isEnd: z.boolean().describe("Whether there are currently no more messages in this direction"),
   scanned: count.describe("Number of messages scanned, including those that were filtered out"),
+  undecoded: count.optional().describe(
+    "Number of scanned messages that have a schema id, but could not be decoded",
+  ),
 }).openapi("MessagePage");
 export type MessagePage = z.infer<typeof MessagePage>;
 
@@ -92,6 +96,7 @@ function conditions(pattern: RegExp, expected: string): z.ZodPreprocess<z.ZodArr
 
 /** Query parameters that select the messages and the starting point. */
 const selection = {
+  ...DECODE_QUERY,
   partition: integer(0, PARTITION_MAX).optional()
     .describe("Default: all partitions, merged by timestamp"),
   offset: integer(0, Number.MAX_SAFE_INTEGER).optional()
@@ -191,7 +196,7 @@ export const MESSAGE_ROUTES: readonly Route[] = [
       "the unparsed value of one message, and is stored as it arrives. " +
       "A body of any other type is the raw value of one message.",
     params: TopicPath,
-    query: AppendQuery,
+    query: AppendQuery.extend(ENCODE_QUERY),
     headers: AppendHeaders,
     body: {
       content: {
@@ -212,8 +217,9 @@ export const MESSAGE_ROUTES: readonly Route[] = [
     const type = mediaTypeOf(req.header("content-type"));
     const deps = appendDepsOf(call);
     if (type === LINES_TYPE) {
-      if (idempotencyKey !== undefined || key !== undefined) {
-        const detail = "a line stream cannot have a key or an Idempotency-Key: send a JSON array";
+      if ((idempotencyKey ?? key ?? call.query.valueSchema) !== undefined) {
+        const detail =
+          "a line stream cannot have a key, a schema or an Idempotency-Key: send a JSON array";
         throw invalidRequest(detail);
       }
       const lines = req.raw.body ?? new ReadableStream({ start: (none) => none.close() });
@@ -222,12 +228,20 @@ export const MESSAGE_ROUTES: readonly Route[] = [
     }
     if (type !== JSON_TYPE) {
       const value = new Uint8Array(await req.arrayBuffer());
-      const messages = [{ partition, key: bytesOf(key ?? null), value, headers: [] }];
+      const messages = await maybeEncode([{
+        partition,
+        key: bytesOf(key ?? null),
+        value,
+        headers: [],
+      }], call);
       return (await appendMessages(deps, topic, { idempotencyKey, messages }))[0]!;
     }
     // Validated by the JSON schema in `body`.
     const body = call.json as NewMessage | NewMessage[];
-    const messages = [body].flat().map((message) => messageOf({ key, partition, ...message }));
+    const messages = await maybeEncode(
+      [body].flat().map((message) => messageOf({ key, partition, ...message })),
+      call,
+    );
     const places = await appendMessages(deps, topic, { idempotencyKey, messages });
     return Array.isArray(body) ? places : places[0]!;
   }),
@@ -244,13 +258,14 @@ interface Reading {
 }
 
 async function beginReading(
-  { broker, largeValues, params, deps, session }: RouteCall & { params: { topic: string } },
+  call: RouteCall & { params: { topic: string }; query: Pick<LiveQuery, "decode"> },
   { aheadBytesMax, isBackward, query }: {
     aheadBytesMax: () => number;
     isBackward: boolean;
     query: FilterQuery & RangeQuery & StartQuery & { scanMs?: number };
   },
 ): Promise<Reading> {
+  const { broker, largeValues, params, deps, session } = call;
   const topic = await requireTopic(broker, params.topic);
   const selection = await startOf(broker, topic, query);
   const filter = filterOf(query);
@@ -263,6 +278,7 @@ async function beginReading(
     ...hasRange && { bounds: await boundsOf(broker, topic, { places, since, until }) },
     topic,
     filter,
+    decoder: await decoderOf(call),
     // A live stream has no scan time. It must keep up with the producers.
     ...filter !== null && query.scanMs !== undefined &&
       { maybePause: searchPacer(session.client.clock) },
@@ -287,7 +303,7 @@ async function readPage(
   const deadlineMs = clock.nowMs() + scanMsMax;
   const messages: Message[] = [];
   const unreadable: UnreadableRange[] = [];
-  let bytes = 0, isEnd = false, scanned = 0;
+  let bytes = 0, isEnd = false, scanned = 0, undecoded = 0;
   while (
     messages.length + unreadable.length < count && bytes < bytesMax && clock.nowMs() < deadlineMs &&
     !closed.aborted
@@ -297,6 +313,7 @@ async function readPage(
     if (read === null) break;
     scanned += read.endOffset - read.offset;
     if (read.unreadable !== null) unreadable.push(read.unreadable);
+    if (read.isUndecoded) undecoded++;
     if (read.found === null) continue;
     bytes += read.sizeBytes;
     messages.push(read.found);
@@ -310,5 +327,6 @@ async function readPage(
     before: isBackward ? end : start,
     isEnd,
     scanned,
+    ...undecoded > 0 && { undecoded },
   };
 }

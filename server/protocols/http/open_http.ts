@@ -11,6 +11,7 @@ import type { DecompressionBudget } from "../../records/mod.ts";
 import type { OpenSession } from "../mod.ts";
 import { HttpSession } from "./http_session.ts";
 import type { NodeNames } from "./request_guard.ts";
+import type { SchemaCodec } from "../../schemas/mod.ts";
 
 /** Dependencies of HTTP sessions. */
 export interface HttpDeps {
@@ -27,6 +28,8 @@ export interface HttpDeps {
   /** Whether `/metrics` is served without authentication. */
   readonly hasPublicMetrics: boolean;
   readonly names: () => NodeNames;
+  /** Loads the codec. Absent without a schema registry. */
+  readonly schemas?: (() => Promise<SchemaCodec>) | undefined;
   /** The token issuers. Default: none. */
   readonly issuers?: readonly IssuerConfig[];
 }

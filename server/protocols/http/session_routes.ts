@@ -52,6 +52,7 @@ export const Session = z.object({
     scopes: z.string(),
     audience: z.string(),
   }).nullable().describe("How a terminal gets a token (RFC 8628)"),
+  hasSchemaRegistry: z.boolean(),
   isEncrypted: z.boolean().describe("Whether the node uses TLS, regardless of any proxy"),
   mustLogIn: z.boolean().describe("Whether the client must log in before other requests"),
   isClusterOpen: z.boolean().describe("Whether the cluster has no users and no password"),
@@ -90,7 +91,7 @@ export const SESSION_ROUTES: readonly Route[] = [
 
 function sessionOf(
   { mustLogIn, isClusterOpen, acls, identity, user }: Access,
-  { isEncrypted, issuers = [] }: HttpDeps,
+  { isEncrypted, issuers = [], schemas }: HttpDeps,
 ): Session {
   const isOwner = user === CLUSTER_OWNER || user === LOCAL_OWNER;
   const method = user === null ? null : identity?.method ?? "password";
@@ -105,6 +106,7 @@ function sessionOf(
     method,
     signOnUrl,
     deviceFlow,
+    hasSchemaRegistry: schemas !== undefined,
     loginName: method === "certificate" ? null : identity ? TOKEN_USER : isOwner ? "" : user,
     groups: [...identity?.groups ?? []],
     expiresAt: identity && new Date(identity.expiryMs).toJSON(),

@@ -6,4 +6,3 @@
  */
 
 export * from "./open_text.ts";
-export { errorText } from "./error_text.ts";

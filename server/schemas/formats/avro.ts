@@ -1,0 +1,250 @@
+/**
+ * Avro. `avsc` parses schemas, and reads and writes the binary encoding. This module maps its values to plain JSON, in
+ * which a union has no wrapper.
+ *
+ * @module
+ */
+
+import { Buffer } from "node:buffer";
+import avro from "avsc";
+import { parseExactJson } from "../../../world/exact_json.ts";
+import { scalarOf, type ScalarSchema } from "./avro_scalars.ts";
+import { isNumber } from "./numbers.ts";
+import type { Codec, SchemaSource } from "./types.ts";
+
+type Schema = string | Schema[] | ComplexSchema;
+interface ComplexSchema extends ScalarSchema {
+  readonly fields?: readonly { name: string; type: Schema; default?: unknown }[];
+  readonly items?: Schema;
+  readonly values?: Schema;
+}
+type Members = Record<string, unknown>;
+
+/** Converts the values of one type. */
+interface Mapping {
+  print(value: unknown): string;
+  /** A field's default has Avro's own notation for bytes. */
+  parse(json: unknown, at: { path: string; isDefault?: boolean }): unknown;
+}
+
+/** The library's cursor in a payload. */
+interface Tap {
+  readonly buf: Uint8Array;
+  pos: number;
+  itemsLeft?: number;
+  readLong(): number;
+}
+
+/** Number of items that a payload may have in addition to one per byte. Nulls and empty records take no bytes. */
+const FREE_ITEMS_MAX = 10_000;
+
+const LONG = avro.types.LongType.__with({
+  fromBuffer: (bytes: Buffer) => bytes.readBigInt64LE(),
+  toBuffer: (value: bigint) => Buffer.from(BigInt64Array.of(value).buffer),
+  isValid: (value: unknown) => typeof value === "bigint" && BigInt.asIntN(64, value) === value,
+  fromJSON: BigInt,
+  toJSON: Number,
+  compare: (a: bigint, b: bigint) => Math.sign(Number(a - b)),
+});
+
+// The library trusts the item count of an array or a map. The sandbox would survive that, but only by a restart.
+for (
+  const [{ prototype }, member] of [[avro.types.ArrayType, "itemsType"], [
+    avro.types.MapType,
+    "valuesType",
+  ]] as const
+) {
+  const read = Reflect.get(prototype, "_read");
+  Reflect.set(
+    prototype,
+    "_read",
+    function (this: Record<string, { _read(tap: Tap): unknown }>, tap: Tap) {
+      const { pos } = tap,
+        require = (count: number) => {
+          if (count <= (tap.itemsLeft ??= tap.buf.length + FREE_ITEMS_MAX)) return;
+          throw new Error(
+            `an array or a map claims more items than ${tap.buf.length} bytes can hold`,
+          );
+        };
+      require(Math.abs(tap.readLong()));
+      tap.pos = pos;
+      const _read = () => {
+        require(1);
+        tap.itemsLeft!--;
+        return this[member]!._read(tap);
+      };
+      return read.call({ [member]: { _read } }, tap);
+    },
+  );
+}
+
+/** Parses an Avro schema. */
+export function avroCodec({ references, text }: SchemaSource): Codec {
+  const registry = { long: LONG }, mappings = new Map<avro.Type, Mapping>();
+  const typeHook = (schema: unknown) =>
+    (schema as ComplexSchema).type === "long" ? LONG : undefined;
+  const parse = (text: string) => {
+    // The library refuses defaults that other implementations accept.
+    const schema = JSON.parse(text, (name, value) => name === "default" ? undefined : value);
+    const type = avro.Type.forSchema(schema, {
+      registry,
+      typeHook,
+      wrapUnions: true,
+      omitRecordMethods: true,
+    });
+    return { type, mapping: mappingOf(parseExactJson(text) as Schema, type, mappings) };
+  };
+  for (const text of new Set(references.map(({ text }) => text))) parse(text);
+  const { mapping, type } = parse(text);
+  // Confluent's serializers omit the length if the entire value is bytes.
+  const isBytes = type.typeName === "bytes";
+  return {
+    decode: (payload) =>
+      mapping.print(
+        isBytes
+          ? payload
+          : type.fromBuffer(Buffer.from(payload.buffer, payload.byteOffset, payload.length)),
+      ),
+    encode: (json) => {
+      const value = mapping.parse(parseExactJson(json), { path: "$" });
+      return isBytes ? value as Buffer : type.toBuffer(value);
+    },
+  };
+}
+
+/** @param named The mappings of the named types so far. A type's definition precedes its uses. */
+function mappingOf(source: Schema, type: avro.Type, named: Map<avro.Type, Mapping>): Mapping {
+  if (named.has(type)) return named.get(type)!;
+  if (Array.isArray(source)) {
+    const { types } = type as avro.types.WrappedUnionType;
+    return unionOf(
+      new Map(types.map((each, i) => [each.branchName!, mappingOf(source[i]!, each, named)])),
+    );
+  }
+  const schema: ComplexSchema = typeof source === "string" ? { type: source } : source;
+  if (typeof schema.type !== "string") return mappingOf(schema.type, type, named);
+  if (type instanceof avro.types.RecordType) return recordOf(schema, type, named);
+  if (type instanceof avro.types.ArrayType) {
+    const items = mappingOf(schema.items!, type.itemsType, named);
+    return {
+      print: (values: unknown[]) => `[${values.map((value) => items.print(value)).join()}]`,
+      parse: (json, at) =>
+        Array.isArray(json)
+          ? json.map((item, i) => items.parse(item, { ...at, path: `${at.path}.${i}` }))
+          : mismatch(at, "an array"),
+    };
+  }
+  if (type instanceof avro.types.MapType) {
+    const values = mappingOf(schema.values!, type.valuesType as avro.Type, named);
+    return {
+      print: (map: Members) =>
+        `{${
+          Object.entries(map).map(([key, value]) => `${JSON.stringify(key)}:${values.print(value)}`)
+            .join()
+        }}`,
+      parse: (json, at) =>
+        Object.fromEntries(
+          Object.entries(membersOf(json, at)).map((
+            [key, value],
+          ) => [key, values.parse(value, { ...at, path: `${at.path}.${key}` })]),
+        ),
+    };
+  }
+  const mapping = scalarMappingOf(schema, type);
+  if (type.name) named.set(type, mapping);
+  return mapping;
+}
+
+function scalarMappingOf(schema: ScalarSchema, type: avro.Type): Mapping {
+  const { expected, parse, print } = scalarOf(schema),
+    isBinary = ["bytes", "fixed"].includes(schema.type);
+  return {
+    print,
+    parse: (json, at) => {
+      try {
+        const value = at.isDefault && isBinary
+          ? Buffer.from(json as string, "latin1")
+          : parse(json);
+        if (type.isValid(value)) return value;
+      } catch {
+        // The error below names the field.
+      }
+      return mismatch(at, `${expected}, but got ${JSON.stringify(json).slice(0, 60)}`);
+    },
+  };
+}
+
+function recordOf(
+  schema: ComplexSchema,
+  type: avro.types.RecordType,
+  named: Map<avro.Type, Mapping>,
+): Mapping {
+  named.set(type, {
+    print: (record: Members) =>
+      `{${fields.map(({ mapping, name }) => `"${name}":${mapping.print(record[name])}`).join()}}`,
+    parse: (json, at) => {
+      const members = membersOf(json, at), names = fields.map(({ name }) => name);
+      const unknown = Object.keys(members).find((name) => !names.includes(name));
+      if (unknown !== undefined) {
+        mismatch({ path: `${at.path}.${unknown}` }, `one of the fields ${names.join(", ")}`);
+      }
+      return Object.fromEntries(fields.map(({ default: byDefault, mapping, name }) => {
+        const path = `${at.path}.${name}`;
+        if (Object.hasOwn(members, name)) {
+          return [name, mapping.parse(members[name], { ...at, path })];
+        }
+        if (byDefault === undefined) {
+          mismatch({ path }, "a value, because the field has no default");
+        }
+        return [name, mapping.parse(byDefault, { isDefault: true, path })];
+      }));
+    },
+  });
+  const fields = schema.fields!.map((field, i) => ({
+    ...field,
+    mapping: mappingOf(field.type, type.fields[i]!.type, named),
+  }));
+  return named.get(type)!;
+}
+
+/** It encodes with the first branch that fits. Avro's notation `{"BRANCH": VALUE}` selects another. */
+function unionOf(branches: ReadonlyMap<string, Mapping>): Mapping {
+  return {
+    print: (value: Members | null) => {
+      if (value === null) return "null";
+      const name = Object.keys(value)[0]!;
+      return branches.get(name)!.print(value[name]);
+    },
+    parse: (json, at) => {
+      if (json === null && branches.has("null")) return null;
+      const members = typeof json === "object" ? Object.entries(json ?? {}) : [],
+        errors = new Set<string>();
+      for (
+        const [name, value] of [
+          ...branches.keys().map((name) => [name, json] as const),
+          ...members.length === 1 ? members : [],
+        ]
+      ) {
+        try {
+          if (name !== "null" && branches.has(name)) {
+            return { [name]: branches.get(name)!.parse(value, at) };
+          }
+        } catch (error) {
+          if (error instanceof RangeError) throw error;
+          errors.add((error as Error).message);
+        }
+      }
+      throw new Error([...errors].join("; or ") || `${at.path}: expected null`);
+    },
+  };
+}
+
+function membersOf(json: unknown, at: { path: string }): Members {
+  const isObject = typeof json === "object" && json !== null && !Array.isArray(json) &&
+    !isNumber(json);
+  return isObject ? json as Members : mismatch(at, "an object");
+}
+
+function mismatch({ path }: { path: string }, expected: string): never {
+  throw new Error(`${path}: expected ${expected}`);
+}

@@ -1,0 +1,110 @@
+/**
+ * The JSON form of Avro's scalar and logical types (Avro 1.12 specification).
+ *
+ * @module
+ */
+
+import { Buffer } from "node:buffer";
+import { decimalBytes, decimalText, isNumber, shortFloat, unscaledOf } from "./numbers.ts";
+
+/** The attributes of a scalar's schema. */
+export interface ScalarSchema {
+  readonly type: string;
+  readonly logicalType?: string;
+  readonly scale?: number;
+  readonly precision?: number;
+  readonly size?: number;
+  readonly symbols?: readonly string[];
+}
+
+/** Converts between JSON and the library's values, in which a long is a `bigint`. */
+export interface Scalar {
+  /** Describes the valid JSON, for errors. */
+  readonly expected: string;
+  print(value: unknown): string;
+  /** Throws or returns `undefined` for invalid JSON. The library validates the result. */
+  parse(json: unknown): unknown;
+}
+
+/** Nanoseconds per unit. */
+const UNITS: Readonly<Record<string, bigint>> = {
+  millis: 1_000_000n,
+  micros: 1000n,
+  nanos: 1n,
+  days: 86_400_000_000_000n,
+};
+/** What a time lacks of a complete instant, before and after it. */
+const OMITTED: Readonly<Record<string, readonly [string, string]>> = {
+  "timestamp": ["", ""],
+  "local-timestamp": ["", "Z"],
+  "date": ["", "T00:00:00.000Z"],
+  "time": ["1970-01-01T", "Z"],
+};
+
+/** Returns the conversion of a scalar. An unknown logical type is ignored, as the specification requires. */
+export function scalarOf(schema: ScalarSchema): Scalar {
+  const { logicalType = "", size, symbols, type } = schema;
+  if (type === "int" || type === "long") {
+    const [, kind, unit = "days"] =
+      /^(date$|time|(?:local-)?timestamp)(?:(?<=date)|-(millis|micros|nanos))$/.exec(logicalType) ??
+        [];
+    const integer = kind
+      ? timeOf(OMITTED[kind]!, UNITS[unit]!)
+      : { expected: type, print: String, parse: unscaledOf };
+    return type === "long" ? integer : { ...integer, parse: (json) => Number(integer.parse(json)) };
+  }
+  if (type === "float" || type === "double") {
+    return {
+      expected: "a number",
+      print: (value: number) =>
+        Number.isFinite(value) ? `${type === "float" ? shortFloat(value) : value}` : `"${value}"`,
+      parse: (json) =>
+        isNumber(json) || ["NaN", "Infinity", "-Infinity"].includes(json as string)
+          ? Number(`${json}`)
+          : undefined,
+    };
+  }
+  if (type !== "bytes" && type !== "fixed") {
+    return {
+      expected: symbols ? `one of ${symbols.join(", ")}` : type,
+      print: JSON.stringify,
+      parse: (json) => json,
+    };
+  }
+  if (logicalType === "decimal") return decimalOf(schema);
+  return {
+    expected: `${size ?? "any"} bytes in Base64`,
+    print: (value: Uint8Array) => `"${value.toBase64()}"`,
+    parse: (json: string) => Buffer.from(Uint8Array.fromBase64(json)),
+  };
+}
+
+function decimalOf({ precision = Infinity, scale = 0, size }: ScalarSchema): Scalar {
+  return {
+    expected: `a number with at most ${precision} digits, ${scale} of them after the point`,
+    print: (value: Uint8Array) => decimalText(value, scale),
+    parse: (json) => {
+      const unscaled = unscaledOf(json, scale);
+      const fits = unscaled !== undefined && `${unscaled}`.replace("-", "").length <= precision;
+      return fits ? Buffer.from(decimalBytes(unscaled, size)) : undefined;
+    },
+  };
+}
+
+/** A time has a fixed number of digits, so that searches can compare it as text. Out of range, it stays a number. */
+function timeOf([before, after]: readonly [string, string], unitNs: bigint): Scalar {
+  const extraDigits = Math.max(0, 7 - `${unitNs}`.length), msNs = UNITS.millis!;
+  const print = (value: bigint | number) => {
+    const ns = BigInt(value) * unitNs, restNs = (ns % msNs + msNs) % msNs;
+    const iso: string | null = new Date(Number((ns - restNs) / msNs)).toJSON();
+    if (!iso?.startsWith(before)) return `${value}`;
+    const text = `${iso.slice(0, -1)}${`${restNs}`.padStart(6, "0").slice(0, extraDigits)}Z`;
+    return `"${text.slice(before.length, text.length - after.length)}"`;
+  };
+  const parse = (json: unknown) => {
+    if (typeof json !== "string") return unscaledOf(json);
+    const ns = Temporal.Instant.from(before + json + after).epochNanoseconds;
+    return ns % unitNs === 0n ? ns / unitNs : undefined;
+  };
+  return { expected: `a time such as ${print(0)}`, print, parse };
+}

@@ -1,0 +1,145 @@
+import assert from "node:assert/strict";
+import { Converter } from "./mod.ts";
+import type { SchemaSource } from "./types.ts";
+
+function codecOf(
+  format: SchemaSource["format"],
+  source: unknown,
+  references: Record<string, unknown> = {},
+) {
+  const textOf = (value: unknown) => typeof value === "string" ? value : JSON.stringify(value);
+  const schema = {
+    format,
+    text: textOf(source),
+    references: Object.entries(references).map(([name, each]) => ({ name, text: textOf(each) })),
+  };
+  const converter = new Converter(() => 0);
+  const convert = (operation: "decode" | "encode", bytes: Uint8Array, messageName?: string) => {
+    const outcome = converter.convert({
+      operation,
+      schema,
+      messageName,
+      bytes: bytes.toBase64(),
+      lengths: [bytes.length],
+    })[0]!;
+    if (typeof outcome === "string") return outcome;
+    throw new Error(outcome.error);
+  };
+  const encode = (json: string, name?: string) =>
+    Uint8Array.fromBase64(convert("encode", new TextEncoder().encode(json), name)).toHex();
+  return { encode, decode: (hex: string) => convert("decode", Uint8Array.fromHex(hex)) };
+}
+
+function record(name: string, fields: Record<string, unknown>) {
+  return {
+    type: "record",
+    name,
+    fields: Object.entries(fields).map(([name, type]) => ({ name, type })),
+  };
+}
+
+Deno.test("Avro's scalars are exact in both directions", () => {
+  const cases: [unknown, string, string][] = [
+    ["long", "9223372036854775807", "feffffffffffffffff01"],
+    [{ type: "long" }, "-9223372036854775808", "ffffffffffffffffff01"],
+    ["float", "0.1", "cdcccc3d"],
+    ["double", '"-Infinity"', "000000000000f0ff"],
+    ["bytes", '"AP8="', "0400ff"],
+    [{ type: "bytes", logicalType: "decimal", precision: 4, scale: 2 }, "-1.30", "04ff7e"],
+    [
+      { type: "fixed", name: "F", size: 3, logicalType: "decimal", precision: 4, scale: 3 },
+      "0.001",
+      "000001",
+    ],
+    [{ type: "long", logicalType: "timestamp-micros" }, '"1969-12-31T23:59:59.999999Z"', "01"],
+    [
+      { type: "long", logicalType: "local-timestamp-nanos" },
+      '"1970-01-01T00:00:00.000000001"',
+      "02",
+    ],
+    [
+      { type: "long", logicalType: "timestamp-millis" },
+      "9223372036854775807",
+      "feffffffffffffffff01",
+    ],
+    [{ type: "int", logicalType: "date" }, '"1970-01-03"', "04"],
+    [{ type: "int", logicalType: "time-millis" }, '"00:00:00.003"', "06"],
+    [["null", "int", "long"], "2147483648", "048080808010"],
+    [
+      { type: "map", values: ["null", { type: "enum", name: "E", symbols: ["A", "B"] }] },
+      '{"k":"B"}',
+      "02026b020200",
+    ],
+  ];
+  for (const [type, value, hex] of cases) {
+    const { decode, encode } = codecOf("AVRO", record("R", { a: type })), json = `{"a":${value}}`;
+    assert.deepEqual([decode(hex), encode(json)], [json, hex]);
+  }
+});
+
+Deno.test("Avro has references, recursion and defaults, and an error names the field", () => {
+  const fields = [{ name: "prices", type: { type: "array", items: "shop.Money" } }, {
+    name: "next",
+    type: ["Order", "null"],
+    default: null,
+  }];
+  const amount = { type: "bytes", logicalType: "decimal", precision: 4, scale: 2 };
+  const { decode, encode } = codecOf("AVRO", { type: "record", name: "Order", fields }, {
+    "shop.Money": record("shop.Money", { amount }),
+  });
+  assert.equal(
+    decode(encode('{"prices":[{"amount":0}],"next":{"Order":{"prices":[]}}}')),
+    '{"prices":[{"amount":0.00}],"next":{"prices":[],"next":null}}',
+  );
+  for (const amount of ["0.001", "100", '"1"']) {
+    assert.throws(
+      () => encode(`{"prices":[],"next":{"prices":[{"amount":${amount}}]}}`),
+      /\$.next.prices.0.amount: expected a number/,
+    );
+  }
+  assert.throws(() => encode("{}"), /\$.prices: expected a value/);
+  assert.throws(() => encode('{"price":1}'), /\$.price: expected one of the fields/);
+  assert.throws(() => decode("000200"), /trailing/);
+});
+
+Deno.test("Protobuf has imports, message indexes, zero values and exact numbers", () => {
+  const { decode, encode } = codecOf(
+    "PROTOBUF",
+    `syntax = "proto3"; package shop;
+    import "money.proto"; import "confluent/meta.proto"; import "google/protobuf/timestamp.proto";
+    import "google/protobuf/descriptor.proto"; import "google/type/date.proto";
+    extend google.protobuf.FieldOptions { bool secret = 5000; }
+    enum State { NEW = 0; }
+    message Key { int64 id = 1 [(secret) = true]; }
+    message Outer { map<string, int32> m = 1; message Order {
+      uint64 order_id = 1; State state = 2; map<string, Money> prices = 3; google.protobuf.Timestamp at = 4;
+      repeated float sizes = 5; optional string note = 6; bytes data = 7; google.type.Date day = 8; } }`,
+    {
+      "money.proto":
+        'syntax = "proto3"; package shop; import "confluent/type/decimal.proto"; message Money { confluent.type.Decimal amount = 1; }',
+    },
+  );
+  assert.deepEqual([encode('{"id":1}'), decode("00")], ["000801", '{"id":0}']);
+  const json = '{"order_id":18446744073709551615,"state":"NEW","prices":{"a":{"amount":-1.30}},' +
+    '"at":"2026-01-01T00:00:00.000000001Z","sizes":[0.1],"data":"AP8=","day":{"year":1,"month":0,"day":0}}';
+  assert.match(encode(json, "shop.Outer.Order"), /^040200/);
+  assert.equal(decode(encode(json, "Order")), json);
+  assert.throws(() => encode('{"id":"x"}'), /Key.id/);
+  assert.throws(() => encode('{"di":1}'), /di/);
+  assert.throws(() => decode("0208"), /select no message/);
+});
+
+Deno.test("JSON Schema validates with references, and keeps the text", () => {
+  const schema = {
+    properties: { price: { $ref: "money.json" }, far: { $ref: "https://evil.test/x" } },
+    additionalProperties: false,
+  };
+  const { decode, encode } = codecOf("JSON", schema, {
+    "money.json": { properties: { amount: { type: "number" } }, required: ["amount"] },
+  });
+  assert.equal(decode(encode('{"price": {"amount": 1.10}}')), '{"price": {"amount": 1.10}}');
+  assert.throws(() => encode('{"price":{"amount":"1"}}'), /\$.price.amount: .*number/);
+  assert.throws(() => encode('{"price":{}}'), /\$.price: .*required.*amount/);
+  assert.throws(() => encode('{"prize":1}'), /\$.prize: .*allow/);
+  assert.throws(() => encode('{"far":1}'), /Unresolved/);
+});

@@ -1,0 +1,186 @@
+/**
+ * Protobuf, by `protobufjs`. The JSON is ProtoJSON, adapted for searches: fields have their declared names, zero
+ * values are present, and 64-bit integers and Confluent's decimals are numbers.
+ *
+ * A payload begins with the path to its message in the file: a count and the indexes, as zigzag varints. A count of 0
+ * selects the first message.
+ *
+ * @module
+ */
+
+import protobuf from "protobufjs";
+import protojson from "protobufjs/ext/protojson.js";
+import { decimalFrom, ExactNumber, parseExactJson } from "../../../world/exact_json.ts";
+import { decimalBytes, decimalText, isNumber, shortFloat, unscaledOf } from "./numbers.ts";
+import type { Codec, SchemaSource } from "./types.ts";
+
+type Members = Record<string, unknown>;
+
+const DECIMAL = ".confluent.type.Decimal";
+/** Imports that registries know without a reference, apart from those in the library. Fields are numbered from 1. */
+const BUILT_IN: Readonly<Record<string, string>> = {
+  "confluent/type/decimal.proto": "Decimal, bytes value, uint32 precision, int32 scale",
+  "google/type/date.proto": "Date, int32 year, int32 month, int32 day",
+  "google/type/decimal.proto": "Decimal, string value",
+  "google/type/fraction.proto": "Fraction, int64 numerator, int64 denominator",
+  "google/type/latlng.proto": "LatLng, double latitude, double longitude",
+  "google/type/money.proto": "Money, string currency_code, int64 units, int32 nanos",
+  "google/type/timeofday.proto":
+    "TimeOfDay, int32 hours, int32 minutes, int32 seconds, int32 nanos",
+};
+
+/** Parses a `.proto` file. */
+export function protobufCodec(source: SchemaSource): Codec {
+  const { file, root } = load(source);
+  const resolve = (type: protobuf.Type) => root.lookupType(type.fullName);
+  return {
+    decode: (payload) => {
+      const reader = protobuf.Reader.create(payload), count = reader.sint32();
+      let found: protobuf.Namespace | undefined = file;
+      for (let i = 0; i < Math.max(1, count) && found; i++) {
+        found = messagesIn(found)[count === 0 ? 0 : reader.sint32()];
+      }
+      if (!(found instanceof protobuf.Type)) {
+        throw new Error("the message indexes select no message of the schema");
+      }
+      const type = resolve(found);
+      return JSON.stringify(shown(protojson.toJson(type, type.decode(reader)), type));
+    },
+    encode: (json, name) => {
+      const found = name === undefined ? messagesIn(file)[0] : file.lookupType(name), path = [];
+      if (found === undefined) throw new Error("the schema has no message");
+      for (let at: unknown = found; at instanceof protobuf.Type; at = at.parent) {
+        path.unshift(messagesIn(at.parent!).indexOf(at));
+      }
+      const type = resolve(found), writer = protobuf.Writer.create();
+      for (const index of path.join() === "0" ? path : [path.length, ...path]) writer.sint32(index);
+      return type.encode(protojson.fromJson(type, accepted(parseExactJson(json), type)), writer)
+        .finish();
+    },
+  };
+}
+
+/** Returns all types, and separately the file's own, because message indexes count only those. */
+function load(
+  { references, text }: SchemaSource,
+): { file: protobuf.Namespace; root: protobuf.Root } {
+  const root = new protobuf.Root(), options = { keepCase: true }, loaded = new Set<string>();
+  const add = (text: string) => {
+    const { imports = [], weakImports = [] } = protobuf.parse(text, root, options);
+    for (const name of [...imports, ...weakImports]) {
+      if (loaded.has(name)) continue;
+      loaded.add(name);
+      const common = protobuf.common.get(name)?.nested;
+      if (common) root.addJSON(common);
+      else add(references.find((each) => each.name === name)?.text ?? builtIn(name));
+    }
+  };
+  add(text);
+  // Custom options extend messages that aren't loaded. They don't affect the encoding.
+  root.deferred.length = 0;
+  root.resolveAll();
+  const own = protobuf.parse(text, options);
+  return { root, file: own.package ? own.root.define(own.package) : own.root };
+}
+
+/** An unknown import is empty, because most define only options. A missing type is an error when it is resolved. */
+function builtIn(path: string): string {
+  if (!Object.hasOwn(BUILT_IN, path)) return "";
+  const [name, ...fields] = BUILT_IN[path]!.split(", ");
+  return `syntax = "proto3"; package ${path.split("/", 2).join(".")}; ` +
+    `message ${name} { ${fields.map((field, i) => `${field} = ${i + 1};`).join(" ")} }`;
+}
+
+function messagesIn({ nestedArray }: protobuf.Namespace): protobuf.Type[] {
+  return nestedArray.filter((each) => each instanceof protobuf.Type);
+}
+
+function isWellKnown({ fullName }: protobuf.Type): boolean {
+  return fullName.startsWith(".google.protobuf.");
+}
+
+/** Converts ProtoJSON to the JSON of this module. */
+function shown(json: Members, type: protobuf.Type): unknown {
+  if (isWellKnown(type)) return json;
+  if (type.fullName === DECIMAL) {
+    return new ExactNumber(
+      decimalText(Uint8Array.fromBase64(`${json.value ?? ""}`), Number(json.scale ?? 0)),
+    );
+  }
+  return Object.fromEntries(type.fieldsArray.map((field) => {
+    const { declaringField, jsonName, name, resolvedType } = field;
+    const extension = declaringField && `[${declaringField.fullName.slice(1)}]`,
+      key = extension ?? jsonName!;
+    const value = Object.hasOwn(json, key) ? json[key] : zeroOf(field);
+    return [
+      extension ?? name,
+      mapValues(value, field, (each) => {
+        if (resolvedType instanceof protobuf.Type) return shown(each as Members, resolvedType);
+        if (field.type === "float" && typeof each === "number") return shortFloat(each);
+        return field.type in protobuf.types.long ? new ExactNumber(`${each}`) : each;
+      }),
+    ];
+  }));
+}
+
+function zeroOf(
+  { bytes, hasPresence, map, repeated, resolvedType, typeDefault }: protobuf.Field,
+): unknown {
+  if (map || repeated) return map ? {} : [];
+  if (hasPresence || resolvedType instanceof protobuf.Type) return undefined;
+  return resolvedType ? resolvedType.valuesById[typeDefault] : bytes ? "" : typeDefault;
+}
+
+/** Converts the JSON of this module to ProtoJSON, which it also accepts. It leaves invalid values for the library. */
+function accepted(json: unknown, type: protobuf.Type): unknown {
+  if (type.fullName === DECIMAL && isNumber(json)) {
+    const { digits, place } = decimalFrom(`${json}`)!;
+    const scale = Math.max(digits.length - place, /\.(\d+)$/.exec(`${json}`)?.[1]?.length ?? 0),
+      unscaled = unscaledOf(json, scale);
+    if (unscaled === undefined) throw new Error(`the decimal ${json} has too many digits`);
+    return {
+      value: decimalBytes(unscaled).toBase64(),
+      precision: `${unscaled}`.replace("-", "").length,
+      scale,
+    };
+  }
+  if (
+    isWellKnown(type) || typeof json !== "object" || json === null || Array.isArray(json) ||
+    isNumber(json)
+  ) {
+    // Only `Struct` and its parts are doubles. For the others, ProtoJSON takes an exact number as a string.
+    const isDouble = /^(Struct|Value|ListValue)$/.test(type.name);
+    return JSON.parse(
+      JSON.stringify(json),
+      (_, value, context?: { source?: string }) =>
+        !isDouble && Number.isInteger(value) && !Number.isSafeInteger(value)
+          ? context!.source
+          : value,
+    );
+  }
+  return Object.fromEntries(
+    Object.entries(json).map(([key, value]) => {
+      const field = type.fieldsArray.find(({ jsonName, name }) => key === name || key === jsonName);
+      return [
+        key,
+        field === undefined ? value : mapValues(value, field, (each) => {
+          if (field.resolvedType instanceof protobuf.Type) {
+            return accepted(each, field.resolvedType);
+          }
+          return each instanceof ExactNumber ? `${each}` : each;
+        }),
+      ];
+    }),
+  );
+}
+
+function mapValues(
+  json: unknown,
+  { map, repeated }: protobuf.Field,
+  convert: (value: unknown) => unknown,
+): unknown {
+  if (json === undefined || json === null) return json;
+  if (repeated && Array.isArray(json)) return json.map(convert);
+  if (!map || Object.getPrototypeOf(json) !== Object.prototype) return convert(json);
+  return Object.fromEntries(Object.entries(json).map(([key, value]) => [key, convert(value)]));
+}

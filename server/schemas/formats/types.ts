@@ -1,0 +1,33 @@
+/**
+ * The messages between a node and its sandbox. Each is one line of JSON.
+ *
+ * @module
+ */
+
+/** A schema with all that it refers to. */
+export interface SchemaSource {
+  readonly format: "AVRO" | "JSON" | "PROTOBUF";
+  readonly text: string;
+  /** Each reference follows those that it depends on. */
+  readonly references: readonly { readonly name: string; readonly text: string }[];
+}
+
+/** A batch of conversions. The response is an array of {@link Outcome} for the first inputs, at least one. */
+export interface CodecRequest {
+  readonly operation: "decode" | "encode";
+  readonly schema: SchemaSource;
+  /** The Protobuf message to encode. Default: the first in the file. */
+  readonly messageName?: string | undefined;
+  /** The concatenated inputs, in Base64. */
+  readonly bytes: string;
+  readonly lengths: readonly number[];
+}
+
+/** JSON after decoding, Base64 after encoding, or an error. */
+export type Outcome = string | { readonly error: string };
+
+/** A parsed schema. Both methods throw for invalid input. Payloads exclude the schema id. */
+export interface Codec {
+  decode(payload: Uint8Array): string;
+  encode(json: string, messageName?: string): Uint8Array;
+}

@@ -1,0 +1,62 @@
+/**
+ * Confluent's wire format. The schema's id precedes the payload, or is in the header `__key_schema_id` or
+ * `__value_schema_id`.
+ *
+ * | bytes | content |
+ * | --- | --- |
+ * | 1 | 0 for a number, or 1 for a GUID (only in a header) |
+ * | 4 or 16 | the big-endian number, or the GUID |
+ * | any | for Protobuf, the message indexes |
+ *
+ * @module
+ */
+
+import { concatBytes, putInt32 } from "../../world/mod.ts";
+
+const NUMBER_END = 5;
+const GUID_END = 17;
+const HEADERS = { key: "__key_schema_id", value: "__value_schema_id" } as const;
+
+/** The two parts of a message that can have a schema. */
+export type Part = keyof typeof HEADERS;
+
+/** The content of a message. */
+export interface Content extends Readonly<Record<Part, Uint8Array | null>> {
+  readonly headers: readonly { readonly name: string; readonly value: Uint8Array | null }[];
+}
+
+/** Returns the schema id and the payload, with any message indexes. Returns `null` if the part has no id. */
+export function unframe(message: Content, part: Part): { id: string; payload: Uint8Array } | null {
+  const bytes = message[part];
+  if (bytes === null) return null;
+  const header = message.headers.findLast(({ name }) => name === HEADERS[part])?.value;
+  const head = header ?? bytes, end = header && head[0] === 1 ? GUID_END : NUMBER_END;
+  if (head.length < end) return null;
+  const number = head[1]! << 24 | head[2]! << 16 | head[3]! << 8 | head[4]!;
+  if (end === NUMBER_END && (head[0] !== 0 || number <= 0)) return null;
+  return {
+    id: end === NUMBER_END
+      ? `${number}`
+      : head.subarray(1, end).toHex().replace(/(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-"),
+    payload: !header
+      ? bytes.subarray(end)
+      : header.length === end
+      ? bytes
+      : concatBytes([header.subarray(end), bytes]),
+  };
+}
+
+/** Replaces a part with the id and the payload. It drops the part's header, which readers would prefer. */
+export function frame<Message extends Content>(
+  message: Message,
+  part: Part,
+  { id, payload }: { id: number; payload: Uint8Array },
+): Message {
+  const head = new Uint8Array(NUMBER_END);
+  putInt32(head, 1, id);
+  return {
+    ...message,
+    [part]: concatBytes([head, payload]),
+    headers: message.headers.filter(({ name }) => name !== HEADERS[part]),
+  };
+}
