@@ -57,6 +57,21 @@ oidc:
   #     keysUrl: https://keycloak.sso.svc/realms/shop/protocol/openid-connect/certs
   #     caConfigMap: internal-ca  # with the key ca.crt
   issuers: {}
+  # Single sign-on for the console and for `walrus cli login`.
+  signOn:
+    # A key of issuers.
+    issuer: ""
+    # The console's client, and its URL in a browser. The redirect URI is v1/sign-on-callback below that URL.
+    clientId: ""
+    consoleUrl: ""
+    # A Secret with the key `client-secret`, unless that client is public.
+    existingSecret: ""
+    # Default: 1h.
+    sessionLifetime: ""
+    # A public client with the device flow.
+    cliClientId: ""
+    # In addition to openid. Default: profile and email.
+    scopes: []
   # ACLs by principal, which the users Job adds.
   #   k8s:system:serviceaccount:shop:billing: ["read,write topic orders*"]
   #   group:sso:admins: ["alter cluster"]
@@ -70,6 +85,21 @@ tls:
   issuerRef: {}
   # More names for the certificate that the issuer creates.
   extraDnsNames: []
+
+# Logins with client certificates. They need tls and auth.
+clientCertificates:
+  # A ConfigMap with the clients' CAs in the key ca.crt.
+  caConfigMap: ""
+  # The part of a certificate that is its principal: subject, cn or uri.
+  principal: subject
+  # Whether clients with a password or a token also need a certificate.
+  required: false
+  # With required, a Secret with tls.crt and tls.key from those CAs. The Job, Prometheus and the CLI in the pods present
+  # it, and log in with their passwords. It needs no ACLs.
+  existingSecret: ""
+  # ACLs by principal, which the users Job adds.
+  #   CN=billing,O=Shop Ltd: ["read,write topic orders*"]
+  acls: {}
 
 bucket:
   # s3://bucket/prefix. Each installation needs its own prefix.

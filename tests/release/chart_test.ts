@@ -34,7 +34,19 @@ const OTHER = {
   zones: 0,
   tls: { existingSecret: "tls" },
   users: { "Carol@example.com": { existingSecret: "123" } },
-  oidc: OIDC,
+  oidc: {
+    ...OIDC,
+    signOn: {
+      issuer: "sso",
+      clientId: "1",
+      consoleUrl: "https://a.test",
+      existingSecret: "2",
+      sessionLifetime: "5m",
+      cliClientId: "cli",
+      scopes: ["a", "b"],
+    },
+  },
+  clientCertificates: { caConfigMap: "3", required: true, existingSecret: "4" },
   bucket: { url: "s3://backups/prod", existingSecret: "aws" },
   restore: { cluster: "12", at: "2026-12-20T10:00Z", ignoreNewer: "ab", acceptLoss: true },
   external: { host: "{id}.example.com", port: 443, loadBalancerSourceRanges: ["192.0.2.0/24"] },
@@ -96,6 +108,12 @@ Deno.test("The chart rejects invalid values, and names them", () =>
       [{ oidc: { issuers: { k8s: SSO } } }, /k8s/],
       [{ oidc: { ...OIDC, acls: { "system:serviceaccount:a:b": [] } } }, /belongs to no issuer/],
       [{ oidc: { ...OIDC, acls: { "sso:a';id": [] } } }, /does not match pattern/],
+      [{ oidc: { signOn: { issuer: "sso", cliClientId: "a" } } }, /a key of oidc.issuers/],
+      [{ oidc: { ...OIDC, signOn: { issuer: "sso", clientId: "a" } } }, /clientId and consoleUrl/],
+      [{ clientCertificates: { required: true } }, /caConfigMap is empty/],
+      [{ clientCertificates: { caConfigMap: "ca" } }, /needs TLS/],
+      [{ tls: OTHER.tls, clientCertificates: { caConfigMap: "ca", required: true } }, /lock out/],
+      [{ clientCertificates: { acls: { "CN=a';id": [] } } }, /does not match pattern/],
       [{ monitoring: { podMonitor: true } }, /monitoring.existingSecret is empty/],
     ];
     for (const [values, error] of cases) {
@@ -160,6 +178,24 @@ Deno.test("The chart configures each issuer separately, and grants ACLs to its p
       objectOf(objects, "Job").spec.template.spec.containers[0].args[0],
       /^walrus cli grant 'group:sso:Shop admins' 'read' 'topic' 'a\*'$/m,
     );
+  }));
+
+Deno.test("The chart configures single sign-on for one issuer", () =>
+  inFolder(async (folder) => {
+    const objects = await render(folder, { values: { ...MINIMAL, oidc: OTHER.oidc } });
+    const { containers: [{ env }], volumes } = objectOf(objects, "StatefulSet").spec.template.spec;
+    assert.deepEqual(env.map(({ name, value }: Manifest) => `${name} ${value}`).slice(-6), [
+      "WALRUS_OIDC_CLIENT_ID sso=1",
+      "WALRUS_OIDC_CLIENT_SECRET_FILE sso=/etc/walrus/oidc/client.secret",
+      "WALRUS_OIDC_CLI_CLIENT_ID sso=cli",
+      "WALRUS_OIDC_CONSOLE_URL sso=https://a.test",
+      "WALRUS_OIDC_SCOPES sso=a,sso=b",
+      "WALRUS_OIDC_SESSION_LIFETIME 5m",
+    ]);
+    assert.deepEqual(volumes.at(-1).projected.sources[0].secret, {
+      name: "2",
+      items: [{ key: "client-secret", path: "client.secret" }],
+    });
   }));
 
 Deno.test("The chart's certificate covers the full cluster name and the extra names", () =>

@@ -28,10 +28,26 @@
 - { name: WALRUS_OIDC_{{ $variable }}, value: {{ join "," . | quote }} }
 {{- end }}
 {{- end }}
+{{- with .Values.oidc.signOn }}
+{{- $prefix := printf "%s=" .issuer }}
+{{- $secret := empty .existingSecret | ternary "" "/etc/walrus/oidc/client.secret" }}
+{{- $scopes := join (printf ",%s" $prefix) .scopes }}
+{{- range $variable, $value := dict "CLIENT_ID" .clientId "CLIENT_SECRET_FILE" $secret "CONSOLE_URL" .consoleUrl "CLI_CLIENT_ID" .cliClientId "SCOPES" $scopes }}
+{{- with $value }}
+- { name: WALRUS_OIDC_{{ $variable }}, value: {{ print $prefix . | quote }} }
+{{- end }}
+{{- end }}
+{{- with .sessionLifetime }}
+- { name: WALRUS_OIDC_SESSION_LIFETIME, value: {{ quote . }} }
+{{- end }}
+{{- end }}
 {{- end }}
 
 {{/* The sources of the volume at /etc/walrus/oidc. Empty if no issuer needs a file. */}}
 {{- define "walrus.oidcFiles" -}}
+{{- with .Values.oidc.signOn.existingSecret }}
+- secret: { name: {{ quote . }}, items: [{ key: client-secret, path: client.secret }] }
+{{- end }}
 {{- if .Values.oidc.kubernetes.enabled }}
 - serviceAccountToken: { path: k8s/token }
 - configMap: { name: kube-root-ca.crt, items: [{ key: ca.crt, path: k8s/ca.crt }] }

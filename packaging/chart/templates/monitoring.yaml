@@ -21,6 +21,11 @@ spec:
       tlsConfig:
         serverName: {{ $name }}.{{ $.Release.Namespace }}.svc
         ca: { secret: { name: {{ quote . }}, key: ca.crt } }
+        {{- if $.Values.clientCertificates.required }}
+        {{- $secret := quote $.Values.clientCertificates.existingSecret }}
+        cert: { secret: { name: {{ $secret }}, key: tls.crt } }
+        keySecret: { name: {{ $secret }}, key: tls.key }
+        {{- end }}
       {{- end }}
       {{- with .Values.monitoring.existingSecret }}
       basicAuth:

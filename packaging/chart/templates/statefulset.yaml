@@ -1,5 +1,6 @@
 {{- $name := include "walrus.fullname" . }}
 {{- $tls := include "walrus.tlsSecret" . }}
+{{- $clients := .Values.clientCertificates }}
 {{- $scheme := empty $tls | ternary "HTTP" "HTTPS" }}
 {{- $oidcFiles := include "walrus.oidcFiles" . | trim }}
 {{- $isCluster := gt (int .Values.replicas) 1 }}
@@ -94,6 +95,15 @@ spec:
             - { name: WALRUS_TLS_KEY, value: /etc/walrus/tls/tls.key }
             - { name: WALRUS_TLS_CA, value: /etc/walrus/tls/ca.crt }
             {{- end }}
+            {{- if $clients.caConfigMap }}
+            - { name: WALRUS_TLS_CLIENT_CA, value: /etc/walrus/client/ca.crt }
+            - { name: WALRUS_TLS_CLIENT_AUTH, value: {{ $clients.required | ternary "required" "requested" }} }
+            - { name: WALRUS_TLS_CLIENT_PRINCIPAL, value: {{ $clients.principal }} }
+            {{- end }}
+            {{- if $clients.required }}
+            - { name: WALRUS_CLIENT_CERT, value: /etc/walrus/client/tls.crt }
+            - { name: WALRUS_CLIENT_KEY, value: /etc/walrus/client/tls.key }
+            {{- end }}
             {{- with include "walrus.oidcEnv" . | trim }}{{ nindent 12 . }}{{ end }}
             {{- with .Values.bucket.url }}
             - { name: WALRUS_BUCKET, value: {{ quote . }} }
@@ -129,6 +139,9 @@ spec:
             {{- if $tls }}
             - { name: tls, mountPath: /etc/walrus/tls, readOnly: true }
             {{- end }}
+            {{- if $clients.caConfigMap }}
+            - { name: client, mountPath: /etc/walrus/client, readOnly: true }
+            {{- end }}
             {{- if $oidcFiles }}
             - { name: oidc, mountPath: /etc/walrus/oidc, readOnly: true }
             {{- end }}
@@ -142,6 +155,17 @@ spec:
         {{- end }}
         {{- if $tls }}
         - { name: tls, secret: { secretName: {{ quote $tls }} } }
+        {{- end }}
+        {{- with $clients.caConfigMap }}
+        - name: client
+          projected:
+            sources:
+              - configMap: { name: {{ quote . }}, items: [{ key: ca.crt, path: ca.crt }] }
+              {{- if $clients.required }}
+              - secret:
+                  name: {{ quote $clients.existingSecret }}
+                  items: [{ key: tls.crt, path: tls.crt }, { key: tls.key, path: tls.key }]
+              {{- end }}
         {{- end }}
         {{- with $oidcFiles }}
         - name: oidc

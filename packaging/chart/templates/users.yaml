@@ -1,11 +1,13 @@
 {{- $name := include "walrus.fullname" . }}
 {{- $tls := include "walrus.tlsSecret" . }}
+{{- $clients := .Values.clientCertificates }}
+{{- $grants := merge (dict) (.Values.oidc.acls | default dict) ($clients.acls | default dict) }}
 {{- $users := deepCopy .Values.users }}
 {{- with .Values.monitoring.existingSecret }}
 {{- $acls := list "describe cluster" "describe topic *" "describe group *" }}
 {{- $_ := set $users "prometheus" (dict "existingSecret" . "acls" $acls) }}
 {{- end }}
-{{- if and (or $users .Values.oidc.acls) .Values.replicas }}
+{{- if and (or $users $grants) .Values.replicas }}
 # Not a hook: a hook would wait for the pods of a parent chart, which may need their users to become ready.
 apiVersion: batch/v1
 kind: Job
@@ -42,7 +44,7 @@ spec:
               walrus cli grant {{ $user }}{{ range splitList " " . }} {{ squote . }}{{ end }}
               {{- end }}
               {{- end }}
-              {{- range $principal, $acls := .Values.oidc.acls }}
+              {{- range $principal, $acls := $grants }}
               {{- range $acls }}
               walrus cli grant {{ squote $principal }}{{ range splitList " " . }} {{ squote . }}{{ end }}
               {{- end }}
@@ -52,6 +54,10 @@ spec:
             - { name: WALRUS_PASSWORD_FILE, value: /etc/walrus/auth/password }
             {{- if $tls }}
             - { name: WALRUS_TLS_CA, value: /etc/walrus/tls/ca.crt }
+            {{- end }}
+            {{- if $clients.required }}
+            - { name: WALRUS_CLIENT_CERT, value: /etc/walrus/client/tls.crt }
+            - { name: WALRUS_CLIENT_KEY, value: /etc/walrus/client/tls.key }
             {{- end }}
           resources:
             requests: { cpu: 100m, memory: 256Mi }
@@ -69,6 +75,11 @@ spec:
               - secret:
                   name: {{ quote $tls }}
                   items: [{ key: ca.crt, path: tls/ca.crt }]
+              {{- end }}
+              {{- if $clients.required }}
+              - secret:
+                  name: {{ quote $clients.existingSecret }}
+                  items: [{ key: tls.crt, path: client/tls.crt }, { key: tls.key, path: client/tls.key }]
               {{- end }}
               {{- range $user, $spec := $users }}
               - secret:

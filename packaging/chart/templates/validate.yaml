@@ -35,6 +35,25 @@
 {{- fail (printf "oidc.acls names %s, which belongs to no issuer: start it with a key of oidc.issuers, or with k8s: if oidc.kubernetes.enabled is set" $principal) }}
 {{- end }}
 {{- end }}
+{{- with .oidc.signOn }}
+{{- if and (values . | compact) (not (and (hasKey ($.Values.oidc.issuers | default dict) .issuer) (or .clientId .cliClientId))) }}
+{{- fail "oidc.signOn is incomplete: set issuer to a key of oidc.issuers, and set clientId or cliClientId" }}
+{{- end }}
+{{- if and (or .clientId .consoleUrl .existingSecret .sessionLifetime) (not (and .clientId .consoleUrl)) }}
+{{- fail "oidc.signOn is incomplete for the console: set both clientId and consoleUrl" }}
+{{- end }}
+{{- end }}
+{{- with .clientCertificates }}
+{{- if and (or .required .existingSecret .acls) (not .caConfigMap) }}
+{{- fail "clientCertificates.caConfigMap is empty: set it, or remove the other clientCertificates values" }}
+{{- end }}
+{{- if and .caConfigMap (not (and $.Values.auth.enabled (include "walrus.tlsSecret" $))) }}
+{{- fail "clientCertificates needs TLS and the cluster password: set tls.existingSecret or tls.issuerRef, and auth.existingSecret" }}
+{{- end }}
+{{- if and .required (not .existingSecret) }}
+{{- fail "clientCertificates.required would lock out the users Job, Prometheus and the CLI in the pods: set clientCertificates.existingSecret to a Secret with a client certificate for them" }}
+{{- end }}
+{{- end }}
 {{- if and .tls.existingSecret .tls.issuerRef }}
 {{- fail "tls.existingSecret and tls.issuerRef are both set: choose one" }}
 {{- end }}
