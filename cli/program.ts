@@ -18,6 +18,7 @@ import {
   pathOf,
   prepare,
   processOutput,
+  SavedLogin,
   segmentRange,
   UsageError,
   withSubcommands,
@@ -65,6 +66,8 @@ export async function runProgram(
     return exitCode;
   } catch (error) {
     return reportError(error, output);
+  } finally {
+    await SavedLogin.settled();
   }
 }
 

@@ -4,16 +4,30 @@
  * @module
  */
 
-import type { Address, Connection, Network } from "../world/network.ts";
+import { type Address, type Connection, type Network, NetworkError } from "../world/network.ts";
+import { decryptIdentity } from "../world/real/outbound_tls.ts";
 import { connectSocket } from "../world/real/socket_connection.ts";
 
 /** Maximum number of received bytes to buffer before applying backpressure. */
 const UNREAD_BYTES_MAX = 256 * 1024;
 
+/** A client certificate and its key, in PEM format. */
+export interface ClientIdentity {
+  /** The certificate, followed by any intermediate CAs. */
+  certificate: string;
+  /** The unencrypted private key. */
+  key: string;
+}
+
 /** TLS options of a client. */
 export interface ClientTls {
   /** PEM certificate of the CA that signed the nodes' certificates. Default: the runtime's trusted CAs. */
   authority?: string;
+  /**
+   * The client certificate. It is the login, unless a password or a token is set. A function is called for each new
+   * connection, so it can return a renewed certificate.
+   */
+  identity?: ClientIdentity | (() => ClientIdentity);
 }
 
 /**
@@ -23,17 +37,28 @@ export interface ClientTls {
  */
 export class NodeNetwork implements Pick<Network, "connect"> {
   readonly #authorities: readonly string[] | null;
+  readonly #identity: ClientTls["identity"];
 
   /** @param tls TLS options, or `null` for plaintext TCP. */
   constructor(tls: ClientTls | null = null) {
     this.#authorities = tls && (tls.authority === undefined ? [] : [tls.authority]);
+    this.#identity = tls?.identity;
   }
 
-  connect(address: Address, { timeoutMs }: { timeoutMs: number }): Promise<Connection> {
-    return connectSocket(address, {
+  async connect(address: Address, { timeoutMs }: { timeoutMs: number }): Promise<Connection> {
+    return await connectSocket(address, {
       timeoutMs,
       unreadBytesMax: UNREAD_BYTES_MAX,
       authorities: this.#authorities,
+      ...this.#identity && { tls: loadIdentity(this.#identity) },
     });
+  }
+}
+
+function loadIdentity(source: NonNullable<ClientTls["identity"]>) {
+  try {
+    return decryptIdentity({ ...typeof source === "function" ? source() : source, passphrase: "" });
+  } catch (error) {
+    throw new NetworkError("OwnCertificate", error instanceof Error ? error.message : `${error}`);
   }
 }

@@ -11,9 +11,6 @@ import type { ClientOptions } from "./client_options.ts";
 import { ConnectError, InvalidRequestError } from "./errors.ts";
 import { tokenFileReader } from "./token_file.ts";
 
-/** The user name with which a node accepts a token in place of a password. */
-export const TOKEN_USER = "@token";
-
 /** Minimum interval between scheduled renewals, and between renewals after a refusal. */
 const RENEWAL_INTERVAL_MS_MIN = 1000;
 /** If the token expires sooner than this, requests wait for a due renewal. Otherwise it runs in the background. */

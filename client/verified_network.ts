@@ -15,8 +15,8 @@ import {
   NetworkError,
 } from "../world/network.ts";
 import { isUnavailable } from "./response_values.ts";
-import { TOKEN_USER, type TokenSource } from "./token_source.ts";
-import { FrameReader, parseResponse, RequestWriter } from "./wire/mod.ts";
+import type { TokenSource } from "./token_source.ts";
+import { FrameReader, parseResponse, RequestWriter, TOKEN_USER } from "./wire/mod.ts";
 
 /** Maximum size of the response, which is `OK` or an error. */
 const RESPONSE_BYTES_MAX = 4096;

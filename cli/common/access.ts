@@ -5,17 +5,24 @@
  * @module
  */
 
+import { resolve } from "node:path";
 import { type Command, Option } from "commander";
 import type { ClientOptions } from "../../client/mod.ts";
 import { MAX_PASSWORD_BYTES } from "../../server/common/passwords.ts";
+import { type Address, formatAddress } from "../../world/mod.ts";
 import { FailureError, systemReason, UsageError } from "./exit.ts";
 import { ownerAccessOf } from "./owner_socket.ts";
+import { SavedLogin } from "./saved_login.ts";
 import { promptSecretAtTerminal } from "./secret.ts";
 import type { Output } from "./terminal.ts";
 
 /** The parsed flags. An empty environment variable counts as unset. */
 export interface AccessFlags {
+  addr?: readonly Address[];
   tlsCa?: string;
+  /** ⛔ Not `--tls-cert`: in a node's environment, `WALRUS_TLS_CERT` is the node's certificate, which is no login. */
+  clientCert?: string;
+  clientKey?: string;
   user?: string;
   passwordFile?: string;
   tokenFile?: string;
@@ -43,6 +50,15 @@ export function tlsCaOption(description: string): Option {
 export function addAccessOptions(command: Command): Command {
   return command
     .addOption(tlsCaOption("use TLS, and trust this CA certificate"))
+    .addOption(
+      new Option("--client-cert <path>", "client certificate, with --client-key <path>").env(
+        "WALRUS_CLIENT_CERT",
+      ),
+    )
+    .addOption(
+      new Option("--client-key <path>", "key of the client certificate").env("WALRUS_CLIENT_KEY")
+        .hideHelp(),
+    )
     .addOption(new Option("--user <name>", "log in as this user").env("WALRUS_USER"))
     .addOption(
       new Option("--password-file <path>", "file with the user or cluster password").env(
@@ -73,14 +89,44 @@ function selectLoginMethod(command: Command): void {
  * @throws {UsageError} if several login methods are set.
  */
 export function accessOf(
-  { dataDir, tlsCa, ...login }: AccessFlags,
+  flags: AccessFlags,
   promptPassword: (user: string) => string,
 ): Access {
-  if (dataDir) return ownerAccessOf(dataDir);
-  return {
-    ...loginOf(login, promptPassword),
-    ...tlsCa && { tls: { authority: readPem("--tls-ca", tlsCa) } },
-  };
+  if (flags.dataDir) return ownerAccessOf(flags.dataDir);
+  if (hasLogin(flags)) return { ...loginOf(flags, promptPassword), ...tlsOf(flags) };
+  const saved = savedLoginOf(flags);
+  return { ...saved?.exists && { token: () => saved.token() }, ...tlsOf(flags) };
+}
+
+/** Whether a user, a password or a token is set. */
+export function hasLogin(flags: AccessFlags): boolean {
+  return LOGIN_METHODS.flat().some((key) => flags[key]);
+}
+
+/**
+ * Locates the saved login. ⛔ It is bound to the addresses and the CA, so that its token reaches no other server and never
+ * loses TLS. It is also bound to the client certificate's path, because it would override any certificate's principal.
+ */
+export function savedLoginOf(flags: AccessFlags): SavedLogin | null {
+  return SavedLogin.of({
+    addresses: flags.addr?.map(formatAddress).sort(),
+    authority: tlsOf(flags).tls?.authority,
+    certificate: flags.clientCert ? resolve(flags.clientCert) : null,
+  });
+}
+
+/** Returns the TLS options. Each connection reads the client certificate again. @throws {FailureError | UsageError} */
+export function tlsOf({ clientCert, clientKey, tlsCa }: AccessFlags): Pick<Access, "tls"> {
+  const tls = tlsCa ? { authority: readPem("--tls-ca", tlsCa) } : null;
+  if (!clientCert && !clientKey) return tls ? { tls } : {};
+  if (!clientCert || !clientKey) {
+    throw new UsageError("--client-cert and --client-key must be set together.");
+  }
+  const identity = () => ({
+    certificate: readPem("--client-cert", clientCert),
+    key: readPem("--client-key", clientKey),
+  });
+  return { tls: { ...tls, identity } };
 }
 
 function loginOf(

@@ -60,10 +60,11 @@ const USER_ERROR_NAMES: ReadonlySet<string> = new Set([
 const LOGIN_NEEDED =
   /password required: send AUTH <password> first|authentication required: use curl -u NAME:PASSWORD/g;
 const LOGIN_HINT =
-  "authentication required: specify --user <name> and --password-file <path> (omit --user for the cluster password), or --token-file <path>";
+  "authentication required: specify --user <name> and --password-file <path> (omit --user for the cluster password), or --token-file <path>, or --client-cert <path>, or run walrus cli login";
 
 /** CLI-specific advice, appended to a client error whose message contains the given text. */
 const HINTS: readonly (readonly [words: string, hint: string])[] = [
+  ["client certificate is required", " Specify --client-cert <path> and --client-key <path>."],
   ["does not use TLS", " To connect without TLS, omit --tls-ca and unset WALRUS_TLS_CA."],
   [
     "during the TLS handshake",

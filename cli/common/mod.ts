@@ -11,6 +11,8 @@ export * from "./nearest.ts";
 export * from "./owner_socket.ts";
 export * from "./owner_token.ts";
 export * from "./parser.ts";
+export * from "./saved_login.ts";
 export * from "./secret.ts";
+export * from "./state_directory.ts";
 export * from "./terminal.ts";
 export * from "./times.ts";

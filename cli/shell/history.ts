@@ -4,6 +4,8 @@
  * @module
  */
 
+import { statePath } from "../common/mod.ts";
+
 /** Maximum number of lines in the file. */
 const HISTORY_LINES_MAX = 1000;
 /** The file is readable only by its owner, because it may contain private messages. */
@@ -11,10 +13,7 @@ const FILE_MODE = 0o600;
 
 /** Returns the file's XDG path, or `null` if the user has no home directory. */
 export function historyPath(environment: (name: string) => string | undefined): string | null {
-  const stateHome = environment("XDG_STATE_HOME");
-  if (stateHome?.startsWith("/")) return `${stateHome}/walrus/history`;
-  const home = environment("HOME") ?? environment("USERPROFILE");
-  return home ? `${home}/.local/state/walrus/history` : null;
+  return statePath("history", environment);
 }
 
 /** Returns the lines newest first, as the line editor expects. Returns no lines if the file is unreadable. */

@@ -24,6 +24,7 @@ import {
   promptSecretAtTerminal,
 } from "../common/mod.ts";
 import type { LocalNode } from "../../server/protocols/http/api.ts";
+import { loginCommand, type LoginDeps, logoutCommand } from "./login_commands.ts";
 import type { ShellDeps } from "./parts.ts";
 import { SuggestingCommand } from "./unknown_command.ts";
 import { shellCommands } from "./shell_commands.ts";
@@ -106,7 +107,15 @@ export function makeShellCommand(output: Output, onExitCode: (code: number) => v
     });
   });
   for (const command of shellCommands(deps)) shell.addCommand(command);
-  return shell;
+  const loginDeps: LoginDeps = {
+    ...deps,
+    flags: () => shell.opts(),
+    connect: (access) => connect(shell.opts(), { access: () => access, ...NO_RETRY }),
+  };
+  // The summary of `login` names `logout`.
+  return shell.addCommand(loginCommand(loginDeps)).addCommand(logoutCommand(loginDeps), {
+    hidden: true,
+  });
 }
 
 /**
@@ -147,9 +156,7 @@ async function connect(
 
 const SHELL_HELP = `
 Exit codes: 0 success, 1 error, 2 usage error, 3 no messages, 4 outcome unknown
-Environment: WALRUS_ADDR, WALRUS_TLS_CA, WALRUS_USER, WALRUS_PASSWORD_FILE,
-WALRUS_TOKEN_FILE, WALRUS_TOKEN (the token itself).
-
+Environment: WALRUS_ADDR, WALRUS_TLS_CA, WALRUS_USER and more; see help login.
 Examples:
   walrus cli --addr 127.0.0.1:9091,127.0.0.1:9092
   walrus cli --addr 127.0.0.1:9091 put logs - < server.log`;

@@ -43,7 +43,11 @@ async function userOf(cli: Cli, name: string): Promise<User> {
 
 Deno.test("walrus cli whoami shows the owner of an open cluster as a superuser", () =>
   withCli(async (cli) => {
-    deepStrictEqual(await cli("whoami"), [0, "user     @local\naccess   full: superuser\n", ""]);
+    deepStrictEqual(await cli("whoami"), [
+      0,
+      "user     @local\nmethod   password\naccess   full: superuser\n",
+      "",
+    ]);
   }));
 
 Deno.test("walrus cli users adds, changes and removes users", async () => {

@@ -28,11 +28,12 @@ export function whoamiCommand(deps: ShellDeps): Command {
     });
 }
 
-/** Never shortens a name, because it is the argument for `grant`. Older nodes omit groups and expiry. */
+/** Never shortens a name, because it is the argument for `grant`. Older nodes omit method, groups and expiry. */
 function sessionLines(session: Session): string[] {
-  const { expiresAt, groups = [], user } = session;
+  const { expiresAt, groups = [], method, user } = session;
   return Object.entries({
     user: [user ?? "not logged in"],
+    method: method ? [method] : [],
     groups,
     expires: expiresAt ? [expiresAt] : [],
     access: accessLines(session),
@@ -41,7 +42,8 @@ function sessionLines(session: Session): string[] {
   );
 }
 
-function accessLines({ acls, isClusterOpen, mustLogIn, user }: Session): string[] {
+function accessLines({ acls, deviceFlow, isClusterOpen, mustLogIn, user }: Session): string[] {
+  if (mustLogIn && deviceFlow) return ["none: run walrus cli login"];
   if (mustLogIn) return ["none: log in with --token-file, or with --user and --password-file"];
   if (isClusterOpen && user === null) return ["full: the cluster requires no login"];
   if (acls.some(isSuperuserAcl)) return ["full: superuser"];

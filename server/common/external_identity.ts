@@ -6,8 +6,8 @@
 
 import { isLoopback } from "../../world/mod.ts";
 
-/** The user name with which a token takes the place of a password. */
-export const TOKEN_USER = "@token";
+export { TOKEN_USER } from "../../client/wire/mod.ts";
+
 /** Maximum length of a token, in bytes. */
 export const TOKEN_BYTES_MAX = 16 * 1024;
 

@@ -1,27 +1,14 @@
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { setTimeout as delay } from "node:timers/promises";
 import { type ClientOptions, type Message, WalrusClient } from "../../client/mod.ts";
-import { launchOptions } from "../../tools/local/local_node.ts";
 import { findFreePorts, LocalNode } from "../../tools/local/mod.ts";
 import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { serveTestIssuer } from "../helpers/users/test_issuer.ts";
 import { inFolder } from "../helpers/world/mod.ts";
+import { startCommand } from "./command.ts";
 import { READY_TIMEOUT_MS, STOP_TIMEOUT_MS, until } from "./mod.ts";
 
 const LIFETIME_SECONDS = 10;
-
-/** Starts `walrus`. `text` accumulates its output and its errors. */
-function start(words: string, env: Record<string, string>) {
-  const { args, program } = launchOptions(undefined);
-  const child = spawn(program, [...args, ...words.split(" ")], {
-    env: { ...Deno.env.toObject(), ...env },
-  });
-  const run = { child, text: "", code: once(child, "close").then(([code]) => code) };
-  for (const stream of [child.stdout, child.stderr]) stream.on("data", (text) => run.text += text);
-  return run;
-}
 
 /** Collects values until the loop fails. */
 function collect(messages: AsyncIterable<Message>) {
@@ -54,7 +41,7 @@ Deno.test("The client and the CLI log in with tokens", (t) =>
     await node.ready({ timeoutMs: READY_TIMEOUT_MS });
     const walrus = (words: string, env = {}) =>
       resources.adopt(
-        start(words, { WALRUS_ADDR: node.clientAddress, ...env }),
+        startCommand(words, { WALRUS_ADDR: node.clientAddress, ...env }),
         ({ child }) => void child.kill("SIGKILL"),
       );
     const cli = async (words: string, env = {}) => {
@@ -82,12 +69,12 @@ Deno.test("The client and the CLI log in with tokens", (t) =>
       }
       assert.match(
         await cli(`--token-file ${tokenFile} whoami`, owner),
-        /^0 user +oidc:billing\ngroups +group:oidc:shop\nexpires +\S+Z\naccess +read topic a\*\n$/,
+        /^0 user +oidc:billing\nmethod +token\ngroups +group:oidc:shop\nexpires +\S+Z\naccess +read topic a\*\n$/,
       );
       for (const flag of [`--password-file ${password}`, `--data-dir ${dataDir}`]) {
         assert.match(
           await cli(`${flag} whoami`, token),
-          /^0 user +@\w+\naccess +full: superuser\n$/,
+          /^0 user +@\w+\nmethod +password\naccess +full: superuser\n$/,
         );
       }
       await cli(`users add ann --new-password-file ${password}`, owner);

@@ -8,6 +8,7 @@ import assert from "node:assert/strict";
 import { generateKeyPairSync, type JsonWebKey } from "node:crypto";
 import { once } from "node:events";
 import { createServer, type RequestListener } from "node:http";
+import { createServer as createTlsServer } from "node:https";
 import Provider from "oidc-provider";
 import { findFreePorts } from "../../tools/local/mod.ts";
 
@@ -21,6 +22,8 @@ export interface OidcProviderOptions {
   readonly tokenLifetimeSeconds: number;
   /** Client metadata (RFC 7591). The default grant is `client_credentials`, whose tokens have the id as `sub`. */
   readonly clients: readonly { client_id: string; [name: string]: unknown }[];
+  /** Serves https with this certificate, in PEM format. */
+  readonly tls?: { cert: string; key: string };
   /** Further features of `oidc-provider`, such as `deviceFlow` and `devInteractions`. */
   readonly features?: Readonly<Record<string, object>>;
   /** Further settings of `oidc-provider`, such as `findAccount` and `extraTokenClaims`. */
@@ -30,16 +33,20 @@ export interface OidcProviderOptions {
 /** Owns the provider's listener and signing keys. Access tokens are JWTs with RS256. */
 export class OidcProvider implements AsyncDisposable {
   readonly #port = findFreePorts(1)[0]!;
-  readonly issuer: string = `http://127.0.0.1:${this.#port}`;
-  readonly tokenUrl: string = `${this.issuer}/token`;
+  readonly issuer: string;
+  readonly tokenUrl: string;
   readonly #options: OidcProviderOptions;
-  readonly #server = createServer((request, response) => this.#handle(request, response));
+  readonly #server;
   /** The published keys. The first one signs. */
   #keys = [newKey()];
   #handle: RequestListener;
 
   private constructor(options: OidcProviderOptions) {
     this.#options = options;
+    this.issuer = `${options.tls ? "https" : "http"}://127.0.0.1:${this.#port}`;
+    this.tokenUrl = `${this.issuer}/token`;
+    const handle: RequestListener = (request, response) => this.#handle(request, response);
+    this.#server = options.tls ? createTlsServer(options.tls, handle) : createServer(handle);
     this.#handle = this.#newHandler();
   }
 

@@ -107,6 +107,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
     ...clusterFiles("one_port", "mixed_protocols", "batch", "partitions", "listeners", "serve"),
     ...clusterFiles("access", "users", "secret_rotation", "inter_node_port", "proxy"),
     ...clusterFiles("bad_clients", "http_fuzz", "bug_report", "prometheus", "client_tokens"),
+    ...clusterFiles("cli_login"),
   ]),
   console: filePart("tasks in the web console, with a real browser", [
     "tests/console/topics_test.ts",
@@ -156,7 +157,9 @@ export const PARTS: Readonly<Record<string, Part>> = {
     summary: "the Helm chart on a real API server, and its pods and restores in containers",
     phases: () => [oneByOne(
       taskStep("release", "exit code"),
-      ...["chart", "chart_pods"].map((name) => fileStep(`tests/release/${name}_test.ts`)),
+      ...["chart", "chart_certificates", "chart_pods"].map((name) =>
+        fileStep(`tests/release/${name}_test.ts`)
+      ),
     )],
   },
   soak: {

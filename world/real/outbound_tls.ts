@@ -12,7 +12,7 @@ import {
   NetworkError,
   type OutboundTls,
 } from "../network.ts";
-import { connectSocket } from "./socket_connection.ts";
+import { connectSocket, type SocketOptions } from "./socket_connection.ts";
 
 /** Matches OpenSSL's codes for a peer certificate that fails verification. */
 const CERTIFICATE_CODE = /^(?!ERR_SSL_).*CERT|^UNABLE_TO_VERIFY/;
@@ -45,8 +45,10 @@ export async function connectOutboundTls(
   }
 }
 
-/** ⛔ It drops the runtime's error, which may quote the key. */
-function decryptIdentity({ certificate, key, passphrase }: NonNullable<OutboundTls["identity"]>) {
+/** Returns the socket options for a client certificate. ⛔ It drops the runtime's error, which may quote the key. */
+export function decryptIdentity(
+  { certificate, key, passphrase }: NonNullable<OutboundTls["identity"]>,
+): NonNullable<SocketOptions["tls"]> {
   let problem = "The client key is invalid, or can't be decrypted.";
   try {
     const decrypted = createPrivateKey(key.includes("ENCRYPTED") ? { key, passphrase } : key);
