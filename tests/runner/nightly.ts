@@ -113,6 +113,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
     "tests/console/topics_test.ts",
     "tests/console/consumers_test.ts",
     "tests/console/proxy_test.ts",
+    "tests/console/sign_on_test.ts",
     "tests/console/cluster_test.ts",
     "tests/console/worker_test.ts",
     "tests/console/mirror_test.ts",
@@ -175,6 +176,13 @@ export const PARTS: Readonly<Record<string, Part>> = {
     phases: () => [oneByOne(taskStep("test:differential", "exit code"))],
   },
   "kafka-hostile": kafkaPart(["hostile"]),
+  tokens: {
+    summary: "logins with the tokens of a real OpenID provider and of a Kubernetes API server",
+    phases: () => [oneByOne(
+      taskStep("test:kafka tokens"),
+      fileStep("tests/release/service_account_test.ts"),
+    )],
+  },
   "kafka-franz-go": kafkaPart(["franz-go"]),
   "kafka-librdkafka": kafkaPart(["librdkafka"]),
   "kafka-tools": kafkaPart(["configs", "defaults", "workers", "streams", "perf", "zones-6"]),
