@@ -18,7 +18,6 @@ import {
   pathOf,
   prepare,
   processOutput,
-  SavedLogin,
   segmentRange,
   UsageError,
   withSubcommands,
@@ -66,8 +65,6 @@ export async function runProgram(
     return exitCode;
   } catch (error) {
     return reportError(error, output);
-  } finally {
-    await SavedLogin.settled();
   }
 }
 

@@ -95,6 +95,11 @@ export class TokenSource {
     return this.#token !== refused;
   }
 
+  /** Waits for a renewal in progress. If the process exited during it, a rotated refresh token would be lost. */
+  async settled(): Promise<void> {
+    await this.#renewal;
+  }
+
   /** Appends the failure of the last renewal, if any, to a node's reason for a refusal. */
   explain(reason: string): string {
     return this.#failure === null ? reason : `${reason} (token renewal failed: ${this.#failure})`;

@@ -99,3 +99,14 @@ Deno.test("WalrusClient ends a long poll before its token, and follows no redire
   strictEqual(heard.length, 1);
   match(heard[0]!, /waitMs=9\d{3}&b=1/);
 });
+
+Deno.test("WalrusClient.close() waits for a renewal in the background", async () => {
+  const bench = await Bench.make(), { clock } = bench;
+  let loads = 0;
+  const token = () => sleep(clock, 500).then(() => (loads++, tokenAt(clock.wallMs())));
+  const client = await bench.connect({ token });
+  await bench.run(sleep(clock, 11_000));
+  await bench.run(client.register("t"));
+  strictEqual(loads, 1);
+  strictEqual(await bench.run(client.close().then(() => loads)), 2);
+});

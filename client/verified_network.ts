@@ -160,5 +160,8 @@ async function readRejection(
   if (response.kind === "ok") return null;
   if (response.kind !== "error") return UNEXPECTED_RESPONSE;
   // Any other error shows that the node is alive. If a password is required, the client's next request reports that.
-  return isLogin || isUnavailable(response.message) ? `${response.message}.` : null;
+  const { message } = response;
+  return isLogin || isUnavailable(message) || message.includes("client certificate")
+    ? `${message}.`
+    : null;
 }

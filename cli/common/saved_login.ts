@@ -24,8 +24,6 @@ const LOG_IN_AGAIN = "run walrus cli login again, or walrus cli logout";
 
 /** Owns the files of one login. Its methods throw `FailureError`. */
 export class SavedLogin {
-  static #change: Promise<unknown> = Promise.resolve();
-
   private constructor(readonly path: string) {}
 
   /** Returns the login for exactly these settings, or `null` if the user has no home directory. */
@@ -33,11 +31,6 @@ export class SavedLogin {
     const hash = sha256Of(new TextEncoder().encode(JSON.stringify(settings)));
     const path = statePath(`logins/${hash}`, (name) => Deno.env.get(name));
     return path === null ? null : new SavedLogin(path);
-  }
-
-  /** Waits for a refresh in the background. An exit during it would lose the new refresh token. */
-  static async settled(): Promise<void> {
-    await SavedLogin.#change.catch(() => {});
   }
 
   /** Whether the user has logged in. The login may have ended since. */
@@ -115,7 +108,7 @@ export class SavedLogin {
         if (waitedMs >= LOCK_TIMEOUT_MS) throw new Error("another command has locked it");
         await new Promise((resolve) => setTimeout(resolve, LOCK_POLL_MS));
       }
-      return await (SavedLogin.#change = change());
+      return await change();
     } catch (error) {
       if (error instanceof FailureError) throw error;
       throw new FailureError(`Can't write the login ${this.path}: ${systemReason(error)}.`);

@@ -123,7 +123,7 @@ Deno.test("The CLI logs in with certificates and with single sign-on", (t) =>
       assert.match(await cli(`${asBilling} --client-key ${key} whoami`), /^1 .*not match the key/);
       assert.match(await cli(`--client-key ${key} whoami`), /^2 .*set together/);
       assert.match(
-        await cli(`--client-cert ${sso.certificate} --client-key ${sso.key} topics`),
+        await cli(`--client-cert ${sso.certificate} --client-key ${sso.key} register t`),
         /^1 .*invalid client certificate/,
       );
       await cli(`--data-dir ${dataDir} grant CN=billing alter cluster`);
