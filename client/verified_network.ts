@@ -15,8 +15,8 @@ import {
   NetworkError,
 } from "../world/network.ts";
 import { isUnavailable } from "./response_values.ts";
-import { TOKEN_USER, type TokenSource } from "./token_source.ts";
-import { FrameReader, parseResponse, RequestWriter } from "./wire/mod.ts";
+import type { TokenSource } from "./token_source.ts";
+import { FrameReader, parseResponse, RequestWriter, TOKEN_USER } from "./wire/mod.ts";
 
 /** Maximum size of the response, which is `OK` or an error. */
 const RESPONSE_BYTES_MAX = 4096;
@@ -160,5 +160,8 @@ async function readRejection(
   if (response.kind === "ok") return null;
   if (response.kind !== "error") return UNEXPECTED_RESPONSE;
   // Any other error shows that the node is alive. If a password is required, the client's next request reports that.
-  return isLogin || isUnavailable(response.message) ? `${response.message}.` : null;
+  const { message } = response;
+  return isLogin || isUnavailable(message) || message.includes("client certificate")
+    ? `${message}.`
+    : null;
 }
