@@ -9,7 +9,7 @@ import { inFolder } from "../helpers/world/mod.ts";
 import { startApiServer } from "./api_server.ts";
 import { blocksIn } from "./hosts.ts";
 
-const PRINCIPAL = "oidc:system:serviceaccount:shop:billing";
+const PRINCIPAL = "k8s:system:serviceaccount:shop:billing";
 const POD = blocksIn("docs/guides/service-accounts.md").find(({ text }) => /kind: Pod/.test(text))!;
 
 Deno.test("A pod logs in with its service account's token from a real API server", () =>
@@ -26,14 +26,14 @@ Deno.test("A pod logs in with its service account's token from a real API server
     await Deno.writeTextFile(`${folder}/node-token`, await createToken("walrus"));
     // A kubelet makes the same request for a projected volume.
     const token = await createToken(
-      "billing --audience=walrus --bound-object-kind=Pod --bound-object-name=billing",
+      "billing --audience=walrus.logs.svc --bound-object-kind=Pod --bound-object-name=billing",
     );
     const { issuer } = JSON.parse(await kubectl("get --raw /.well-known/openid-configuration"));
     const server = await kubectl("config view -o jsonpath={..server}");
 
     await withCluster({
-      WALRUS_OIDC_ISSUER: issuer,
-      WALRUS_OIDC_AUDIENCE: "walrus",
+      WALRUS_OIDC_ISSUER: `k8s=${issuer}`,
+      WALRUS_OIDC_AUDIENCE: "walrus.logs.svc",
       WALRUS_OIDC_KEYS: `${server}/openid/v1/jwks`,
       WALRUS_OIDC_CA: `${folder}/apiserver.crt`,
       WALRUS_OIDC_PROVIDER_TOKEN_FILE: `${folder}/node-token`,
@@ -64,7 +64,7 @@ Deno.test("A pod logs in with its service account's token from a real API server
       await kcat(port!, [...login, "-P", "-t", "orders"], ["paid"]);
       const read = (bearer: string) => get("topics/orders/messages?offset=0", bearer);
       assert.match(await read(token), /^200 .*paid/);
-      assert.match(await read(await createToken("other --audience=walrus")), /^403/);
+      assert.match(await read(await createToken("other --audience=walrus.logs.svc")), /^403/);
       assert.match(await read(await createToken("billing")), /^401 .*aud/);
     }, { nodes: 1 });
   }));
