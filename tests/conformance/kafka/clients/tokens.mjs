@@ -57,7 +57,8 @@ async function platformatic() {
       const consumer = new Consumer({ ...options, groupId: `${name}-${life}` });
       const crash = new Promise((_, reject) => fail = reject);
       await Promise.race([crash, consume(consumer)]).catch(report);
-      consumer.close(true).catch(() => {});
+      // Without a coordinator, close() throws synchronously.
+      Promise.resolve().then(() => consumer.close(true)).catch(() => {});
       await sleep(SEND_INTERVAL_MS);
     }
   }
