@@ -41,9 +41,10 @@ async function platformatic() {
   const sasl = { mechanism: "OAUTHBEARER", token: readToken };
   const options = { clientId: name, bootstrapBrokers: brokers, sasl };
   let fail;
-  // The library throws from a callback if Metadata no longer lists its coordinator.
+  // The library throws from a callback if Metadata no longer lists its coordinator, or if a node dies during a
+  // re-authentication.
   process.on("uncaughtException", (error) => {
-    if (!error.message.includes("reading 'host'")) throw error;
+    if (error.code !== "PLT_KFK_NETWORK" && !error.message.includes("reading 'host'")) throw error;
     fail(error);
   });
   async function consume(consumer) {
