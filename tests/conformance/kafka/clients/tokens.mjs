@@ -41,9 +41,10 @@ async function platformatic() {
   const sasl = { mechanism: "OAUTHBEARER", token: readToken };
   const options = { clientId: name, bootstrapBrokers: brokers, sasl };
   let fail;
-  // The library throws from a callback if Metadata no longer lists its coordinator.
+  // The library throws from a callback if Metadata no longer lists its coordinator, or if a node dies during a
+  // re-authentication.
   process.on("uncaughtException", (error) => {
-    if (!error.message.includes("reading 'host'")) throw error;
+    if (error.code !== "PLT_KFK_NETWORK" && !error.message.includes("reading 'host'")) throw error;
     fail(error);
   });
   async function consume(consumer) {
@@ -57,7 +58,8 @@ async function platformatic() {
       const consumer = new Consumer({ ...options, groupId: `${name}-${life}` });
       const crash = new Promise((_, reject) => fail = reject);
       await Promise.race([crash, consume(consumer)]).catch(report);
-      consumer.close(true).catch(() => {});
+      // Without a coordinator, close() throws synchronously.
+      Promise.resolve().then(() => consumer.close(true)).catch(() => {});
       await sleep(SEND_INTERVAL_MS);
     }
   }
