@@ -52,6 +52,10 @@ export const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
     summary: "a search of ten million messages, and its effect on another client",
     program: new URL("scaling/search.ts", import.meta.url),
   },
+  schemas: {
+    summary: "a search of Avro messages, compared with JSON",
+    program: new URL("scaling/schemas.ts", import.meta.url),
+  },
   console: {
     summary: "page loads of the web console with 5,000 topics",
     program: new URL("scaling/console.ts", import.meta.url),

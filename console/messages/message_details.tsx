@@ -214,7 +214,7 @@ function Value({ decoded, fileName, onFilter, preferred, value }: {
   const json = useMemo(() => objectOf(decoded?.json ?? decode(value).text), [decoded, value]);
   const forms = [
     ...(json ?? decoded?.json) === undefined ? [] : ["JSON"] as const,
-    ...formatsOf(value),
+    ...formatsOf(value).filter((format) => format !== "Schema" || decoded?.json === undefined),
   ];
   const [requested, setRequested] = useState<Format | "JSON" | null>(null);
   const form =

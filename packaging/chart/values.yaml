@@ -86,6 +86,14 @@ tls:
   # More names for the certificate that the issuer creates.
   extraDnsNames: []
 
+# Decodes Avro, Protobuf and JSON Schema messages for the console, the CLI and HTTP.
+schemaRegistry:
+  url: ""
+  # A Secret with USER:PASSWORD or a bearer token in the key credentials.
+  existingSecret: ""
+  # A ConfigMap with the registry's CA in the key ca.crt.
+  caConfigMap: ""
+
 # Logins with client certificates. They need tls and auth.
 clientCertificates:
   # A ConfigMap with the clients' CAs in the key ca.crt.

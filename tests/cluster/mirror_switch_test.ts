@@ -5,13 +5,17 @@
 
 import assert from "node:assert/strict";
 import { findFreePorts } from "../../tools/local/mod.ts";
-import { Application, installApplications } from "../conformance/mirror/applications.ts";
+import {
+  type Application,
+  installApplications,
+  KARAPACE_PYTHON,
+  startKarapace,
+} from "../conformance/mirror/applications.ts";
 import type { Side } from "../conformance/mirror/clients.ts";
 import { type MirrorSite, withMirrorSite } from "../conformance/mirror/mod.ts";
 import { skippable } from "../helpers/world/mod.ts";
 import { until } from "./mod.ts";
 
-const KARAPACE_PYTHON = Deno.env.get("KARAPACE_PYTHON");
 const PROMOTE = "mirror promote --all";
 const REPARTITION = "counter-digits-repartition";
 const startJava = await installApplications();
@@ -252,16 +256,4 @@ async function untilCounted(site: MirrorSite, side: Side): Promise<void> {
     return counts.length >= expected.length;
   });
   assert.deepEqual(counts.sort(), expected.sort());
-}
-
-function startKarapace({ addresses }: Side, port: number): Application {
-  const settings = [
-    `BOOTSTRAP_URI=${addresses}`,
-    `PORT=${port}`,
-    "HOST=127.0.0.1",
-    "ADVERTISED_HOSTNAME=127.0.0.1",
-    "KARAPACE_REGISTRY=true",
-    "LOG_LEVEL=ERROR",
-  ].map((setting) => `KARAPACE_${setting}`);
-  return new Application(["env", ...settings, KARAPACE_PYTHON!, "-m", "karapace"]);
 }

@@ -33,6 +33,7 @@ const OTHER = {
   ...MINIMAL,
   replicas: 5,
   zones: 0,
+  schemaRegistry: { url: "https://registry.test", existingSecret: "registry", caConfigMap: "ca" },
   tls: { existingSecret: "tls" },
   users: { "Carol@example.com": { existingSecret: "123" } },
   oidc: {

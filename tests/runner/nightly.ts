@@ -109,6 +109,10 @@ export const PARTS: Readonly<Record<string, Part>> = {
     ...clusterFiles("bad_clients", "http_fuzz", "bug_report", "prometheus", "client_tokens"),
     ...clusterFiles("cli_login"),
   ]),
+  schemas: filePart("decoding and encoding with a schema registry", [
+    ...clusterFiles("schemas"),
+    "tests/console/schemas_test.ts",
+  ]),
   console: filePart("tasks in the web console, with a real browser", [
     "tests/console/topics_test.ts",
     "tests/console/consumers_test.ts",

@@ -1,6 +1,7 @@
 {{- $name := include "walrus.fullname" . }}
 {{- $tls := include "walrus.tlsSecret" . }}
 {{- $clients := .Values.clientCertificates }}
+{{- $registry := .Values.schemaRegistry }}
 {{- $scheme := empty $tls | ternary "HTTP" "HTTPS" }}
 {{- $oidcFiles := include "walrus.oidcFiles" . | trim }}
 {{- $isCluster := gt (int .Values.replicas) 1 }}
@@ -105,6 +106,15 @@ spec:
             - { name: WALRUS_CLIENT_KEY, value: /etc/walrus/client/tls.key }
             {{- end }}
             {{- with include "walrus.oidcEnv" . | trim }}{{ nindent 12 . }}{{ end }}
+            {{- with $registry.url }}
+            - { name: WALRUS_SCHEMA_REGISTRY, value: {{ quote . }} }
+            {{- if $registry.existingSecret }}
+            - { name: WALRUS_SCHEMA_REGISTRY_CREDENTIALS_FILE, value: /etc/walrus/registry/credentials }
+            {{- end }}
+            {{- if $registry.caConfigMap }}
+            - { name: WALRUS_SCHEMA_REGISTRY_CA, value: /etc/walrus/registry/ca.crt }
+            {{- end }}
+            {{- end }}
             {{- with .Values.bucket.url }}
             - { name: WALRUS_BUCKET, value: {{ quote . }} }
             {{- end }}
@@ -142,6 +152,9 @@ spec:
             {{- if $clients.caConfigMap }}
             - { name: client, mountPath: /etc/walrus/client, readOnly: true }
             {{- end }}
+            {{- if or $registry.existingSecret $registry.caConfigMap }}
+            - { name: registry, mountPath: /etc/walrus/registry, readOnly: true }
+            {{- end }}
             {{- if $oidcFiles }}
             - { name: oidc, mountPath: /etc/walrus/oidc, readOnly: true }
             {{- end }}
@@ -165,6 +178,17 @@ spec:
               - secret:
                   name: {{ quote $clients.existingSecret }}
                   items: [{ key: tls.crt, path: tls.crt }, { key: tls.key, path: tls.key }]
+              {{- end }}
+        {{- end }}
+        {{- if or $registry.existingSecret $registry.caConfigMap }}
+        - name: registry
+          projected:
+            sources:
+              {{- with $registry.existingSecret }}
+              - secret: { name: {{ quote . }}, items: [{ key: credentials, path: credentials }] }
+              {{- end }}
+              {{- with $registry.caConfigMap }}
+              - configMap: { name: {{ quote . }}, items: [{ key: ca.crt, path: ca.crt }] }
               {{- end }}
         {{- end }}
         {{- with $oidcFiles }}

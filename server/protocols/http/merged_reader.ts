@@ -23,6 +23,8 @@ const CHUNK_MESSAGES_MIN = 10;
 const CHUNK_MESSAGES = 100;
 /** Maximum number of messages per chunk when a filter is set. */
 const FILTERED_CHUNK_MESSAGES = 5000;
+/** Maximum number of messages that are decoded at once. */
+const DECODED_MESSAGES = 500;
 /** Maximum number of consecutive reads that return only aborted messages before control returns to the caller. */
 const EMPTY_READS_MAX = 8;
 /** Maximum number of partitions that read from the bucket concurrently. A node caches only 64 blocks of bucket data. */
@@ -397,12 +399,17 @@ class PartitionSource {
     { allowsLarge, messages }: { allowsLarge: boolean; messages: ReadyMessage[] },
   ): Promise<number> {
     const { decoder, filter, largeValues, scheduler } = this.#options, maxBytes = this.#maxBytes;
-    for (let at = 0, bytes = 0; at < encoded.length;) {
-      for (
-        const decoded of await decoder!.decode(encoded.slice(at).map(({ message }) => message))
-      ) {
+    const decodeFrom = (at: number) =>
+      decoder!.decode(encoded.slice(at, at + DECODED_MESSAGES).map(({ message }) => message));
+    for (let at = 0, bytes = 0, next = decodeFrom(0); at < encoded.length;) {
+      const results = await next;
+      // The sandbox decodes the next messages while this thread filters these.
+      (next = decodeFrom(at + results.length)).catch(() => {});
+      if (filter !== null) await scheduler.next("request");
+      for (const decoded of results) {
         const { index, message, sizeBytes: rawBytes } = encoded[at++]!, { key, value } = decoded;
-        const steps = filter?.({ ...message, decoded });
+        // Not stored in the message, which would retain the JSON of an entire read.
+        const steps = filter?.({ decoded, ...message });
         let step;
         do {
           if (scheduler.isTimeUp) await scheduler.next("request");

@@ -47,6 +47,15 @@ const LONG = avro.types.LongType.__with({
   compare: (a: bigint, b: bigint) => Math.sign(Number(a - b)),
 });
 
+// The library allocates a buffer for each exact long, which only large values need.
+const READ_EXACT_LONG = Reflect.get(LONG, "_read");
+Reflect.set(Object.getPrototypeOf(LONG), "_read", (tap: Tap) => {
+  const { pos } = tap, value = tap.readLong();
+  if (Math.abs(value) < 2 ** 51) return BigInt(value);
+  tap.pos = pos;
+  return READ_EXACT_LONG.call(LONG, tap);
+});
+
 // The library trusts the item count of an array or a map. The sandbox would survive that, but only by a restart.
 for (
   const [{ prototype }, member] of [[avro.types.ArrayType, "itemsType"], [
@@ -180,8 +189,11 @@ function recordOf(
   named: Map<avro.Type, Mapping>,
 ): Mapping {
   named.set(type, {
-    print: (record: Members) =>
-      `{${fields.map(({ mapping, name }) => `"${name}":${mapping.print(record[name])}`).join()}}`,
+    print: (record: Members) => {
+      let text = "{";
+      for (const { label, mapping, name } of fields) text += label + mapping.print(record[name]);
+      return `${text}}`;
+    },
     parse: (json, at) => {
       const members = membersOf(json, at), names = fields.map(({ name }) => name);
       const unknown = Object.keys(members).find((name) => !names.includes(name));
@@ -201,7 +213,9 @@ function recordOf(
     },
   });
   const fields = schema.fields!.map((field, i) => ({
-    ...field,
+    name: field.name,
+    default: field.default,
+    label: `${i === 0 ? "" : ","}"${field.name}":`,
     mapping: mappingOf(field.type, type.fields[i]!.type, named),
   }));
   return named.get(type)!;

@@ -93,12 +93,20 @@ function decimalOf({ precision = Infinity, scale = 0, size }: ScalarSchema): Sca
 
 /** A time has a fixed number of digits, so that searches can compare it as text. Out of range, it stays a number. */
 function timeOf([before, after]: readonly [string, string], unitNs: bigint): Scalar {
-  const extraDigits = Math.max(0, 7 - `${unitNs}`.length), msNs = UNITS.millis!;
+  const fractionDigits = Math.max(3, 10 - `${unitNs}`.length), perDay = UNITS.days! / unitNs;
+  // Formatting a date is the slowest step of a search, and neighboring messages have the same day.
+  let lastDay: bigint | undefined, date: string | undefined;
   const print = (value: bigint | number) => {
-    const ns = BigInt(value) * unitNs, restNs = (ns % msNs + msNs) % msNs;
-    const iso: string | null = new Date(Number((ns - restNs) / msNs)).toJSON();
-    if (!iso?.startsWith(before)) return `${value}`;
-    const text = `${iso.slice(0, -1)}${`${restNs}`.padStart(6, "0").slice(0, extraDigits)}Z`;
+    const rest = (BigInt(value) % perDay + perDay) % perDay, day = (BigInt(value) - rest) / perDay;
+    if (day !== lastDay) {
+      date = new Date(Number(lastDay = day) * 86_400_000).toJSON()?.split("T")[0];
+    }
+    if (date === undefined || (before !== "" && day !== 0n)) return `${value}`;
+    const ns = Number(rest * unitNs),
+      digits = (number: number, count = 2) => `${Math.floor(number)}`.padStart(count, "0");
+    const text = `${date}T${digits(ns / 3600e9)}:${digits(ns / 60e9 % 60)}:${
+      digits(ns / 1e9 % 60)
+    }.${digits(ns % 1e9, 9).slice(0, fractionDigits)}Z`;
     return `"${text.slice(before.length, text.length - after.length)}"`;
   };
   const parse = (json: unknown) => {

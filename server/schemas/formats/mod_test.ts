@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { Converter } from "./mod.ts";
 import type { SchemaSource } from "./types.ts";
+import { avroRecord } from "../../../tests/helpers/test_registry.ts";
 
 function codecOf(
   format: SchemaSource["format"],
@@ -28,14 +29,6 @@ function codecOf(
   const encode = (json: string, name?: string) =>
     Uint8Array.fromBase64(convert("encode", new TextEncoder().encode(json), name)).toHex();
   return { encode, decode: (hex: string) => convert("decode", Uint8Array.fromHex(hex)) };
-}
-
-function record(name: string, fields: Record<string, unknown>) {
-  return {
-    type: "record",
-    name,
-    fields: Object.entries(fields).map(([name, type]) => ({ name, type })),
-  };
 }
 
 Deno.test("Avro's scalars are exact in both directions", () => {
@@ -72,7 +65,8 @@ Deno.test("Avro's scalars are exact in both directions", () => {
     ],
   ];
   for (const [type, value, hex] of cases) {
-    const { decode, encode } = codecOf("AVRO", record("R", { a: type })), json = `{"a":${value}}`;
+    const { decode, encode } = codecOf("AVRO", avroRecord("R", { a: type })),
+      json = `{"a":${value}}`;
     assert.deepEqual([decode(hex), encode(json)], [json, hex]);
   }
 });
@@ -85,7 +79,7 @@ Deno.test("Avro has references, recursion and defaults, and an error names the f
   }];
   const amount = { type: "bytes", logicalType: "decimal", precision: 4, scale: 2 };
   const { decode, encode } = codecOf("AVRO", { type: "record", name: "Order", fields }, {
-    "shop.Money": record("shop.Money", { amount }),
+    "shop.Money": avroRecord("shop.Money", { amount }),
   });
   assert.equal(
     decode(encode('{"prices":[{"amount":0}],"next":{"Order":{"prices":[]}}}')),

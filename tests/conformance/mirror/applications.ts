@@ -50,3 +50,19 @@ export async function installApplications(): Promise<
   return (main, ...args) =>
     new Application(["java", ...JVM, "-cp", classPaths[main] ?? tools!, main, ...args]);
 }
+
+/** A Python with Karapace. */
+export const KARAPACE_PYTHON: string | undefined = Deno.env.get("KARAPACE_PYTHON");
+
+/** Starts a schema registry that stores its schemas in a cluster. */
+export function startKarapace({ addresses }: { addresses: string }, port: number): Application {
+  const settings = [
+    `BOOTSTRAP_URI=${addresses}`,
+    `PORT=${port}`,
+    "HOST=127.0.0.1",
+    "ADVERTISED_HOSTNAME=127.0.0.1",
+    "KARAPACE_REGISTRY=true",
+    "LOG_LEVEL=ERROR",
+  ].map((setting) => `KARAPACE_${setting}`);
+  return new Application(["env", ...settings, KARAPACE_PYTHON!, "-m", "karapace"]);
+}
