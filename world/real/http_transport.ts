@@ -3,14 +3,15 @@
  * `HTTPS_PROXY` and `NO_PROXY`.
  *
  * Requests use `fetch`. Its TLS library rejects a self-signed server certificate with `CA:TRUE`, even a trusted one,
- * and `openssl req -x509` creates such certificates by default. Those hosts use `node:https` instead, which verifies
- * certificates as OpenSSL does. Verification is never disabled.
+ * and `openssl req -x509` creates such certificates by default. Those hosts use `node:https` instead, with the
+ * additional check of server_certificates.ts. Verification is never disabled.
  *
  * @module
  */
 
 import type { IncomingMessage } from "node:http";
 import type { Agent } from "node:https";
+import type { DetailedPeerCertificate, PeerCertificate } from "node:tls";
 import { ByteWriter } from "../bytes.ts";
 import { withoutUrlSecrets } from "../printable.ts";
 
@@ -79,7 +80,18 @@ export class Transport {
   async #sendByNode(url: URL, request: HttpRequest): Promise<Response> {
     const { body = new Uint8Array(0), method, onProgress, signal } = request;
     const https = await import("node:https");
-    const options = { ca: this.#caBundle, keepAlive: true, proxyEnv: Deno.env.toObject() };
+    const { checkServerIdentity } = await import("node:tls");
+    const { chainErrorOf } = await import("./server_certificates.ts");
+    const options = {
+      ca: this.#caBundle,
+      keepAlive: true,
+      proxyEnv: Deno.env.toObject(),
+      // A resumed session would skip the check.
+      maxCachedSessions: 0,
+      checkServerIdentity: (host: string, peer: PeerCertificate) =>
+        chainErrorOf(peer as DetailedPeerCertificate, [this.#caBundle!]) ??
+          checkServerIdentity(host, peer),
+    };
     const agent = this.#agent ??= new https.Agent(options);
     const headers = Object.fromEntries(request.headers);
     if (method === "PUT" || method === "POST") headers["content-length"] = `${body.length}`;

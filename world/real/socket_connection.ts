@@ -5,7 +5,7 @@
  */
 
 import { connect, isIP, type Socket } from "node:net";
-import { connect as connectTls, type ConnectionOptions } from "node:tls";
+import { connect as connectTls, type ConnectionOptions, type TLSSocket } from "node:tls";
 import {
   type Address,
   type Connection,
@@ -13,6 +13,7 @@ import {
   NetworkError,
   networkErrorOf,
 } from "../network.ts";
+import { chainErrorOf } from "./server_certificates.ts";
 
 /**
  * Idle time before TCP keepalive probes start, in milliseconds. Load balancers and firewalls drop connections that are
@@ -67,6 +68,9 @@ export function connectSocket(address: Address, options: SocketOptions): Promise
     for (const layer of new Set([tcp, socket])) layer.on("error", fail);
     socket.once("close", () => fail(new Error(CLOSED_EARLY)));
     socket.once(socket === tcp ? "connect" : "secureConnect", () => {
+      const error = authorities &&
+        chainErrorOf((socket as TLSSocket).getPeerCertificate(true), authorities);
+      if (error) return void socket.destroy(error);
       clearTimeout(timer);
       const remote = formatAddress(address);
       resolve(new SocketConnection(socket, { remote, unreadBytesMax, tcp }));
