@@ -80,4 +80,6 @@ export interface ExternalIdentity {
   readonly expiryMs: number;
   /** When the session ends: the expiry, plus the allowed clock skew. */
   readonly endMs: number;
+  /** Whether its signing key was withdrawn. ⛔ The thief of a key can choose any expiry. */
+  readonly isRevoked?: () => boolean;
 }

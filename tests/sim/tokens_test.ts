@@ -309,3 +309,17 @@ Deno.test("The default quota limits each principal that has none of its own", as
   });
   assert.deepEqual(users.quotaOf("@local"), NO_QUOTA);
 });
+
+Deno.test("A session ends when the provider withdraws its token's key", async () => {
+  using cluster = await setUp();
+  const { clock, issuer } = cluster;
+  await cluster.grant("oidc:billing");
+  const thief = await cluster.connect("n1"), honest = await cluster.connect("n1");
+  assert.equal(await thief(`AUTH @token ${await issuer.token({ lifetimeS: 1e9 })}`), "OK");
+  assert.equal(await honest(`AUTH @token ${await (await issuer.rotate()).token()}`), "OK");
+  assert.equal(await thief("GET t"), "EMPTY");
+  issuer.keys.shift();
+  await clock.runFor(61_000);
+  await assert.rejects(thief("GET t"));
+  assert.equal(await honest("GET t"), "EMPTY");
+});

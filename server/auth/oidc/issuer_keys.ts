@@ -22,8 +22,13 @@ const STORED_BYTES_MAX = 60_000;
 /** ⛔ The fields that are kept. A file may also contain private keys, which must not reach metadata. */
 const PUBLIC_FIELDS = ["kid", "kty", "alg", "use", "crv", "x", "y", "n", "e"];
 
-/** Selects a token's key. */
-export type KeySet = ReturnType<typeof createLocalJWKSet>;
+/** One version of an issuer's keys. */
+export interface KeySet {
+  readonly json: string;
+  readonly keys: readonly JWK[];
+  /** Selects a token's key. */
+  readonly select: ReturnType<typeof createLocalJWKSet>;
+}
 
 /** Dependencies of {@link IssuerKeys}. */
 export interface IssuerKeysDeps {
@@ -37,7 +42,7 @@ export class IssuerKeys {
   readonly #deps: IssuerKeysDeps;
   /** Stored keys count only if they came from the same source. */
   readonly #source: string;
-  #keys: { readonly json: string; readonly set: KeySet } | null = null;
+  #keys: KeySet | null = null;
   /** The stored keys at the last successful fetch. ⛔ They may be older than that fetch, so they don't replace it. */
   #superseded: string | null = null;
   #isFresh = false;
@@ -60,7 +65,20 @@ export class IssuerKeys {
   get current(): KeySet | null {
     const stored = this.#isFresh ? null : this.#stored;
     if (stored !== null && stored !== this.#superseded) this.#use(stored);
-    return this.#keys?.set ?? null;
+    return this.#keys;
+  }
+
+  /** Returns a function that tells whether the provider has withdrawn the key `kid` of `seen`. Each request calls it. */
+  watch(seen: KeySet, kid: unknown): () => boolean {
+    const used = seen.keys.filter((key) => kid === undefined || key.kid === kid);
+    let isWithdrawn = false;
+    return () => {
+      if (seen === this.#keys) return isWithdrawn;
+      seen = this.#keys!;
+      return isWithdrawn ||= !used.every(({ n, x }) =>
+        seen.keys.some((key) => key.n === n && key.x === x)
+      );
+    };
   }
 
   /** Waits for a fetch that starts after this call, and returns whether it succeeded. */
@@ -112,7 +130,9 @@ export class IssuerKeys {
   }
 
   #use(json: string): void {
-    if (json !== this.#keys?.json) this.#keys = { json, set: createLocalJWKSet(JSON.parse(json)) };
+    if (json === this.#keys?.json) return;
+    const { keys } = JSON.parse(json);
+    this.#keys = { json, keys, select: createLocalJWKSet({ keys }) };
   }
 
   /** Logins don't wait for a quorum. After a failure, the next fetch stores the keys. */

@@ -88,11 +88,15 @@ export class TokenVerifier {
       throw invalid(`its issuer is ${quoted(iss)}: expected ${urls.join(" or ")}`);
     }
     const config = { ...keys.provider.config, ...audience && { audiences: [audience] } };
-    let claims = await this.#claimsOf(token, keys.current, config);
-    if (claims !== null) return identityOf(claims, config);
+    const verifyWith = async (set: KeySet | null) => {
+      const claims = await this.#claimsOf(token, set, config);
+      return claims && { ...identityOf(claims, config), isRevoked: keys.watch(set!, kid) };
+    };
+    let identity = await verifyWith(keys.current);
+    if (identity !== null) return identity;
     const isFresh = await keys.refresh();
-    claims = await this.#claimsOf(token, keys.current, config);
-    if (claims !== null) return identityOf(claims, config);
+    identity = await verifyWith(keys.current);
+    if (identity !== null) return identity;
     if (isFresh) throw invalid(`no key of its issuer matches its signature (kid ${quoted(kid)})`);
     throw new UnavailableError(
       `the token's key is unknown, and the keys of ${config.url} can't be fetched: retry, or run walrus cli check`,
@@ -108,7 +112,7 @@ export class TokenVerifier {
     if (current === null) return null;
     const currentDate = new Date(this.#deps.clock.wallMs());
     try {
-      const { payload } = await jwtVerify(token, current, {
+      const { payload } = await jwtVerify(token, current.select, {
         issuer: config.url,
         audience: [...config.audiences],
         requiredClaims: ["exp"],
