@@ -6,6 +6,7 @@ import { grantedAclsOf } from "../../server/auth/mod.ts";
 import { type AclBinding, type IssuerConfig, NO_QUOTA } from "../../server/common/mod.ts";
 import { ERROR_CODES } from "../../server/protocols/kafka/codec/mod.ts";
 import { loginProblems } from "../../server/reports/security_problems.ts";
+import { sleep } from "../../world/mod.ts";
 import { TestIssuer } from "../helpers/users/mod.ts";
 import { directedCluster, STEP_MS_MAX } from "./directed_cluster.ts";
 import { connectTo, encodeHttpRequest, sendHttp } from "./http_client.ts";
@@ -42,10 +43,11 @@ async function setUp(
   const restart = async (
     index: number,
     issuers = [{ ...issuer.config, ...changes }, { ...other.config, name: "other" }],
+    settings = {},
   ) => {
     const machine = machines[index]!;
     machine.kill();
-    machine.settings = { issuers };
+    machine.settings = { issuers, ...settings };
     machine.extensions = {
       http: (url) => (url.startsWith(other.url) ? other : issuer).http(url),
       readConfigFile: () => Promise.reject(new Error("no such file")),
@@ -322,4 +324,25 @@ Deno.test("A session ends when the provider withdraws its token's key", async ()
   await clock.runFor(61_000);
   await assert.rejects(thief("GET t"));
   assert.equal(await honest("GET t"), "EMPTY");
+});
+
+Deno.test("Strangers that hang up can't use all connections while the provider hangs", async () => {
+  using cluster = await setUp();
+  const { ask, clock, issuer } = cluster, { http } = issuer;
+  const valid = await issuer.token(), unknown = await issuer.token({}, { kid: "unknown" });
+  await cluster.restart(0, undefined, { memoryBytes: 256 * 2 ** 20 });
+  Object.assign(issuer, { http: (url: string) => sleep(clock, 3900).then(() => http(url)) });
+  const request = encodeHttpRequest({
+    line: "GET /v1/session",
+    headers: { authorization: `Bearer ${unknown}` },
+  });
+  for (let round = 0; round < 22; round++) {
+    await clock.settle(Promise.allSettled(Array.from({ length: 100 }, async () => {
+      const connection = await connectTo(cluster, "n1");
+      await connection.write(request);
+      await sleep(clock, 100);
+      connection.close();
+    })));
+  }
+  assert.equal((await ask(valid)).status, 200);
 });

@@ -17,6 +17,8 @@ const REFRESH_MS = 60_000;
 const RETRY_MS = 5000;
 /** Pause for each request to the provider, in milliseconds. Strangers can cause fetches with unknown key ids. */
 const PAUSE_MS = 1000;
+/** Maximum number of logins that wait for a fetch. Each counts as a connection, even after its client has left. */
+const WAITING_MAX = 200;
 /** Maximum size of the stored keys, in bytes. It fits about 100 RSA keys. */
 const STORED_BYTES_MAX = 60_000;
 /** ⛔ The fields that are kept. A file may also contain private keys, which must not reach metadata. */
@@ -51,6 +53,7 @@ export class IssuerKeys {
   /** Schedules the next fetch. `null` during a fetch. */
   #timer: Timer | null = null;
   #pauseEndMs = 0;
+  #waiting = 0;
   /** The result of the next fetch, if a login waits for it. */
   #awaited: PromiseWithResolvers<boolean> | null = null;
 
@@ -81,11 +84,12 @@ export class IssuerKeys {
     };
   }
 
-  /** Waits for a fetch that starts after this call, and returns whether it succeeded. */
+  /** Waits for a fetch that starts after this call, and returns whether it succeeded. Returns false if too many wait. */
   refresh(): Promise<boolean> {
-    if (this.#isStopped) return Promise.resolve(false);
+    if (this.#isStopped || this.#waiting >= WAITING_MAX) return Promise.resolve(false);
     if (this.#awaited === null && this.#timer !== null) this.#schedule(0);
-    return (this.#awaited ??= Promise.withResolvers()).promise;
+    this.#waiting++;
+    return (this.#awaited ??= Promise.withResolvers()).promise.finally(() => this.#waiting--);
   }
 
   stop(): void {
