@@ -104,6 +104,8 @@ export type ConnectionCounts = Record<Protocol | "unknown", number>;
 interface ServedSession {
   /** Ends the session if its token has expired, its user has changed, or authentication was enabled. */
   endIfLoggedOut: () => void;
+  /** The user whose quota the connection counts for. ⛔ An HTTP connection outlives its login. */
+  owner: () => string;
   /** Completed reads and writes at the last sweep. */
   progress: number;
   connection: ClientConnection;
@@ -311,7 +313,8 @@ export class ClientListener {
         session.end("password required: log in again");
       }
     };
-    this.#sessions.set(session, { progress: 0, connection, ended, endIfLoggedOut });
+    const owner = () => access.user ?? countedUser ?? "";
+    this.#sessions.set(session, { progress: 0, connection, ended, endIfLoggedOut, owner });
     this.#armCheck();
   }
 
@@ -338,7 +341,7 @@ export class ClientListener {
 
   #connectionsByUser(): Shares {
     const shares = new Shares(this.#connectionsMax);
-    for (const { connection } of this.#sessions.values()) shares.add(connection.user ?? "", 1);
+    for (const { owner } of this.#sessions.values()) shares.add(owner(), 1);
     return shares;
   }
 

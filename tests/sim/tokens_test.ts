@@ -346,3 +346,17 @@ Deno.test("Strangers that hang up can't use all connections while the provider h
   }
   assert.equal((await ask(valid)).status, 200);
 });
+
+Deno.test("An HTTP connection counts for its user's quota after its token has expired", async () => {
+  using cluster = await setUp();
+  const { administer, ask, clock, issuer } = cluster;
+  await administer(({ users }) => users.put("*", { quota: { ...NO_QUOTA, connections: 1 } }));
+  const idle = await clock.settle(connectTo(cluster, "n1"));
+  const headers = { authorization: `Bearer ${await issuer.token({ lifetimeS: 3 })}` };
+  await clock.settle(idle.write(encodeHttpRequest({ line: "GET /v1/session", headers })));
+  await clock.runFor(15_000);
+  assert.equal((await ask(await issuer.token())).status, 503);
+  idle.close();
+  await clock.runFor(100);
+  assert.equal((await ask(await issuer.token())).status, 200);
+});
