@@ -360,3 +360,23 @@ Deno.test("An HTTP connection counts for its user's quota after its token has ex
   await clock.runFor(100);
   assert.equal((await ask(await issuer.token())).status, 200);
 });
+
+Deno.test("A line stream that outlives its token gets no 401, which clients would retry", async () => {
+  using cluster = await setUp();
+  const { clock, issuer } = cluster;
+  await cluster.grant("oidc:billing", SUPERUSER);
+  const authorization = `Bearer ${await issuer.token({ lifetimeS: 3 })}`;
+  const headers = { authorization, "content-type": "application/x-ndjson" };
+  const request = encodeHttpRequest({
+    line: "POST /v1/topics/t/messages",
+    headers,
+    body: "1\n2\n",
+  });
+  const connection = await clock.settle(connectTo(cluster, "n1")), response = new Uint8Array(4096);
+  for (const part of [request.slice(0, -2), request.slice(-2)]) {
+    await clock.settle(connection.write(part));
+    await clock.runFor(5000);
+  }
+  await clock.settle(connection.read(response));
+  assert.match(new TextDecoder().decode(response), /^HTTP.1.1 504.*"storedLines":1/s);
+});

@@ -383,7 +383,9 @@ class LineAppender {
     const storedLines = this.position.count, later = this.#storedAfterFailure;
     const more = later === 0 ? "" : `, and ${later} after it`;
     const error = withDetail(cause, `${storedLines} lines were stored before the error${more}`);
-    const isUnknown = this.#isOutcomeUnknown || (storedLines + later > 0 && error.status >= 500);
+    // After a 401, clients repeat the request with a new token.
+    const isRetried = error.status >= 500 || error.status === 401;
+    const isUnknown = this.#isOutcomeUnknown || (storedLines + later > 0 && isRetried);
     return Object.assign(
       isUnknown ? new HttpError(504, "outcomeUnknown", error.message, { cause }) : error,
       { storedLines },
