@@ -86,6 +86,7 @@ export class NodeAccess {
       verifier: () => this.#verifier,
       certificates: () => this.#certificates,
       isCertificateRequired: config.clientCertificates?.isRequired ?? false,
+      needsUpgrade: () => state().format < EXTERNAL_LOGINS.format,
       passwords: this.passwords,
       localToken: config.localToken,
       isProxy: config.isProxy,

@@ -62,6 +62,8 @@ export interface AccessControlDeps {
   /** Likewise for client certificates. */
   readonly certificates?: () => CertificateLogins | null;
   readonly isCertificateRequired?: boolean;
+  /** Whether the metadata version is too old for external logins. */
+  readonly needsUpgrade?: () => boolean;
   readonly clock: Clock;
   readonly logger: Logger;
   /**
@@ -210,6 +212,12 @@ export class AccessControl {
 
   /** Returns the identity of a certificate. @throws {UnauthenticatedError | UnavailableError} */
   identityOf(certificate: VerifiedCertificate): ExternalIdentity {
+    // This can last for days. A retriable error would close the connection before its client could send a password.
+    if (!this.#knownUsers().hasExternalLogins && this.#deps.needsUpgrade?.()) {
+      throw new UnauthenticatedError(
+        "the client certificate is no login yet: use a password, or run walrus cli upgrade finalize",
+      );
+    }
     this.#requireExternalLogins();
     return this.#deps.certificates!()!.identityOf(certificate, this.#deps.users());
   }
