@@ -30,9 +30,10 @@ export function whoamiCommand(deps: ShellDeps): Command {
 
 /** Never shortens a name, because it is the argument for `grant`. Older nodes omit method, groups and expiry. */
 function sessionLines(session: Session): string[] {
-  const { expiresAt, groups = [], method, user } = session;
+  const { certificateRefusal, expiresAt, groups = [], method, user } = session;
   return Object.entries({
     user: [user ?? "not logged in"],
+    refused: certificateRefusal ? [certificateRefusal] : [],
     method: method ? [method] : [],
     groups,
     expires: expiresAt ? [expiresAt] : [],

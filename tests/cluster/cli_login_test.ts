@@ -120,6 +120,13 @@ Deno.test("The CLI logs in with certificates and with single sign-on", (t) =>
     await t.step("a client certificate is a login, but the node's variables are not", async () => {
       assert.match(await cli("whoami"), /^1 user +not logged in\n.*walrus cli login/);
       assert.match(await cli(`${asBilling} whoami`), /^0 user +CN=billing\nmethod +certificate/);
+      const long = await makeClientCertificate(`${folder}/ca`, {
+        subject: "/OU=department".repeat(20),
+      });
+      assert.match(
+        await cli(`--client-cert ${long.certificate} --client-key ${long.key} whoami`),
+        /^1 user +not logged in\nrefused +the client certificate is no login.*255 bytes/,
+      );
       assert.match(await cli(`${asBilling} --client-key ${key} whoami`), /^1 .*not match the key/);
       assert.match(await cli(`--client-key ${key} whoami`), /^2 .*set together/);
       assert.match(

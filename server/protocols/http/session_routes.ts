@@ -45,6 +45,7 @@ export const Session = z.object({
   method: z.enum(["password", "token", "certificate", "sign-on"]).nullable().describe(
     "How the client has logged in",
   ),
+  certificateRefusal: z.string().nullable().describe("Why a valid client certificate is no login"),
   signOnUrl: z.string().nullable().describe("Where a browser starts single sign-on"),
   deviceFlow: z.object({
     issuer: z.string(),
@@ -90,7 +91,7 @@ export const SESSION_ROUTES: readonly Route[] = [
 ];
 
 function sessionOf(
-  { mustLogIn, isClusterOpen, acls, identity, user }: Access,
+  { mustLogIn, isClusterOpen, acls, certificateRefusal, identity, user }: Access,
   { isEncrypted, issuers = [], schemas }: HttpDeps,
 ): Session {
   const isOwner = user === CLUSTER_OWNER || user === LOCAL_OWNER;
@@ -104,6 +105,7 @@ function sessionOf(
   return {
     user,
     method,
+    certificateRefusal,
     signOnUrl,
     deviceFlow,
     hasSchemaRegistry: schemas !== undefined,
