@@ -20,6 +20,8 @@ const IDLE_MS = 600_000;
 const OVER_LIMIT_BACKOFF_MS = 600_000;
 /** Time for which a table that exceeds its user's fair share is not rebuilt, in milliseconds. */
 const OVER_SHARE_BACKOFF_MS = 60_000;
+/** Maximum number of users that share the cost of a table. Tokens can have any number of principals. */
+const USERS_MAX = 1000;
 
 /** A topic's keys do not fit into the node's memory for key indexes. */
 export class TableTooLargeError extends RejectedError {}
@@ -54,6 +56,7 @@ export class TableCache {
     const table = isKept ? cached : new Table(name, topicId);
     table.usedMs = nowMs;
     for (const user of users) table.users.add(user);
+    while (table.users.size > USERS_MAX) table.users.delete(table.users.values().next().value!);
     this.#tables.delete(topicId);
     this.#tables.set(topicId, table);
     return table;

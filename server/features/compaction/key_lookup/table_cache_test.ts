@@ -34,3 +34,10 @@ Deno.test("TableCache rejects a table that exceeds its user's fair share, and re
   await clock.runFor(60_001);
   assert.equal(ask("mallory", "large").rejection, null);
 });
+
+Deno.test("TableCache remembers only the most recent users of a table", () => {
+  const { ask } = setUp();
+  for (let i = 0; i < 5000; i++) ask(`oidc:pod-${i}`, "shared");
+  const { users } = ask("alice", "shared");
+  assert.deepEqual([users.size, users.has("alice")], [1000, true]);
+});
