@@ -5,7 +5,9 @@
  */
 
 import type { HttpClient, HttpOptions } from "../http.ts";
-import { NetworkError } from "../network.ts";
+import { isLoopback, NetworkError } from "../network.ts";
+
+const PROXY_VARIABLES = ["HTTP_PROXY", "http_proxy", "ALL_PROXY", "all_proxy"];
 
 /** Uses a new connection for each request, because requests are rare and the authorities may change between them. */
 export async function sendHttpRequest(url: string, options: HttpOptions): ReturnType<HttpClient> {
@@ -14,7 +16,14 @@ export async function sendHttpRequest(url: string, options: HttpOptions): Return
   const signal = AbortSignal.timeout(timeoutMs);
   let transport;
   try {
-    transport = new Transport(authorities);
+    // ⛔ Plaintext is trusted on loopback only because it stays on this host, so it must bypass `HTTP_PROXY`.
+    const { hostname, port, protocol } = new URL(url);
+    const isLocal = protocol === "http:" && (isLoopback(hostname) || hostname === "[::1]");
+    const isDirect = isLocal && PROXY_VARIABLES.some((name) => Deno.env.get(name));
+    transport = new Transport(
+      authorities,
+      isDirect ? { hostname, port: Number(port || 80) } : undefined,
+    );
     const { body, status } = await transport.send(new URL(url), {
       method,
       signal,

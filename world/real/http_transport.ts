@@ -36,12 +36,20 @@ export class Transport {
   readonly #selfSigned = new Set<string>();
   #agent: Agent | null = null;
 
-  /** @param caBundle Additional trusted certificates, as PEM. Throws if they are malformed. */
-  constructor(caBundle: string | undefined) {
+  /**
+   * @param caBundle Additional trusted certificates, as PEM. Throws if they are malformed.
+   * @param direct If set, all requests go to this address, and never to a proxy.
+   */
+  constructor(caBundle: string | undefined, direct?: { hostname: string; port: number }) {
     this.#caBundle = caBundle;
     const caCerts = caBundle === undefined ? [] : [caBundle];
     // Disable HTTP/2, which would put all uploads and reads on one connection.
-    this.#client = Deno.createHttpClient({ caCerts, http2: false, allowHost: true });
+    this.#client = Deno.createHttpClient({
+      caCerts,
+      http2: false,
+      allowHost: true,
+      ...direct && { proxy: { transport: "tcp", ...direct } },
+    });
   }
 
   /** Sends one request, without following redirects. */
