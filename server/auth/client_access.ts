@@ -4,7 +4,7 @@
  * @module
  */
 
-import { type Connection, errorMessage, hostOf } from "../../world/mod.ts";
+import { type Connection, errorMessage, hostOf, networkOf } from "../../world/mod.ts";
 import type { Broker } from "../broker/mod.ts";
 import {
   type AclBinding,
@@ -256,7 +256,10 @@ export class ClientAccess {
   async finishSignOn(query: URLSearchParams, flowToken: string): ReturnType<SignOn["finish"]> {
     const { auditLog, client, control } = this.#deps;
     try {
-      const result = await control.signOn()!.finish(query, flowToken);
+      const result = await control.signOn()!.finish(query, {
+        flowToken,
+        network: networkOf(client),
+      });
       auditLog?.recordLogin(result.name, client);
       return result;
     } catch (error) {

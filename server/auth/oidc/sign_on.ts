@@ -39,6 +39,8 @@ const FLOW_MS = 600_000;
 const SESSION_CHARS_MAX = 3700;
 /** Maximum number of concurrent requests to the token endpoint, which strangers can cause. */
 const EXCHANGES_MAX = 32;
+/** Maximum number of those for one client network. */
+const NETWORK_EXCHANGES_MAX = 8;
 
 type Flow = Record<"nonce" | "page" | "state" | "verifier", string>;
 
@@ -56,7 +58,8 @@ export interface SignOnDeps {
 export class SignOn {
   readonly #config: SignOnConfig;
   readonly #deps: SignOnDeps;
-  #exchanges = 0;
+  /** The client network of each exchange in progress. */
+  readonly #exchanges: string[] = [];
 
   constructor(config: SignOnConfig, deps: SignOnDeps) {
     this.#config = config;
@@ -90,7 +93,7 @@ export class SignOn {
   /** Handles the provider's callback. Returns the token for {@link resume}, and the page from {@link begin}. */
   async finish(
     query: URLSearchParams,
-    flowToken: string,
+    { flowToken, network }: { flowToken: string; network: string },
   ): Promise<{ name: string; page: string; sessionToken: string }> {
     const flow = await this.#verify<Flow>("flow", flowToken);
     if (flow === null) {
@@ -98,7 +101,9 @@ export class SignOn {
         "the sign-on has expired, was used, or began in another browser: start again",
       );
     }
-    const { groups, name } = await this.#deps.verifyIdToken(await this.#exchange(query, flow));
+    const { groups, name } = await this.#deps.verifyIdToken(
+      await this.#exchange(query, { flow, network }),
+    );
     const { acls } = this.#deps.metadata.state.users;
     for (const kept of [groups, groups.filter((group) => acls.has(group))]) {
       const sessionToken = await this.#sign(
@@ -125,13 +130,17 @@ export class SignOn {
   }
 
   /** Returns the ID token for a code. The provider accepts each code once. */
-  async #exchange(query: URLSearchParams, flow: Flow): Promise<string> {
+  async #exchange(
+    query: URLSearchParams,
+    { flow, network }: { flow: Flow; network: string },
+  ): Promise<string> {
     const server = await this.#server();
     const { clock, keys: { provider } } = this.#deps, { clientId, secretFile } = this.#config;
-    if (this.#exchanges >= EXCHANGES_MAX) {
+    const own = this.#exchanges.filter((each) => each === network);
+    if (this.#exchanges.length >= EXCHANGES_MAX || own.length >= NETWORK_EXCHANGES_MAX) {
       throw new UnavailableError("too many sign-ons are in progress: retry");
     }
-    this.#exchanges++;
+    this.#exchanges.push(network);
     try {
       // The library reads the system clock. `verifyIdToken` checks the times instead.
       const client = { client_id: clientId, [oauth.clockTolerance]: clock.wallMs() / 1000 };
@@ -176,7 +185,7 @@ export class SignOn {
           : `the sign-on failed: ${errorMessage(error)}`,
       );
     } finally {
-      this.#exchanges--;
+      this.#exchanges.splice(this.#exchanges.indexOf(network), 1);
     }
   }
 
