@@ -49,7 +49,7 @@ export function UserPage({ name }: { name: string }): JSX.Element {
         </>
       }
     >
-      {({ acls, quota }) => (
+      {({ acls, canLogIn, quota }) => (
         <div class="scroll">
           {problem !== null && <Notice isWarning>{problem}</Notice>}
           <AclTable acls={acls} onRemove={(acl) => alterAcls({ remove: [acl] })} />
@@ -63,7 +63,11 @@ export function UserPage({ name }: { name: string }): JSX.Element {
               action="Remove user"
               onClose={close}
             >
-              <p>This closes the user's sessions and deletes the user's ACLs.</p>
+              <p>
+                {canLogIn
+                  ? "This closes the user's sessions and deletes the user's ACLs."
+                  : "This deletes only the principal's own ACLs. A token or a certificate still logs in, and its groups keep their ACLs."}
+              </p>
             </DeleteDialog>
           )}
         </div>
