@@ -6,6 +6,7 @@ import { grantedAclsOf } from "../../server/auth/mod.ts";
 import { type AclBinding, type IssuerConfig, NO_QUOTA } from "../../server/common/mod.ts";
 import { ERROR_CODES } from "../../server/protocols/kafka/codec/mod.ts";
 import { loginProblems } from "../../server/reports/security_problems.ts";
+import { sleep } from "../../world/mod.ts";
 import { TestIssuer } from "../helpers/users/mod.ts";
 import { directedCluster, STEP_MS_MAX } from "./directed_cluster.ts";
 import { connectTo, encodeHttpRequest, sendHttp } from "./http_client.ts";
@@ -42,10 +43,11 @@ async function setUp(
   const restart = async (
     index: number,
     issuers = [{ ...issuer.config, ...changes }, { ...other.config, name: "other" }],
+    settings = {},
   ) => {
     const machine = machines[index]!;
     machine.kill();
-    machine.settings = { issuers };
+    machine.settings = { issuers, ...settings };
     machine.extensions = {
       http: (url) => (url.startsWith(other.url) ? other : issuer).http(url),
       readConfigFile: () => Promise.reject(new Error("no such file")),
@@ -308,4 +310,73 @@ Deno.test("The default quota limits each principal that has none of its own", as
     producerByteRate: 5e6,
   });
   assert.deepEqual(users.quotaOf("@local"), NO_QUOTA);
+});
+
+Deno.test("A session ends when the provider withdraws its token's key", async () => {
+  using cluster = await setUp();
+  const { clock, issuer } = cluster;
+  await cluster.grant("oidc:billing");
+  const thief = await cluster.connect("n1"), honest = await cluster.connect("n1");
+  assert.equal(await thief(`AUTH @token ${await issuer.token({ lifetimeS: 1e9 })}`), "OK");
+  assert.equal(await honest(`AUTH @token ${await (await issuer.rotate()).token()}`), "OK");
+  assert.equal(await thief("GET t"), "EMPTY");
+  issuer.keys.shift();
+  await clock.runFor(61_000);
+  await assert.rejects(thief("GET t"));
+  assert.equal(await honest("GET t"), "EMPTY");
+});
+
+Deno.test("Strangers that hang up can't use all connections while the provider hangs", async () => {
+  using cluster = await setUp();
+  const { ask, clock, issuer } = cluster, { http } = issuer;
+  const valid = await issuer.token(), unknown = await issuer.token({}, { kid: "unknown" });
+  await cluster.restart(0, undefined, { memoryBytes: 256 * 2 ** 20 });
+  Object.assign(issuer, { http: (url: string) => sleep(clock, 3900).then(() => http(url)) });
+  const request = encodeHttpRequest({
+    line: "GET /v1/session",
+    headers: { authorization: `Bearer ${unknown}` },
+  });
+  for (let round = 0; round < 22; round++) {
+    await clock.settle(Promise.allSettled(Array.from({ length: 100 }, async () => {
+      const connection = await connectTo(cluster, "n1");
+      await connection.write(request);
+      await sleep(clock, 100);
+      connection.close();
+    })));
+  }
+  assert.equal((await ask(valid)).status, 200);
+});
+
+Deno.test("An HTTP connection counts for its user's quota after its token has expired", async () => {
+  using cluster = await setUp();
+  const { administer, ask, clock, issuer } = cluster;
+  await administer(({ users }) => users.put("*", { quota: { ...NO_QUOTA, connections: 1 } }));
+  const idle = await clock.settle(connectTo(cluster, "n1"));
+  const headers = { authorization: `Bearer ${await issuer.token({ lifetimeS: 3 })}` };
+  await clock.settle(idle.write(encodeHttpRequest({ line: "GET /v1/session", headers })));
+  await clock.runFor(15_000);
+  assert.equal((await ask(await issuer.token())).status, 503);
+  idle.close();
+  await clock.runFor(100);
+  assert.equal((await ask(await issuer.token())).status, 200);
+});
+
+Deno.test("A line stream that outlives its token gets no 401, which clients would retry", async () => {
+  using cluster = await setUp();
+  const { clock, issuer } = cluster;
+  await cluster.grant("oidc:billing", SUPERUSER);
+  const authorization = `Bearer ${await issuer.token({ lifetimeS: 3 })}`;
+  const headers = { authorization, "content-type": "application/x-ndjson" };
+  const request = encodeHttpRequest({
+    line: "POST /v1/topics/t/messages",
+    headers,
+    body: "1\n2\n",
+  });
+  const connection = await clock.settle(connectTo(cluster, "n1")), response = new Uint8Array(4096);
+  for (const part of [request.slice(0, -2), request.slice(-2)]) {
+    await clock.settle(connection.write(part));
+    await clock.runFor(5000);
+  }
+  await clock.settle(connection.read(response));
+  assert.match(new TextDecoder().decode(response), /^HTTP.1.1 504.*"storedLines":1/s);
 });

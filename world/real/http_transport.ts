@@ -3,14 +3,15 @@
  * `HTTPS_PROXY` and `NO_PROXY`.
  *
  * Requests use `fetch`. Its TLS library rejects a self-signed server certificate with `CA:TRUE`, even a trusted one,
- * and `openssl req -x509` creates such certificates by default. Those hosts use `node:https` instead, which verifies
- * certificates as OpenSSL does. Verification is never disabled.
+ * and `openssl req -x509` creates such certificates by default. Those hosts use `node:https` instead, with the
+ * additional check of server_certificates.ts. Verification is never disabled.
  *
  * @module
  */
 
 import type { IncomingMessage } from "node:http";
 import type { Agent } from "node:https";
+import type { DetailedPeerCertificate, PeerCertificate } from "node:tls";
 import { ByteWriter } from "../bytes.ts";
 import { withoutUrlSecrets } from "../printable.ts";
 
@@ -35,12 +36,20 @@ export class Transport {
   readonly #selfSigned = new Set<string>();
   #agent: Agent | null = null;
 
-  /** @param caBundle Additional trusted certificates, as PEM. Throws if they are malformed. */
-  constructor(caBundle: string | undefined) {
+  /**
+   * @param caBundle Additional trusted certificates, as PEM. Throws if they are malformed.
+   * @param direct If set, all requests go to this address, and never to a proxy.
+   */
+  constructor(caBundle: string | undefined, direct?: { hostname: string; port: number }) {
     this.#caBundle = caBundle;
     const caCerts = caBundle === undefined ? [] : [caBundle];
     // Disable HTTP/2, which would put all uploads and reads on one connection.
-    this.#client = Deno.createHttpClient({ caCerts, http2: false, allowHost: true });
+    this.#client = Deno.createHttpClient({
+      caCerts,
+      http2: false,
+      allowHost: true,
+      ...direct && { proxy: { transport: "tcp", ...direct } },
+    });
   }
 
   /** Sends one request, without following redirects. */
@@ -79,7 +88,18 @@ export class Transport {
   async #sendByNode(url: URL, request: HttpRequest): Promise<Response> {
     const { body = new Uint8Array(0), method, onProgress, signal } = request;
     const https = await import("node:https");
-    const options = { ca: this.#caBundle, keepAlive: true, proxyEnv: Deno.env.toObject() };
+    const { checkServerIdentity } = await import("node:tls");
+    const { chainErrorOf } = await import("./server_certificates.ts");
+    const options = {
+      ca: this.#caBundle,
+      keepAlive: true,
+      proxyEnv: Deno.env.toObject(),
+      // A resumed session would skip the check.
+      maxCachedSessions: 0,
+      checkServerIdentity: (host: string, peer: PeerCertificate) =>
+        chainErrorOf(peer as DetailedPeerCertificate, [this.#caBundle!]) ??
+          checkServerIdentity(host, peer),
+    };
     const agent = this.#agent ??= new https.Agent(options);
     const headers = Object.fromEntries(request.headers);
     if (method === "PUT" || method === "POST") headers["content-length"] = `${body.length}`;

@@ -17,13 +17,20 @@ const REFRESH_MS = 60_000;
 const RETRY_MS = 5000;
 /** Pause for each request to the provider, in milliseconds. Strangers can cause fetches with unknown key ids. */
 const PAUSE_MS = 1000;
+/** Maximum number of logins that wait for a fetch. Each counts as a connection, even after its client has left. */
+const WAITING_MAX = 200;
 /** Maximum size of the stored keys, in bytes. It fits about 100 RSA keys. */
 const STORED_BYTES_MAX = 60_000;
 /** ⛔ The fields that are kept. A file may also contain private keys, which must not reach metadata. */
 const PUBLIC_FIELDS = ["kid", "kty", "alg", "use", "crv", "x", "y", "n", "e"];
 
-/** Selects a token's key. */
-export type KeySet = ReturnType<typeof createLocalJWKSet>;
+/** One version of an issuer's keys. */
+export interface KeySet {
+  readonly json: string;
+  readonly keys: readonly JWK[];
+  /** Selects a token's key. */
+  readonly select: ReturnType<typeof createLocalJWKSet>;
+}
 
 /** Dependencies of {@link IssuerKeys}. */
 export interface IssuerKeysDeps {
@@ -37,7 +44,7 @@ export class IssuerKeys {
   readonly #deps: IssuerKeysDeps;
   /** Stored keys count only if they came from the same source. */
   readonly #source: string;
-  #keys: { readonly json: string; readonly set: KeySet } | null = null;
+  #keys: KeySet | null = null;
   /** The stored keys at the last successful fetch. ⛔ They may be older than that fetch, so they don't replace it. */
   #superseded: string | null = null;
   #isFresh = false;
@@ -46,6 +53,7 @@ export class IssuerKeys {
   /** Schedules the next fetch. `null` during a fetch. */
   #timer: Timer | null = null;
   #pauseEndMs = 0;
+  #waiting = 0;
   /** The result of the next fetch, if a login waits for it. */
   #awaited: PromiseWithResolvers<boolean> | null = null;
 
@@ -60,14 +68,28 @@ export class IssuerKeys {
   get current(): KeySet | null {
     const stored = this.#isFresh ? null : this.#stored;
     if (stored !== null && stored !== this.#superseded) this.#use(stored);
-    return this.#keys?.set ?? null;
+    return this.#keys;
   }
 
-  /** Waits for a fetch that starts after this call, and returns whether it succeeded. */
+  /** Returns a function that tells whether the provider has withdrawn the key `kid` of `seen`. Each request calls it. */
+  watch(seen: KeySet, kid: unknown): () => boolean {
+    const used = seen.keys.filter((key) => kid === undefined || key.kid === kid);
+    let isWithdrawn = false;
+    return () => {
+      if (seen === this.#keys) return isWithdrawn;
+      seen = this.#keys!;
+      return isWithdrawn ||= !used.every(({ n, x }) =>
+        seen.keys.some((key) => key.n === n && key.x === x)
+      );
+    };
+  }
+
+  /** Waits for a fetch that starts after this call, and returns whether it succeeded. Returns false if too many wait. */
   refresh(): Promise<boolean> {
-    if (this.#isStopped) return Promise.resolve(false);
+    if (this.#isStopped || this.#waiting >= WAITING_MAX) return Promise.resolve(false);
     if (this.#awaited === null && this.#timer !== null) this.#schedule(0);
-    return (this.#awaited ??= Promise.withResolvers()).promise;
+    this.#waiting++;
+    return (this.#awaited ??= Promise.withResolvers()).promise.finally(() => this.#waiting--);
   }
 
   stop(): void {
@@ -112,7 +134,9 @@ export class IssuerKeys {
   }
 
   #use(json: string): void {
-    if (json !== this.#keys?.json) this.#keys = { json, set: createLocalJWKSet(JSON.parse(json)) };
+    if (json === this.#keys?.json) return;
+    const { keys } = JSON.parse(json);
+    this.#keys = { json, keys, select: createLocalJWKSet({ keys }) };
   }
 
   /** Logins don't wait for a quorum. After a failure, the next fetch stores the keys. */
