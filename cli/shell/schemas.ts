@@ -4,7 +4,6 @@
  * @module
  */
 
-import { setImmediate } from "node:timers/promises";
 import type { Bytes, NewMessage, WalrusClient } from "../../client/mod.ts";
 import type * as api from "../../server/protocols/http/api.ts";
 import { errorMessage } from "../../world/mod.ts";
@@ -87,7 +86,7 @@ async function* batchesOf<Each extends NewMessage>(
 ): AsyncGenerator<Each[]> {
   const iterator = source[Symbol.asyncIterator]();
   for (let next = iterator.next(); !(await next).done;) {
-    const batch: Each[] = [], idle = setImmediate(null);
+    const batch: Each[] = [], idle = new Promise<null>((resolve) => setImmediate(resolve, null));
     for (let bytes = 0;;) {
       const result = await Promise.race([next.catch(() => null), idle]);
       if (result === null || result.done) break;
