@@ -5,8 +5,8 @@
  */
 
 import { type Clock, concatBytes, errorMessage, Semaphore } from "../../world/mod.ts";
-import { InvalidSettingError, UnavailableError } from "../common/mod.ts";
-import type { CodecRequest, Outcome, SchemaSource } from "./formats/types.ts";
+import { BoundedMap, InvalidSettingError, UnavailableError } from "../common/mod.ts";
+import type { CodecRequest, Outcome } from "./formats/types.ts";
 import { type RegistryAccess, RegistryClient } from "./registry_client.ts";
 import { type Content, frame, type Part, unframe } from "./wire_format.ts";
 
@@ -20,8 +20,9 @@ const BATCH_INPUTS_MAX = 1000;
 const DECODED_CHARS = 1024 * 1024;
 /** Maximum size of the messages that one call encodes, in bytes. A schema's defaults can make them much larger. */
 const ENCODED_BYTES_MAX = 4 * 1024 * 1024;
-/** Time for which a schema isn't decoded after it has exceeded the sandbox's limits, in milliseconds. */
+/** Time for which a schema isn't used for a topic after it has exceeded the sandbox's limits, in milliseconds. */
 const QUARANTINE_MS = 60_000;
+const QUARANTINED_MAX = 1000;
 /** Maximum number of batches that wait for the sandbox. Their requests hold memory that other clients need. */
 const WAITING_MAX = 64;
 const PARTS = ["key", "value"] as const;
@@ -49,6 +50,11 @@ export interface SchemaChoice {
   readonly messageName?: string | undefined;
 }
 
+interface Conversion extends Omit<CodecRequest, "bytes" | "lengths"> {
+  readonly topic: string;
+  readonly id: number | string;
+}
+
 interface Job {
   readonly result: DecodedPart;
   readonly payload: Uint8Array;
@@ -60,7 +66,10 @@ export class SchemaCodec {
   readonly #world: SchemaWorld;
   readonly #clock: Clock;
   readonly #sandbox = new Semaphore(1);
-  readonly #quarantined = new WeakMap<SchemaSource, { error: unknown; endMs: number }>();
+  /** By operation, topic and schema id. Topics share schemas, and the cause may be one message. */
+  readonly #quarantined = new BoundedMap<string, { error: unknown; endMs: number }>(
+    QUARANTINED_MAX,
+  );
   #waiting = 0;
 
   constructor(world: SchemaWorld, clock: Clock) {
@@ -127,7 +136,13 @@ export class SchemaCodec {
         message[part] ? { index, payload: message[part] } : []
       );
     for (let bytes = 0; left.length > 0;) {
-      const outcomes = await this.#convert(left, { operation: "encode", messageName, schema });
+      const outcomes = await this.#convert(left, {
+        operation: "encode",
+        messageName,
+        schema,
+        id,
+        topic,
+      });
       for (const [i, { index }] of left.splice(0, outcomes.length).entries()) {
         const outcome = outcomes[i]!, which = messages.length > 1 ? ` of message ${index + 1}` : "";
         if (typeof outcome !== "string") {
@@ -152,8 +167,9 @@ export class SchemaCodec {
 
   /** Completes and removes the first jobs of one schema, at least one. Returns the length of their JSON. */
   async #decodeFirst(jobs: Job[], topic: string): Promise<number> {
-    const outcomes = await this.registry.byId(jobs[0]!.result.schemaId, topic)
-      .then((schema) => this.#convert(jobs, { operation: "decode", schema }))
+    const id = jobs[0]!.result.schemaId;
+    const outcomes = await this.registry.byId(id, topic)
+      .then((schema) => this.#convert(jobs, { operation: "decode", schema, id, topic }))
       .catch((error) => new Array<Outcome>(jobs.length).fill({ error: errorMessage(error) }));
     let chars = 0;
     for (const [i, { result }] of jobs.splice(0, outcomes.length).entries()) {
@@ -167,7 +183,7 @@ export class SchemaCodec {
   /** Returns the outcomes of the first inputs, at least one. */
   async #convert(
     all: readonly Pick<Job, "payload">[],
-    request: Omit<CodecRequest, "bytes" | "lengths">,
+    request: Conversion,
   ): Promise<Outcome[]> {
     const inputs: Uint8Array[] = [];
     let bytes = 0;
@@ -193,9 +209,9 @@ export class SchemaCodec {
 
   async #run(
     inputs: Uint8Array[],
-    request: Omit<CodecRequest, "bytes" | "lengths">,
+    { id, topic, ...request }: Conversion,
   ): Promise<Outcome[]> {
-    const quarantine = this.#quarantined.get(request.schema);
+    const key = `${request.operation} ${topic} ${id}`, quarantine = this.#quarantined.get(key);
     if (quarantine && this.#clock.nowMs() < quarantine.endMs) throw quarantine.error;
     try {
       const outcomes = await this.#world.convert({
@@ -211,7 +227,7 @@ export class SchemaCodec {
       const error = new InvalidSettingError(
         `a conversion with this schema failed: ${errorMessage(cause)}`,
       );
-      this.#quarantined.set(request.schema, { error, endMs: this.#clock.nowMs() + QUARANTINE_MS });
+      this.#quarantined.renew(key, { error, endMs: this.#clock.nowMs() + QUARANTINE_MS });
       throw error;
     }
   }

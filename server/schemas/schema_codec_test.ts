@@ -1,0 +1,45 @@
+import assert from "node:assert/strict";
+import { SimClock } from "../../tests/sim/world/clock.ts";
+import { SchemaCodec } from "./schema_codec.ts";
+
+const SCHEMA = { id: 1, schema: '"int"' };
+const VALID = { key: null, value: Uint8Array.of(0, 0, 0, 0, 1, 2), headers: [] };
+
+/** Its sandbox fails for an input of more than 10 bytes. */
+function setUp(paths: Record<string, object>) {
+  const clock = new SimClock(), crashes = { count: 0 }, { signal } = new AbortController();
+  const codec = new SchemaCodec({
+    url: "",
+    http: (path) =>
+      Promise.resolve({ status: paths[path] ? 200 : 404, text: JSON.stringify(paths[path] ?? {}) }),
+    convert: ({ lengths }) =>
+      lengths[0]! > 10
+        ? Promise.reject(new Error(`crash ${++crashes.count}`))
+        : Promise.resolve(["10"]),
+  }, clock);
+  const decode = async (topic: string, parts = {}) =>
+    (await codec.decode([{ ...VALID, ...parts }], { signal, topic }))[0]!.value!;
+  return { clock, codec, crashes, decode };
+}
+
+Deno.test("SchemaCodec quarantines a schema for one topic, also after it is fetched again", async () => {
+  const { clock, codec, crashes, decode } = setUp({
+    "/schemas/ids/1": SCHEMA,
+    "/subjects/evil-value/versions/1": SCHEMA,
+  });
+  const value = Uint8Array.of(...VALID.value, ...new Uint8Array(20));
+  await decode("evil", { value });
+  assert.match((await decode("evil")).error!, /crash 1/);
+  assert.equal((await decode("good")).json, "10");
+  for (let i = 0; i < 3; i++) {
+    await assert.rejects(
+      codec.encode([{ ...VALID, value }], {
+        choice: { version: "1" },
+        part: "value",
+        topic: "evil",
+      }),
+    );
+    clock.skip(2000);
+  }
+  assert.equal(crashes.count, 2);
+});
