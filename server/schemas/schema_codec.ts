@@ -109,7 +109,10 @@ export class SchemaCodec {
       if (isDone(key) && isDone(value)) continue;
       if (index > 0 && (chars > DECODED_CHARS || signal.aborted)) return results.slice(0, index);
       for (const result of [key, value]) {
-        if (!isDone(result)) chars += await this.#decodeFirst(jobs.get(result!.schemaId)!, topic);
+        if (isDone(result)) continue;
+        // Binary keys often look like schema ids, so keys have their own limits.
+        const scope = result === key ? `${topic}/key` : topic;
+        chars += await this.#decodeFirst(jobs.get(result!.schemaId)!, scope);
       }
       if (this.#clock.scheduler.isTimeUp) await this.#clock.scheduler.next("request");
     }

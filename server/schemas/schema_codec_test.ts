@@ -43,3 +43,11 @@ Deno.test("SchemaCodec quarantines a schema for one topic, also after it is fetc
   }
   assert.equal(crashes.count, 2);
 });
+
+Deno.test("SchemaCodec finds a value's schema after many keys that only look like schema ids", async () => {
+  const { decode } = setUp({ "/schemas/ids/1": SCHEMA });
+  for (let i = 0; i < 20; i++) {
+    await decode("t", { key: Uint8Array.of(0, 0, 1, 9, i, 0, 0, 0), value: null });
+  }
+  assert.equal((await decode("t")).json, "10");
+});
