@@ -148,7 +148,9 @@ export class RegistryClient {
         if (seen.add(name).size > REFERENCES_MAX) {
           throw new InvalidSettingError(`the schema has more than ${REFERENCES_MAX} references`);
         }
-        const { schema: text } = await visit(versionPath(version));
+        // Messages outlive their subjects. Version -1 is the latest, which must not be a deleted one.
+        const query = version.version > 0 ? "?deleted=true" : "";
+        const { schema: text } = await visit(versionPath(version) + query);
         references.push({ name, text });
       }
       return found;

@@ -51,3 +51,11 @@ Deno.test("SchemaCodec finds a value's schema after many keys that only look lik
   }
   assert.equal((await decode("t")).json, "10");
 });
+
+Deno.test("SchemaCodec resolves a soft-deleted reference", async () => {
+  const { decode } = setUp({
+    "/schemas/ids/1": { ...SCHEMA, references: [{ name: "M", subject: "m", version: 2 }] },
+    "/subjects/m/versions/2?deleted=true": SCHEMA,
+  });
+  assert.equal((await decode("t")).json, "10");
+});
