@@ -8,7 +8,7 @@
 import { Buffer } from "node:buffer";
 import avro from "avsc";
 import { parseExactJson } from "../../../world/exact_json.ts";
-import { scalarOf, type ScalarSchema } from "./avro_scalars.ts";
+import { type Scalar, scalarOf, type ScalarSchema } from "./avro_scalars.ts";
 import { isNumber } from "./numbers.ts";
 import type { Codec, SchemaSource } from "./types.ts";
 
@@ -94,7 +94,11 @@ export function avroCodec({ references, text }: SchemaSource): Codec {
     (schema as ComplexSchema).type === "long" ? LONG : undefined;
   const parse = (text: string) => {
     // The library refuses defaults that other implementations accept.
-    const schema = JSON.parse(text, (name, value) => name === "default" ? undefined : value);
+    const schema = JSON.parse(
+      text,
+      (name, value) =>
+        name === "default" ? undefined : typeof value === "string" ? identifierOf(value) : value,
+    );
     const type = avro.Type.forSchema(schema, {
       registry,
       typeHook,
@@ -119,6 +123,11 @@ export function avroCodec({ references, text }: SchemaSource): Codec {
       return isBytes ? value as Buffer : type.toBuffer(value);
     },
   };
+}
+
+/** The library turns names into code, so it refuses these characters. Other implementations accept them. */
+function identifierOf(name: string): string {
+  return name.replace(/[-\P{ASCII}]|(?<=^|\.)\d/gu, (char) => `_u${char.codePointAt(0)}_`);
 }
 
 /** @param named The mappings of the named types so far. A type's definition precedes its uses. */
@@ -165,7 +174,9 @@ function mappingOf(source: Schema, type: avro.Type, named: Map<avro.Type, Mappin
 }
 
 function scalarMappingOf(schema: ScalarSchema, type: avro.Type): Mapping {
-  const { expected, parse, print } = scalarOf(schema),
+  const { expected, parse, print } = type instanceof avro.types.EnumType
+      ? enumOf(schema.symbols!)
+      : scalarOf(schema),
     isBinary = ["bytes", "fixed"].includes(schema.type);
   return {
     print,
@@ -174,12 +185,21 @@ function scalarMappingOf(schema: ScalarSchema, type: avro.Type): Mapping {
         const value = at.isDefault && isBinary
           ? Buffer.from(json as string, "latin1")
           : parse(json);
-        if (type.isValid(value)) return value;
+        if (value !== undefined && type.isValid(value)) return value;
       } catch {
         // The error below names the field.
       }
       return mismatch(at, `${expected}, but got ${JSON.stringify(json).slice(0, 60)}`);
     },
+  };
+}
+
+function enumOf(symbols: readonly string[]): Scalar {
+  const texts = new Map(symbols.map((symbol) => [identifierOf(symbol), JSON.stringify(symbol)]));
+  return {
+    expected: `one of ${symbols.join(", ")}`,
+    print: (value: string) => texts.get(value)!,
+    parse: (json: string) => symbols.includes(json) ? identifierOf(json) : undefined,
   };
 }
 
@@ -191,7 +211,9 @@ function recordOf(
   named.set(type, {
     print: (record: Members) => {
       let text = "{";
-      for (const { label, mapping, name } of fields) text += label + mapping.print(record[name]);
+      for (const { identifier, label, mapping } of fields) {
+        text += label + mapping.print(record[identifier]);
+      }
       return `${text}}`;
     },
     parse: (json, at) => {
@@ -200,20 +222,21 @@ function recordOf(
       if (unknown !== undefined) {
         mismatch({ path: `${at.path}.${unknown}` }, `one of the fields ${names.join(", ")}`);
       }
-      return Object.fromEntries(fields.map(({ default: byDefault, mapping, name }) => {
+      return Object.fromEntries(fields.map(({ default: byDefault, identifier, mapping, name }) => {
         const path = `${at.path}.${name}`;
         if (Object.hasOwn(members, name)) {
-          return [name, mapping.parse(members[name], { ...at, path })];
+          return [identifier, mapping.parse(members[name], { ...at, path })];
         }
         if (byDefault === undefined) {
           mismatch({ path }, "a value, because the field has no default");
         }
-        return [name, mapping.parse(byDefault, { isDefault: true, path })];
+        return [identifier, mapping.parse(byDefault, { isDefault: true, path })];
       }));
     },
   });
   const fields = schema.fields!.map((field, i) => ({
     name: field.name,
+    identifier: type.fields[i]!.name,
     default: field.default,
     label: `${i === 0 ? "" : ","}"${field.name}":`,
     mapping: mappingOf(field.type, type.fields[i]!.type, named),
@@ -236,7 +259,7 @@ function unionOf(branches: ReadonlyMap<string, Mapping>): Mapping {
       for (
         const [name, value] of [
           ...branches.keys().map((name) => [name, json] as const),
-          ...members.length === 1 ? members : [],
+          ...members.length === 1 ? [[identifierOf(members[0]![0]), members[0]![1]] as const] : [],
         ]
       ) {
         try {

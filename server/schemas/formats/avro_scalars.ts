@@ -43,7 +43,7 @@ const OMITTED: Readonly<Record<string, readonly [string, string]>> = {
 
 /** Returns the conversion of a scalar. An unknown logical type is ignored, as the specification requires. */
 export function scalarOf(schema: ScalarSchema): Scalar {
-  const { logicalType = "", size, symbols, type } = schema;
+  const { logicalType = "", size, type } = schema;
   if (type === "int" || type === "long") {
     const [, kind, unit = "days"] =
       /^(date$|time|(?:local-)?timestamp)(?:(?<=date)|-(millis|micros|nanos))$/.exec(logicalType) ??
@@ -66,7 +66,7 @@ export function scalarOf(schema: ScalarSchema): Scalar {
   }
   if (type !== "bytes" && type !== "fixed") {
     return {
-      expected: symbols ? `one of ${symbols.join(", ")}` : type,
+      expected: type,
       print: JSON.stringify,
       parse: (json) => json,
     };

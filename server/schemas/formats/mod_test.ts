@@ -137,3 +137,14 @@ Deno.test("JSON Schema validates with references, and keeps the text", () => {
   assert.throws(() => encode('{"prize":1}'), /\$.prize: .*allow/);
   assert.throws(() => encode('{"far":1}'), /Unresolved/);
 });
+
+Deno.test("Avro accepts the names that other implementations accept", () => {
+  const value = avroRecord("Value", { größe: { type: "enum", name: "E", symbols: ["S", "GROß"] } });
+  const { decode, encode } = codecOf(
+    "AVRO",
+    avroRecord("db-1.2024.Envelope", { before: ["null", value], after: ["null", "Value"] }),
+  );
+  assert.equal(decode("000202"), '{"before":null,"after":{"größe":"GROß"}}');
+  assert.equal(encode('{"before":null,"after":{"db-1.2024.Value":{"größe":"GROß"}}}'), "000202");
+  assert.throws(() => encode('{"before":{"größe":"toString"},"after":null}'), /one of S, GROß/);
+});
