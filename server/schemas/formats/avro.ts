@@ -89,9 +89,19 @@ for (
 
 /** Parses an Avro schema. */
 export function avroCodec({ references, text }: SchemaSource): Codec {
-  const registry = { long: LONG }, mappings = new Map<avro.Type, Mapping>();
-  const typeHook = (schema: unknown) =>
-    (schema as ComplexSchema).type === "long" ? LONG : undefined;
+  const registry: Record<string, avro.Type> = { long: LONG },
+    mappings = new Map<avro.Type, Mapping>();
+  const definitions = new Map<string, string>();
+  const typeHook = (schema: unknown, outer: { namespace?: string }) => {
+    if (typeof schema === "string") return undefined;
+    const { name, namespace = outer.namespace, ...rest } = schema as Record<string, string>;
+    if (rest.type === "long") return LONG;
+    if (name === undefined) return undefined;
+    // References may each embed the same type.
+    const fullName = namespace && !name.includes(".") ? `${namespace}.${name}` : name,
+      text = JSON.stringify(rest);
+    return definitions.getOrInsert(fullName, text) === text ? registry[fullName] : undefined;
+  };
   const parse = (text: string) => {
     // The library refuses defaults that other implementations accept.
     const schema = JSON.parse(

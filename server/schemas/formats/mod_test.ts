@@ -148,3 +148,13 @@ Deno.test("Avro accepts the names that other implementations accept", () => {
   assert.equal(encode('{"before":null,"after":{"db-1.2024.Value":{"größe":"GROß"}}}'), "000202");
   assert.throws(() => encode('{"before":{"größe":"toString"},"after":null}'), /one of S, GROß/);
 });
+
+Deno.test("Avro's references may repeat a definition, but not change it", () => {
+  const decode = (type: string) =>
+    codecOf("AVRO", ["s.A", "s.B"], {
+      "s.A": avroRecord("s.A", { a: avroRecord("M", { n: "int" }) }),
+      "s.B": avroRecord("s.B", { b: avroRecord("s.M", { n: type }) }),
+    }).decode("0202");
+  assert.equal(decode("int"), '{"b":{"n":1}}');
+  assert.throws(() => decode("long"), /duplicate type name/);
+});
