@@ -7,7 +7,7 @@
 
 import { Buffer } from "node:buffer";
 import avro from "avsc";
-import { parseExactJson } from "../../../world/exact_json.ts";
+import { decimalFrom, parseExactJson } from "../../../world/exact_json.ts";
 import { type Scalar, scalarOf, type ScalarSchema } from "./avro_scalars.ts";
 import { isNumber } from "./numbers.ts";
 import type { Codec, SchemaSource } from "./types.ts";
@@ -254,7 +254,7 @@ function recordOf(
   return named.get(type)!;
 }
 
-/** It encodes with the first branch that fits. Avro's notation `{"BRANCH": VALUE}` selects another. */
+/** It encodes with the first branch that fits, if possible without rounding. Avro's notation `{"BRANCH": VALUE}` selects another. */
 function unionOf(branches: ReadonlyMap<string, Mapping>): Mapping {
   return {
     print: (value: Members | null) => {
@@ -266,6 +266,7 @@ function unionOf(branches: ReadonlyMap<string, Mapping>): Mapping {
       if (json === null && branches.has("null")) return null;
       const members = typeof json === "object" ? Object.entries(json ?? {}) : [],
         errors = new Set<string>();
+      let rounded: Members | undefined;
       for (
         const [name, value] of [
           ...branches.keys().map((name) => [name, json] as const),
@@ -273,14 +274,21 @@ function unionOf(branches: ReadonlyMap<string, Mapping>): Mapping {
         ]
       ) {
         try {
-          if (name !== "null" && branches.has(name)) {
-            return { [name]: branches.get(name)!.parse(value, at) };
-          }
+          const branch = branches.get(name);
+          if (name === "null" || branch === undefined) continue;
+          const parsed = branch.parse(value, at),
+            isFloat = isNumber(value) && (name === "float" || name === "double");
+          if (
+            !isFloat ||
+            decimalFrom(branch.print(parsed))!.digits === decimalFrom(`${value}`)!.digits
+          ) return { [name]: parsed };
+          if (rounded === undefined || name === "double") rounded = { [name]: parsed };
         } catch (error) {
           if (error instanceof RangeError) throw error;
           errors.add((error as Error).message);
         }
       }
+      if (rounded) return rounded;
       throw new Error([...errors].join("; or ") || `${at.path}: expected null`);
     },
   };

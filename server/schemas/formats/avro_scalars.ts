@@ -55,27 +55,37 @@ export function scalarOf(schema: ScalarSchema): Scalar {
   }
   if (type === "float" || type === "double") {
     return {
-      expected: "a number",
+      expected: `a number that fits a ${type}`,
       print: (value: number) =>
-        Number.isFinite(value) ? `${type === "float" ? shortFloat(value) : value}` : `"${value}"`,
-      parse: (json) =>
-        isNumber(json) || ["NaN", "Infinity", "-Infinity"].includes(json as string)
-          ? Number(`${json}`)
-          : undefined,
+        Object.is(value, -0)
+          ? "-0.0"
+          : Number.isFinite(value)
+          ? `${type === "float" ? shortFloat(value) : value}`
+          : `"${value}"`,
+      parse: (json) => {
+        const value = (type === "float" ? Math.fround : Number)(Number(`${json}`));
+        const isValid = isNumber(json)
+          ? Number.isFinite(value)
+          : ["NaN", "Infinity", "-Infinity"].includes(json as string);
+        return isValid ? value : undefined;
+      },
     };
   }
   if (type !== "bytes" && type !== "fixed") {
     return {
       expected: type,
       print: JSON.stringify,
-      parse: (json) => json,
+      parse: (json) => typeof json === "string" && !json.isWellFormed() ? undefined : json,
     };
   }
-  if (logicalType === "decimal") return decimalOf(schema);
+  if (logicalType === "decimal") return decimalOf({ ...schema, scale: Number(schema.scale ?? 0) });
   return {
     expected: `${size ?? "any"} bytes in Base64`,
     print: (value: Uint8Array) => `"${value.toBase64()}"`,
-    parse: (json: string) => Buffer.from(Uint8Array.fromBase64(json)),
+    parse: (json: string) => {
+      const bytes = Buffer.from(Uint8Array.fromBase64(json));
+      return bytes.toBase64() === json ? bytes : undefined;
+    },
   };
 }
 

@@ -158,3 +158,21 @@ Deno.test("Avro's references may repeat a definition, but not change it", () => 
   assert.equal(decode("int"), '{"b":{"n":1}}');
   assert.throws(() => decode("long"), /duplicate type name/);
 });
+
+Deno.test("Avro keeps a value or refuses it", () => {
+  const roundTrip = (type: unknown, json: string) => {
+    const { decode, encode } = codecOf("AVRO", JSON.stringify(type));
+    return decode(encode(json));
+  };
+  const cases: [unknown, string][] = [
+    [["double", "long"], "9007199254740993"],
+    [["float", "double"], "0.123456789012"],
+    [["bytes", "string"], '"ab c"'],
+    ["double", "-0.0"],
+    [{ type: "bytes", logicalType: "decimal", precision: 5, scale: "2" }, "1.50"],
+  ];
+  for (const [type, json] of cases) assert.equal(roundTrip(type, json), json);
+  assert.equal(roundTrip(["null", "float"], "0.123456789012"), "0.12345679");
+  assert.throws(() => roundTrip("float", "1e300"), /expected a number/);
+  assert.throws(() => roundTrip("string", '"\\ud800"'), /expected string/);
+});
