@@ -176,3 +176,13 @@ Deno.test("Avro keeps a value or refuses it", () => {
   assert.throws(() => roundTrip("float", "1e300"), /expected a number/);
   assert.throws(() => roundTrip("string", '"\\ud800"'), /expected string/);
 });
+
+Deno.test("Protobuf shows an Any of an unknown type as bytes", () => {
+  const { decode, encode } = codecOf(
+    "PROTOBUF",
+    'syntax = "proto3"; import "google/protobuf/any.proto"; message M { google.protobuf.Any a = 1; int32 b = 2; }',
+  );
+  const hex = "000a090a03742f5a120208011005", json = '{"a":{"@type":"t/Z","value":"CAE="},"b":5}';
+  assert.deepEqual([decode(hex), encode(json)], [json, hex]);
+  assert.throws(() => encode('{"a":{"@type":"t/Z","id":1}}'), /no type t\/Z/);
+});

@@ -29,6 +29,17 @@ const BUILT_IN: Readonly<Record<string, string>> = {
     "TimeOfDay, int32 hours, int32 minutes, int32 seconds, int32 nanos",
 };
 
+/** Stands in for an `Any`'s type if the schema lacks it. Its JSON is `value`, with the bytes in Base64. */
+const OPAQUE: protobuf.Type = Object.create(
+  protobuf.Root.fromJSON(protobuf.common.get("google/protobuf/wrappers.proto")!).lookupType(
+    "BytesValue",
+  ),
+  {
+    decode: { value: (value: Uint8Array) => ({ value }) },
+    encode: { value: ({ value = [] }) => ({ finish: () => value }) },
+  },
+);
+
 /** Parses a `.proto` file. */
 export function protobufCodec(source: SchemaSource): Codec {
   const { file, root } = load(source);
@@ -79,6 +90,7 @@ function load(
   // Custom options extend messages that aren't loaded. They don't affect the encoding.
   root.deferred.length = 0;
   root.resolveAll();
+  root.lookupType = (name) => root.lookup(name, [protobuf.Type]) as protobuf.Type | null ?? OPAQUE;
   const own = protobuf.parse(text, options);
   return { root, file: own.package ? own.root.define(own.package) : own.root };
 }
@@ -93,6 +105,12 @@ function builtIn(path: string): string {
 
 function messagesIn({ nestedArray }: protobuf.Namespace): protobuf.Type[] {
   return nestedArray.filter((each) => each instanceof protobuf.Type);
+}
+
+/** Returns the type of the message in an `Any`, or `null` for other JSON. */
+function packedType(json: unknown, { fullName, root }: protobuf.Type): protobuf.Type | null {
+  const url = fullName === ".google.protobuf.Any" && (json as Members | null)?.["@type"];
+  return typeof url === "string" ? root.lookupType(url.split("/").at(-1)!) : null;
 }
 
 function isWellKnown({ fullName }: protobuf.Type): boolean {
@@ -133,6 +151,11 @@ function zeroOf(
 
 /** Converts the JSON of this module to ProtoJSON, which it also accepts. It leaves invalid values for the library. */
 function accepted(json: unknown, type: protobuf.Type): unknown {
+  if (packedType(json, type) === OPAQUE && Object.keys(json!).sort().join() !== "@type,value") {
+    throw new Error(
+      `the schema has no type ${(json as Members)["@type"]}: send its bytes as "value", in Base64`,
+    );
+  }
   if (type.fullName === DECIMAL && isNumber(json)) {
     const { digits, place } = decimalFrom(`${json}`)!;
     const scale = Math.max(digits.length - place, /\.(\d+)$/.exec(`${json}`)?.[1]?.length ?? 0),
