@@ -186,3 +186,16 @@ Deno.test("Protobuf shows an Any of an unknown type as bytes", () => {
   assert.deepEqual([decode(hex), encode(json)], [json, hex]);
   assert.throws(() => encode('{"a":{"@type":"t/Z","id":1}}'), /no type t\/Z/);
 });
+
+Deno.test("Protobuf's wrappers and Any have the same JSON as other fields", () => {
+  const { decode, encode } = codecOf(
+    "PROTOBUF",
+    `syntax = "proto3"; import "google/protobuf/any.proto"; import "google/protobuf/wrappers.proto";
+    import "confluent/type/decimal.proto";
+    message M { google.protobuf.Int64Value a = 1; google.protobuf.FloatValue b = 2; google.protobuf.Any c = 3; }
+    message N { int64 order_id = 1; confluent.type.Decimal sum = 2; }`,
+  );
+  const json =
+    '{"a":9007199254740993,"b":0.1,"c":{"@type":"t/N","order_id":9007199254740993,"sum":1.50}}';
+  assert.equal(decode(encode(json)), json);
+});

@@ -119,7 +119,13 @@ function isWellKnown({ fullName }: protobuf.Type): boolean {
 
 /** Converts ProtoJSON to the JSON of this module. */
 function shown(json: Members, type: protobuf.Type): unknown {
-  if (isWellKnown(type)) return json;
+  if (isWellKnown(type)) {
+    if (type.name.endsWith("Int64Value")) return new ExactNumber(`${json}`);
+    if (type.name === "FloatValue" && typeof json === "number") return shortFloat(json);
+    const packed = packedType(json, type);
+    if (packed === null || isWellKnown(packed) || packed.fullName === DECIMAL) return json;
+    return { "@type": json["@type"], ...shown(json, packed) as Members };
+  }
   if (type.fullName === DECIMAL) {
     return new ExactNumber(
       decimalText(Uint8Array.fromBase64(`${json.value ?? ""}`), Number(json.scale ?? 0)),
@@ -151,7 +157,9 @@ function zeroOf(
 
 /** Converts the JSON of this module to ProtoJSON, which it also accepts. It leaves invalid values for the library. */
 function accepted(json: unknown, type: protobuf.Type): unknown {
-  if (packedType(json, type) === OPAQUE && Object.keys(json!).sort().join() !== "@type,value") {
+  const packed = packedType(json, type);
+  if (packed && !isWellKnown(packed)) return accepted(json, packed);
+  if (packed === OPAQUE && Object.keys(json!).sort().join() !== "@type,value") {
     throw new Error(
       `the schema has no type ${(json as Members)["@type"]}: send its bytes as "value", in Base64`,
     );
