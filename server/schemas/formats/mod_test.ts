@@ -199,3 +199,15 @@ Deno.test("Protobuf's wrappers and Any have the same JSON as other fields", () =
     '{"a":9007199254740993,"b":0.1,"c":{"@type":"t/N","order_id":9007199254740993,"sum":1.50}}';
   assert.equal(decode(encode(json)), json);
 });
+
+Deno.test("Protobuf requires required fields, and takes exact numbers in extensions", () => {
+  const { decode, encode } = codecOf(
+    "PROTOBUF",
+    'syntax = "proto2"; message M { required string a = 1; extensions 9; } extend M { optional int64 e = 9; }',
+  );
+  for (const json of ["{}", '{"a":null}', '{"a":1.10}']) {
+    assert.throws(() => encode(json), /M.a: expected/);
+  }
+  const json = '{"a":"","[e]":9007199254740993}';
+  assert.equal(decode(encode(json)), json);
+});

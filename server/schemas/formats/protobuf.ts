@@ -189,16 +189,27 @@ function accepted(json: unknown, type: protobuf.Type): unknown {
           : value,
     );
   }
+  for (const { fullName, jsonName, name } of type.fieldsArray.filter(({ required }) => required)) {
+    if (((json as Members)[name] ?? (json as Members)[jsonName!] ?? null) === null) {
+      throw new Error(`${fullName}: expected a value, because the field is required`);
+    }
+  }
   return Object.fromEntries(
     Object.entries(json).map(([key, value]) => {
-      const field = type.fieldsArray.find(({ jsonName, name }) => key === name || key === jsonName);
+      const field = type.fieldsArray.find(({ declaringField, jsonName, name }) =>
+        declaringField
+          ? key === `[${declaringField.fullName.slice(1)}]`
+          : key === name || key === jsonName
+      );
       return [
         key,
         field === undefined ? value : mapValues(value, field, (each) => {
           if (field.resolvedType instanceof protobuf.Type) {
             return accepted(each, field.resolvedType);
           }
-          return each instanceof ExactNumber ? `${each}` : each;
+          return each instanceof ExactNumber && field.type !== "string" && !field.bytes
+            ? `${each}`
+            : each;
         }),
       ];
     }),
