@@ -211,3 +211,15 @@ Deno.test("Protobuf requires required fields, and takes exact numbers in extensi
   const json = '{"a":"","[e]":9007199254740993}';
   assert.equal(decode(encode(json)), json);
 });
+
+Deno.test("Protobuf accepts an import of options that names a field type", () => {
+  const { decode } = codecOf(
+    "PROTOBUF",
+    'import "rules.proto"; message M { optional int32 a = 1; }',
+    {
+      "rules.proto":
+        'import "google/protobuf/descriptor.proto"; message Path { optional google.protobuf.FieldDescriptorProto.Type type = 1; }',
+    },
+  );
+  assert.equal(decode("000801"), '{"a":1}');
+});

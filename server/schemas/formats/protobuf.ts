@@ -97,6 +97,10 @@ function load(
 
 /** An unknown import is empty, because most define only options. A missing type is an error when it is resolved. */
 function builtIn(path: string): string {
+  // Protovalidate's options refer to this enum. Its values are shown as numbers.
+  if (path === "google/protobuf/descriptor.proto") {
+    return 'syntax = "proto3"; package google.protobuf; message FieldDescriptorProto { enum Type { UNKNOWN = 0; } }';
+  }
   if (!Object.hasOwn(BUILT_IN, path)) return "";
   const [name, ...fields] = BUILT_IN[path]!.split(", ");
   return `syntax = "proto3"; package ${path.split("/", 2).join(".")}; ` +
