@@ -4,8 +4,15 @@
  * @module
  */
 
-import { type SchemaDraft, Validator } from "@cfworker/json-schema";
+import {
+  dereference,
+  type SchemaDraft,
+  validate,
+  type ValidationResult,
+} from "@cfworker/json-schema";
 import type { Codec, SchemaSource } from "./types.ts";
+
+type Validator = (json: unknown) => ValidationResult;
 
 /** Returns the codec of a JSON schema. */
 export function jsonSchemaCodec(source: SchemaSource): Codec {
@@ -18,7 +25,7 @@ export function jsonSchemaCodec(source: SchemaSource): Codec {
       return json;
     },
     encode: (json) => {
-      const { errors, valid } = (validator ??= validatorOf(source)).validate(JSON.parse(json));
+      const { errors, valid } = (validator ??= validatorOf(source))(JSON.parse(json));
       if (valid) return new TextEncoder().encode(json);
       // The deepest error names the field.
       const { error, instanceLocation, keyword } = errors.reduce((a, b) =>
@@ -39,9 +46,24 @@ export function jsonSchemaCodec(source: SchemaSource): Codec {
 function validatorOf({ references, text }: SchemaSource): Validator {
   const schema = JSON.parse(text);
   const draft = /2019-09|2020-12|(?<=draft-0)4/.exec(schema.$schema ?? "")?.[0] ?? "7";
-  const validator = new Validator(schema, draft as SchemaDraft);
+  const lookup = dereference(schema), urls = new Map<string, string>();
+  const add = (each: object) => {
+    for (const [url, found] of Object.entries(dereference(each))) lookup[url] ??= found;
+  };
   for (const { name, text } of references) {
-    validator.addSchema(JSON.parse(text), URL.parse(name, schema.$id ?? schema.id)?.href ?? name);
+    const $id = URL.parse(name, schema.__absolute_uri__)?.href ?? name,
+      named = { ...JSON.parse(text), $id };
+    add(named);
+    urls.set(name, named.__absolute_uri__);
   }
-  return validator;
+  // A reference also keeps its own `$id`.
+  for (const own of references.map(({ text }) => JSON.parse(text))) if (own.$id ?? own.id) add(own);
+  // A registry matches the text of a `$ref` with the names, whatever the base URL is.
+  for (const each of Object.values(lookup)) {
+    if (typeof each === "boolean" || typeof each.$ref !== "string") continue;
+    const [name, pointer] = each.$ref.split("#"),
+      found = lookup[`${urls.get(name!)}${pointer ? `#${pointer}` : ""}`];
+    if (found !== undefined) lookup[each.__absolute_ref__!] ??= found;
+  }
+  return (json) => validate(json, schema, draft as SchemaDraft, lookup);
 }

@@ -223,3 +223,20 @@ Deno.test("Protobuf accepts an import of options that names a field type", () =>
   );
   assert.equal(decode("000801"), '{"a":1}');
 });
+
+Deno.test("JSON Schema finds a reference by its name or its $id", () => {
+  const number = { type: "number" }, $id = "https://shop.test/money";
+  const cases: [object, Record<string, object>][] = [
+    [{ $ref: $id }, { money: { $id, ...number } }],
+    [{ $id: "a/b.json", $ref: "m#/$defs/number" }, { m: { $defs: { number } } }],
+    [{ $ref: "a/m" }, { n: number, "a/m": { $ref: "n" } }],
+    [{ $ref: "m" }, { m: { $id, $defs: { number }, $ref: `${$id}#/$defs/number` } }],
+    [{ $id, $ref: "./m" }, { m: { $id: "https://other.test/", ...number } }],
+    [{ $id, $ref: "m" }, { m: { $id, $defs: { number }, $ref: "#/$defs/number" } }],
+  ];
+  for (const [schema, references] of cases) {
+    const { encode } = codecOf("JSON", schema, references);
+    assert.equal(encode("1"), "31");
+    assert.throws(() => encode("true"), /Expected "number"/);
+  }
+});
