@@ -119,7 +119,8 @@ export class RegistryClient {
       this.#evict();
       return schema;
     }, (error) => {
-      failures.take(1, this.#clock.nowMs());
+      // The wait earns no allowance. Otherwise a slow registry would be asked for every id.
+      failures.take(1 + (this.#clock.nowMs() - nowMs) / 1000, this.#clock.nowMs());
       entry.endMs = this.#clock.nowMs() + Math.min(cacheMs, FAILURE_MS);
       if (stale && error instanceof UnavailableError) return stale;
       throw error;

@@ -6,12 +6,17 @@ const SCHEMA = { id: 1, schema: '"int"' };
 const VALID = { key: null, value: Uint8Array.of(0, 0, 0, 0, 1, 2), headers: [] };
 
 /** Its sandbox fails for an input of more than 10 bytes. */
-function setUp(paths: Record<string, object>) {
+function setUp(paths: Record<string, object>, latencyMs = 0) {
   const clock = new SimClock(), crashes = { count: 0 }, { signal } = new AbortController();
   const codec = new SchemaCodec({
     url: "",
-    http: (path) =>
-      Promise.resolve({ status: paths[path] ? 200 : 404, text: JSON.stringify(paths[path] ?? {}) }),
+    http: (path) => {
+      clock.skip(latencyMs);
+      return Promise.resolve({
+        status: paths[path] ? 200 : 404,
+        text: JSON.stringify(paths[path] ?? {}),
+      });
+    },
     convert: ({ lengths }) =>
       lengths[0]! > 10
         ? Promise.reject(new Error(`crash ${++crashes.count}`))
@@ -58,4 +63,12 @@ Deno.test("SchemaCodec resolves a soft-deleted reference", async () => {
     "/subjects/m/versions/2?deleted=true": SCHEMA,
   });
   assert.equal((await decode("t")).json, "10");
+});
+
+Deno.test("SchemaCodec stops asking a slow registry for unknown ids", async () => {
+  const { clock, decode } = setUp({}, 2000);
+  for (let i = 0; i < 100; i++) {
+    await clock.settle(decode("t", { value: Uint8Array.of(0, 0, 0, 1, i) }));
+  }
+  assert.ok(clock.nowMs() <= 22_000, `${clock.nowMs()} ms`);
 });
