@@ -115,7 +115,7 @@ export const LOGIN_SETTINGS = defineSettings("process", {
   clientCa: {
     name: "tls.client.ca",
     hasFlag: true,
-    type: stringType("a path", (text) => text !== ""),
+    type: stringType("a path", () => true),
     default: "",
     description: "File with the CAs whose client certificates are logins. Requires --tls-cert.",
   },
@@ -145,6 +145,7 @@ const FOR_ONE_ISSUER: readonly Setting[] = [
 /** Returns the settings for client certificates, if those are enabled. @throws {UsageError} */
 export function clientCertificatesOf(values: SettingValues): ClientCertificateConfig | undefined {
   const { clientAuth, clientCa, clientPrincipal } = LOGIN_SETTINGS;
+  if (values[clientCa.name] === "") throw new UsageError("--tls-client-ca has an empty value.");
   if (clientCa.name in values) {
     return {
       field: valueOf(clientPrincipal, values),

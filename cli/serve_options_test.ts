@@ -11,6 +11,7 @@ function plan(args: string[], environment: Record<string, string> = {}): ServePl
 Deno.test("planServe() applies the documented defaults", () => {
   const { config, ...rest } = plan(["--node-id", "7"]);
   deepStrictEqual(rest, {
+    openSchemas: undefined,
     dataDir: "./data",
     proxies: null,
     tls: null,
@@ -80,6 +81,7 @@ Deno.test("planServe() reads every flag and environment variable", () => {
     false,
   ]);
   deepStrictEqual(rest, {
+    openSchemas: undefined,
     dataDir: "/d",
     tls: { certificate: "/c", key: "/k", authority: "/a" },
     passwordFile: "/p",

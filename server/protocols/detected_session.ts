@@ -110,9 +110,7 @@ export class DetectedSession implements Session {
       const isRefused = error instanceof UnauthenticatedError || error instanceof UnavailableError;
       if (isRefused && this.#session === null && this.#protocol === "text") {
         this.end(
-          error instanceof UnavailableError
-            ? wireMessage(new UnavailableError(error.message))
-            : error.message,
+          wireMessage(error),
         );
       } else this.#onBroken(error);
     } finally {

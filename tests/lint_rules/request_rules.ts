@@ -20,6 +20,7 @@ const SESSION_CODE = /^server\/protocols\/(?!kafka\/client\/)/;
 /** The files that may convert an error into a response message. They log or rethrow unexpected errors. */
 const ERROR_TRANSLATORS: readonly string[] = [
   "server/protocols/client_listener.ts",
+  "server/protocols/detected_session.ts",
   "server/protocols/http/problems.ts",
   "server/protocols/kafka/apis/error_table.ts",
   "server/protocols/kafka/apis/produce.ts",

@@ -255,6 +255,9 @@ Deno.test("While the provider is down, all nodes accept the keys that any node h
     200,
     "ok",
   ]);
+  issuer.keys = [];
+  await clock.runFor(61_000);
+  assert.deepEqual([await statusOf(third, "n3"), jobOf().state], [401, "failing"]);
 });
 
 Deno.test("A flood of bad tokens causes one request a second, and delays no valid client", async () => {

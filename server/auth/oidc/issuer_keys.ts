@@ -125,6 +125,10 @@ export class IssuerKeys {
       this.#isFresh = true;
       this.#superseded = this.#stored;
       if (json !== this.#superseded) this.#store(json);
+      // An empty set withdraws all keys.
+      if (json === '{"keys":[]}') {
+        throw new Error("the key set has no RSA, EC or OKP key for signatures");
+      }
     }, config.name);
     awaited?.resolve(this.#isFresh);
     if (this.#isStopped) return;
@@ -152,9 +156,10 @@ export class IssuerKeys {
 
 /** Returns the public signing keys of a key set (RFC 7517), as JSON that doesn't depend on their order. */
 function publicKeysOf({ keys }: { keys?: unknown }): string {
-  const signing = (Array.isArray(keys) ? keys as (JWK | null)[] : [])
-    .filter((key) => ["RSA", "EC", "OKP"].includes(key?.kty ?? "") && key!.use !== "enc");
-  if (signing.length === 0) throw new Error("the key set has no RSA, EC or OKP key for signatures");
+  if (!Array.isArray(keys)) throw new Error("the key set has no array named keys");
+  const signing = (keys as (JWK | null)[]).filter((key) =>
+    ["RSA", "EC", "OKP"].includes(key?.kty ?? "") && key!.use !== "enc"
+  );
   const json = `{"keys":[${signing.map((key) => JSON.stringify(key, PUBLIC_FIELDS)).sort()}]}`;
   if (new TextEncoder().encode(json).length <= STORED_BYTES_MAX) return json;
   throw new Error(`the signing keys exceed ${STORED_BYTES_MAX} bytes: remove the unused ones`);

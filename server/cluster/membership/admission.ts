@@ -159,7 +159,7 @@ function rejectionOfUnknownNode(view: AdmissionView, hello: Hello): Admission | 
   if (view.isOpen === null) {
     return { reject: `node ${view.nodeId} has not yet determined whether the cluster has users` };
   }
-  const reject = `this cluster has users, so a new node needs a join token: ${TOKEN_TEXT}`;
+  const reject = `this cluster requires logins, so a new node needs a join token: ${TOKEN_TEXT}`;
   return { reject, code: RejectionCode.needsToken };
 }
 
