@@ -119,7 +119,8 @@ async function platformatic() {
           }
         } catch (error) {
           console.log("error", describe(error));
-          consumer.close(true).catch(() => {});
+          // Without a coordinator, close() throws synchronously.
+          Promise.resolve().then(() => consumer.close(true)).catch(() => {});
           await sleep(REFRESH_MS);
         }
       }
