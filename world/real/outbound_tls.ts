@@ -51,6 +51,8 @@ export function decryptIdentity(
 ): NonNullable<SocketOptions["tls"]> {
   let problem = "The client key is invalid, or can't be decrypted.";
   try {
+    // Deno refuses a file that also has certificates, as `openssl pkcs12` writes it.
+    key = /-----BEGIN ([A-Z ]*PRIVATE KEY)-----.*?-----END \1-----/s.exec(key)?.[0] ?? key;
     const decrypted = createPrivateKey(key.includes("ENCRYPTED") ? { key, passphrase } : key);
     problem = "The client certificate is invalid, or does not match the key.";
     if (new X509Certificate(certificate).checkPrivateKey(decrypted)) {

@@ -44,6 +44,9 @@ test("RealNetwork.connectTls() verifies both identities, and ignores the node's 
     try {
       const identity = { certificate, key: read(encrypted), passphrase: "sesame" };
       assert.equal(await outcome({ identity }), "ok");
+      const both = `Bag Attributes\n${certificate}Bag Attributes\n${identity.key}`;
+      const combined = { ...identity, certificate: both, key: both };
+      assert.equal(await outcome({ identity: combined }), await outcome({ identity }));
       assert.equal(await outcome({ identity: { ...identity, passphrase: "x" } }), "OwnCertificate");
       assert.equal(
         await outcome({ identity: { ...identity, key: read(foreign.key) } }),
