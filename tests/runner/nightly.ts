@@ -183,6 +183,9 @@ export const PARTS: Readonly<Record<string, Part>> = {
       fileStep("tests/release/service_account_test.ts"),
     )],
   },
+  certificates: filePart("logins with the same client certificates on Kafka and on Walrus", [
+    "tests/conformance/certificates/principals_test.ts",
+  ]),
   "kafka-franz-go": kafkaPart(["franz-go"]),
   "kafka-librdkafka": kafkaPart(["librdkafka"]),
   "kafka-tools": kafkaPart(["configs", "defaults", "workers", "streams", "perf", "zones-6"]),

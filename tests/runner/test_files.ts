@@ -9,6 +9,7 @@ import { ROOT } from "./step.ts";
 /** Files and directories with multi-process tests. `gate.ts` or `nightly.ts` must name each of their files. */
 const MULTI_PROCESS = [
   "tests/cluster",
+  "tests/conformance/certificates",
   "tests/console",
   "tests/npm",
   "tests/release",

@@ -40,9 +40,9 @@ export class KafkaCluster implements AsyncDisposable {
     return this.ports.map((port) => `127.0.0.1:${port}`).join();
   }
 
-  /** Formats and starts all brokers. */
-  async start(): Promise<void> {
-    await Promise.all(this.ports.map((_, id) => this.#format(id)));
+  /** Formats and starts all brokers. `configure` may change the lines of their properties files. */
+  async start(configure = (lines: string[]) => lines): Promise<void> {
+    await Promise.all(this.ports.map((_, id) => this.#format(id, configure)));
     await Promise.all(this.ports.map((_, id) => this.startBroker(id)));
   }
 
@@ -65,11 +65,11 @@ export class KafkaCluster implements AsyncDisposable {
     await Deno.remove(this.#folder, { recursive: true });
   }
 
-  async #format(id: number): Promise<void> {
+  async #format(id: number, configure: (lines: string[]) => string[]): Promise<void> {
     const [port, controllerPorts] = [this.ports[id]!, this.#controllerPorts];
     const lines = kafkaProperties({ id, port, controllerPorts, tls: undefined });
     lines.push(`log.dirs=${this.#folder}/${id}`, ...SETTINGS);
-    await Deno.writeTextFile(this.#fileOf(id), lines.join("\n"));
+    await Deno.writeTextFile(this.#fileOf(id), configure(lines).join("\n"));
     const format = ["kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c", this.#fileOf(id)];
     await runProgram("java", [...this.#javaArgs, ...format]);
   }
