@@ -141,7 +141,7 @@ Deno.test("admit() trusts nothing in the hello of an unauthenticated node", () =
 Deno.test("admit() requires a join token unless the cluster is open", () => {
   const visitor = { purpose: "visit", clusterId: NO_CLUSTER, nodeId: 3 } as const;
   assert.equal(replyTo("nothing", visitor, { isOpen: true }), "ok");
-  assert.match(replyTo("nothing", visitor), /^8 this cluster has users.*join-token/);
+  assert.match(replyTo("nothing", visitor), /^8 this cluster requires logins.*join-token/);
   assert.match(replyTo("token", visitor), /^8 the join token of node 3 has expired/);
   assert.match(
     replyTo("token", visitor, { isOpen: true }),
