@@ -14,6 +14,7 @@ import {
 } from "../common/mod.ts";
 import {
   ANONYMOUS,
+  type Change,
   EVERYONE,
   hasLogins,
   MetadataState,
@@ -76,11 +77,9 @@ class World {
   open = (host = "127.0.0.1") => this.control.open({ remote: `${host}:1` });
 
   apply(command: UserCommand): void {
-    assert.deepEqual(this.state.apply(command, []), { ok: true });
-    this.control.usersChanged({
-      kind: "user",
-      user: command.kind === "alterAcls" ? command.user : command.name,
-    });
+    const changes: Change[] = [];
+    assert.deepEqual(this.state.apply(command, changes), { ok: true });
+    for (const change of changes) this.control.usersChanged(change);
   }
 
   async put(name: string, password: string): Promise<void> {

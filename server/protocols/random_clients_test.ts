@@ -28,6 +28,7 @@ import type { ApiName } from "./kafka/frames.ts";
 import { openKafka } from "./kafka/mod.ts";
 import { MemoryBroker } from "../../tests/helpers/kafka/mod.ts";
 import { openText } from "./text/mod.ts";
+import { testAccess } from "../../tests/helpers/protocols/mod.ts";
 
 const MAX_FRAME_BYTES = 100_000;
 const CLIENTS = 30;
@@ -67,6 +68,7 @@ class Users {
     };
     const textOf = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
     return {
+      ...testAccess(broker),
       get user() {
         return caller.mustLogIn ? null : caller.name;
       },
@@ -74,15 +76,9 @@ class Users {
         return caller.mustLogIn;
       },
       isClusterOpen: false,
-      acls: [],
-      may: () => true,
-      must: () => {},
-      keyScope: "",
       broker: () => caller.view(broker),
       logIn: (_name, password) => logIn(textOf(password)),
       logInWith: (secret) => logIn(textOf(secret)),
-      issueToken: () => Promise.resolve("token"),
-      resume: () => Promise.resolve(),
       startScram: () => {
         throw new UnauthenticatedError("use PLAIN");
       },

@@ -10,7 +10,7 @@ const DEFINED = FILES.filter(({ path }) => path.startsWith("docs/internals/"))
   .flatMap((match) => match[1]!.split(", "));
 
 /** Names that look like rule ids. */
-const OTHER_NAMES: readonly string[] = ["V8"];
+const OTHER_NAMES: readonly string[] = ["V8", "T00"];
 
 Deno.test("docs/internals defines each rule id once", () => {
   assert.ok(DEFINED.length > 100, DEFINED.join());
