@@ -36,7 +36,6 @@ const SOURCES = [
   "shim.c",
   "crc32c.c",
   "durable_writer.c",
-  "packet_mac.c",
   "reactor.c",
   "sockets.c",
 ];

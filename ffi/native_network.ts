@@ -13,7 +13,6 @@ import {
   type Listener,
   type Network,
   NetworkError,
-  type PacketMac,
 } from "../world/mod.ts";
 import type { Reactor } from "./reactor.ts";
 import { errnoName } from "./shim.ts";
@@ -29,7 +28,6 @@ const encoder = new TextEncoder();
 
 /** A {@link Network} that makes system calls through the shim instead of the runtime. */
 export class NativeNetwork implements Network {
-  readonly packetMac: PacketMac | null;
   readonly #reactor: Reactor;
   readonly #clock: Clock;
   readonly #keepAliveSeconds: number;
@@ -39,10 +37,6 @@ export class NativeNetwork implements Network {
     this.#reactor = reactor;
     this.#clock = clock;
     this.#keepAliveSeconds = Math.ceil(keepAliveMs / 1000);
-    const { sockets } = reactor;
-    this.packetMac = sockets.walrus_has_packet_mac() === 0
-      ? null
-      : sockets.walrus_packet_mac as PacketMac;
   }
 
   // deno-lint-ignore require-await -- the interface requires failures to be rejections

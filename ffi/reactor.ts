@@ -69,8 +69,6 @@ const SYMBOLS = {
   walrus_send_parts: { parameters: ["i32", "buffer", "u32", "i32"], result: "i32" },
   walrus_unsent: { parameters: ["i32"], result: "i32" },
   walrus_close: { parameters: ["i32"], result: "void" },
-  walrus_has_packet_mac: { parameters: [], result: "i32" },
-  walrus_packet_mac: { parameters: ["buffer", "buffer", "u32", "u32", "buffer"], result: "void" },
 } as const satisfies Deno.ForeignLibraryInterface;
 
 type Library = Deno.DynamicLibrary<typeof SYMBOLS>;

@@ -69,19 +69,6 @@ export interface DirectConnection {
 }
 
 /**
- * Writes the 16-byte AEGIS-128L MAC (RFC 10032) of `bytes[start, end)` to `mac`.
- *
- * @param key A 16-byte key, followed by a 16-byte nonce.
- */
-export type PacketMac = (
-  key: Uint8Array,
-  bytes: Uint8Array,
-  start: number,
-  end: number,
-  mac: Uint8Array,
-) => void;
-
-/**
  * A listening socket.
  *
  * @experimental
@@ -103,8 +90,6 @@ export interface Listener {
 export interface Network {
   /** Whether connections are encrypted. Default: false. */
   readonly isEncrypted?: boolean;
-  /** A fast native MAC. `null` or absent if the host does not support it. */
-  readonly packetMac?: PacketMac | null;
   /**
    * @param options `isForClients`: ask for client certificates, if the network has a CA for them.
    * @throws {NetworkError} for example if the port is in use or the address is not available.

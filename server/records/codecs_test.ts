@@ -106,3 +106,13 @@ Deno.test("decompressRecords() doesn't retain a large buffer for a frame that ov
   );
   assert.deepEqual([records.length, records.buffer.byteLength], [1, 1]);
 });
+
+Deno.test("decompressRecords() rejects a truncated Snappy block, and a literal of negative length", () => {
+  for (const hex of ["050007", "01fcfaffffff"]) {
+    assert.throws(
+      () => decompressRecords("snappy", Uint8Array.fromHex(hex)),
+      RecordBatchError,
+      hex,
+    );
+  }
+});

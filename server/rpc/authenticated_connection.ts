@@ -14,8 +14,8 @@
  * @module
  */
 
-import { asU32, type Connection, MalformedError, type PacketMac, putU32 } from "../../world/mod.ts";
-import { packetMacByCipher } from "./proof.ts";
+import { concatBytes, type Connection, MalformedError, putU32 } from "../../world/mod.ts";
+import { packetMacOf } from "./proof.ts";
 
 const MAC_BYTES = 16;
 /** Bytes per MAC. No data is delivered before its MAC is verified, so chunks must be small for slow networks. */
@@ -26,6 +26,7 @@ export const WRITE_BYTES_MAX: number = 1024 * 1024;
 export const HEAD_BYTES_MAX: number = headBytesOf(WRITE_BYTES_MAX);
 const READ_BUFFER_BYTES = 4 * CHUNK_BYTES;
 const KEY_BYTES = 16;
+const NONCE_BYTES = 12;
 
 function headBytesOf(payloadBytes: number): number {
   return 4 + MAC_BYTES * Math.ceil(payloadBytes / CHUNK_BYTES);
@@ -33,22 +34,20 @@ function headBytesOf(payloadBytes: number): number {
 
 /** Computes the sequence of MACs for one direction. */
 class PacketMacs {
-  readonly #packetMac: PacketMac;
-  readonly #keyAndNonce = new Uint8Array(2 * KEY_BYTES);
-  readonly #nonce = new DataView(this.#keyAndNonce.buffer, KEY_BYTES);
-  readonly #mac = new Uint8Array(MAC_BYTES);
+  readonly #key: Uint8Array;
+  readonly #nonce = new Uint8Array(NONCE_BYTES);
+  readonly #nonceView = new DataView(this.#nonce.buffer);
   #sequence = 0;
 
-  constructor(packetMac: PacketMac, key: Uint8Array) {
-    this.#packetMac = packetMac;
-    this.#keyAndNonce.set(key.subarray(0, KEY_BYTES));
+  constructor(key: Uint8Array) {
+    // As in 0.1.0, the cipher's key is the first half, twice.
+    this.#key = concatBytes([key.subarray(0, KEY_BYTES), key.subarray(0, KEY_BYTES)]);
   }
 
-  /** Returns the next MAC, over `bytes[start, end)`. The result is valid until the next call. */
+  /** Returns the next MAC, over `bytes[start, end)`. */
   next(bytes: Uint8Array, start: number, end: number): Uint8Array {
-    this.#nonce.setFloat64(0, this.#sequence++, true);
-    this.#packetMac(this.#keyAndNonce, bytes, asU32(start), asU32(end), this.#mac);
-    return this.#mac;
+    this.#nonceView.setFloat64(0, this.#sequence++, true);
+    return packetMacOf(bytes.subarray(start, end), { key: this.#key, nonce: this.#nonce });
   }
 }
 
@@ -69,20 +68,16 @@ export class AuthenticatedConnection implements Connection {
   readonly #head = new Uint8Array(HEAD_BYTES_MAX);
   #macAt = 0;
 
-  /**
-   * @param options `arrived`: bytes already received after the handshake. `packetMac`: `null` unless both sides support
-   * it.
-   */
-  constructor(connection: Connection, { arrived, packetMac, receiveKey, sendKey }: {
-    packetMac: PacketMac | null;
+  /** @param options `arrived`: bytes already received after the handshake. */
+  constructor(connection: Connection, { arrived, receiveKey, sendKey }: {
     sendKey: Uint8Array;
     receiveKey: Uint8Array;
     arrived: Uint8Array;
   }) {
     this.remote = connection.remote;
     this.#connection = connection;
-    this.#sendMacs = new PacketMacs(packetMac ?? packetMacByCipher, sendKey);
-    this.#receiveMacs = new PacketMacs(packetMac ?? packetMacByCipher, receiveKey);
+    this.#sendMacs = new PacketMacs(sendKey);
+    this.#receiveMacs = new PacketMacs(receiveKey);
     this.#in.set(arrived);
     this.#end = arrived.length;
   }

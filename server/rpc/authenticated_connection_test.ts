@@ -1,9 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { concatBytes, type Connection, type PacketMac } from "../../world/mod.ts";
-import { skippable } from "../../tests/helpers/world/mod.ts";
-import { KEEP_ALIVE_MS, RealClock } from "../../world/real/mod.ts";
-import { buildShim, NativeNetwork, Reactor } from "../../ffi/mod.ts";
+import { concatBytes, type Connection } from "../../world/mod.ts";
 import { AuthenticatedConnection, WRITE_BYTES_MAX } from "./authenticated_connection.ts";
 
 const [ours, theirs] = [1, 2].map((byte) => new Uint8Array(32).fill(byte)) as [
@@ -27,10 +24,9 @@ function connectionOver(sent: Uint8Array[], received: Uint8Array[] = []): Connec
   };
 }
 
-function sideOf(connection: Connection, isCaller: boolean, packetMac: PacketMac | null = null) {
+function sideOf(connection: Connection, isCaller: boolean) {
   const [sendKey, receiveKey] = isCaller ? [ours, theirs] : [theirs, ours];
   return new AuthenticatedConnection(connection, {
-    packetMac,
     sendKey,
     receiveKey,
     arrived: new Uint8Array(0),
@@ -38,11 +34,10 @@ function sideOf(connection: Connection, isCaller: boolean, packetMac: PacketMac 
 }
 
 /** Reads everything on the accepting side, up to `intoBytes` at a time. */
-async function readAll(writes: Uint8Array[], { intoBytes = 10_000, packetMac }: {
+async function readAll(writes: Uint8Array[], { intoBytes = 10_000 }: {
   intoBytes?: number;
-  packetMac?: PacketMac;
 } = {}): Promise<Uint8Array> {
-  const side = sideOf(connectionOver([], writes), false, packetMac);
+  const side = sideOf(connectionOver([], writes), false);
   const read: Uint8Array[] = [];
   const into = new Uint8Array(intoBytes);
   while (true) {
@@ -112,28 +107,4 @@ Deno.test("AuthenticatedConnection detects any tampering in transit", async () =
     else assert.match(read, /data from other:1 was modified in transit/);
   }
   assert.equal((await readAll([first!, second!, third!])).length, 107);
-});
-
-const built = await buildShim();
-Deno.test({
-  ...skippable("NativeNetwork.packetMac() is that of RFC 10032", built.ok ? null : built.reason),
-  fn: async () => {
-    assert.ok(built.ok);
-    const clock = new RealClock();
-    const reactor = Reactor.open(built.path, clock);
-    const { packetMac } = new NativeNetwork(reactor, { clock, keepAliveMs: KEEP_ALIVE_MS });
-    if (packetMac !== null) { // otherwise the CPU lacks the required instructions
-      const key = Uint8Array.fromHex(
-        "10010000000000000000000000000000" + "10000200" + "00".repeat(12),
-      );
-      const bytes = Uint8Array.from({ length: 40 }, (_, i) => i - 2);
-      const mac = new Uint8Array(16);
-      packetMac(key, bytes, 2, 37, mac);
-      assert.equal(mac.toHex(), "d3f09b2842ad301687d6902c921d7818");
-      const sent: Uint8Array[] = [];
-      await sideOf(connectionOver(sent), true, packetMac).write(bytes);
-      assert.deepEqual(await readAll(sent, { packetMac }), bytes);
-    }
-    reactor.close();
-  },
 });

@@ -22,7 +22,7 @@
  * | magic | 4 bytes | `WALN` |
  * | version | u16 | the sender's protocol version |
  * | purpose | u8 | 0: the node's main connection; 1: a one-shot connection, used for joining; 2: control connection |
- * | has packet MAC | u8 | 1 if the sender supports the fast MAC (authenticated_connection.ts) |
+ * | has packet MAC | u8 | 0; ignored |
  * | nonce | uuid | random |
  * | for node | u32 | id of the target node, or 0 for any node at the address |
  * | claim | u8 | the type of credential (`ClaimKind` in proof.ts) |
@@ -135,7 +135,7 @@ export interface Opening {
   /** Id of the target node, or 0 for any node at the address. */
   forNode: number;
   claim: Claim;
-  /** Whether the sender has `Network.packetMac`. */
+  /** Only 0.1.0 sets it. It uses another MAC if both sides do. */
   hasPacketMac: boolean;
 }
 
@@ -288,7 +288,7 @@ export interface HandshakeOptions {
   keys: NodeKeys;
   admit: Admit;
   /** The connection's network. If it is not encrypted, all traffic after the handshake carries MACs. */
-  network: Pick<Network, "isEncrypted" | "packetMac">;
+  network: Pick<Network, "isEncrypted">;
   /** Timeout for the handshake, in milliseconds. */
   timeoutMs: number;
   /** Maximum body size of a message. It must be the same on all nodes. Default: {@link MAX_BODY_BYTES}. */
@@ -315,11 +315,10 @@ export function initiateHandshake(
   options: HandshakeOptions & Pick<Opening, "forNode" | "purpose">,
 ): Promise<HandshakeResult> {
   return withDeadline(connection, options, async (reader) => {
-    const { forNode, keys, network, purpose, random, self } = options;
+    const { forNode, keys, purpose, random, self } = options;
     const { key: firstKey, ...claim } = await keys.own();
-    const hasPacketMac = !!network.packetMac;
     const nonce = random.uuid();
-    const hello = encodeHello(self(), { purpose, nonce, forNode, claim, hasPacketMac });
+    const hello = encodeHello(self(), { purpose, nonce, forNode, claim, hasPacketMac: false });
     await writeHandshake(connection, FrameKind.hello, hello);
     await readFrame(connection, reader, FrameKind.challenge);
     const transcript = [hello, reader.body.slice()];
@@ -348,7 +347,6 @@ export function initiateHandshake(
     const session = beginSession(connection, reader, options, {
       key: other.isAuthenticated ? key : null,
       isCaller: true,
-      hasPacketMac: hasPacketMac && other.hasPacketMac,
       transcript: [...transcript, body],
     });
     const admission = options.admit(other, "outgoing");
@@ -367,7 +365,7 @@ export function acceptHandshake(
   options: HandshakeOptions,
 ): Promise<HandshakeResult> {
   return withDeadline(connection, options, async (reader) => {
-    const { keys, network, random } = options;
+    const { keys, random } = options;
     const self = options.self();
     await readFrame(connection, reader, FrameKind.hello);
     const body = reader.body.slice();
@@ -398,8 +396,7 @@ export function acceptHandshake(
       await sendRejection(connection, admission, { hello, key, transcript });
     }
     const { claim, nodeId, purpose } = hello;
-    const hasPacketMac = !!network.packetMac;
-    const opening = { purpose, nonce: NO_NONCE, forNode: nodeId, claim, hasPacketMac };
+    const opening = { purpose, nonce: NO_NONCE, forNode: nodeId, claim, hasPacketMac: false };
     const acceptorHello = encodeHello(self, opening);
     const welcomeProof = key === undefined
       ? NO_PROOF
@@ -409,7 +406,6 @@ export function acceptHandshake(
     const session = beginSession(connection, reader, options, {
       key: key ?? null,
       isCaller: false,
-      hasPacketMac: hasPacketMac && hello.hasPacketMac,
       transcript: [...transcript, acceptorHello],
     });
     return { hello, ...session };
@@ -461,20 +457,16 @@ function beginSession(
   connection: Connection,
   reader: FrameReader,
   { maxBodyBytes = MAX_BODY_BYTES, network }: HandshakeOptions,
-  { hasPacketMac, isCaller, key, transcript }: {
+  { isCaller, key, transcript }: {
     key: Uint8Array | null;
     isCaller: boolean;
-    /** Whether both sides support the fast MAC. */
-    hasPacketMac: boolean;
     transcript: readonly Uint8Array[];
   },
 ): Pick<HandshakeResult, "connection" | "reader"> {
   const limits = { bufferBytes: READ_BUFFER_BYTES, maxBodyBytes };
   if (key === null || network.isEncrypted) return { connection, reader: reader.upgraded(limits) };
-  const packetMac = hasPacketMac ? network.packetMac! : null;
   const [caller, callee] = [prove(key, "caller", transcript), prove(key, "callee", transcript)];
   const authenticated = new AuthenticatedConnection(connection, {
-    packetMac,
     sendKey: isCaller ? caller : callee,
     receiveKey: isCaller ? callee : caller,
     arrived: reader.rest,

@@ -105,22 +105,17 @@ export function isSameProof(a: Uint8Array, b: Uint8Array): boolean {
 }
 
 /**
- * The fallback `PacketMac`, used unless both nodes have `Network.packetMac`. It is the ChaCha20-Poly1305 tag (RFC 8439)
- * of an empty plaintext, with the bytes as associated data. It is several times slower.
+ * Returns the 16-byte ChaCha20-Poly1305 tag (RFC 8439) of an empty plaintext, with `bytes` as associated data.
+ *
+ * @param options `key` has 32 bytes. ⛔ `nonce` has 12 bytes, and must never repeat for a key.
  */
-export function packetMacByCipher(
-  key: Uint8Array,
+export function packetMacOf(
   bytes: Uint8Array,
-  start: number,
-  end: number,
-  mac: Uint8Array,
-): void {
-  // The cipher needs a 32-byte key and a 12-byte nonce.
-  const longKey = new Uint8Array(32);
-  for (const at of [0, 16]) longKey.set(key.subarray(0, 16), at);
-  const name = "chacha20-poly1305" as CipherGCMTypes;
-  const options = { authTagLength: mac.length };
-  const cipher = createCipheriv(name, longKey, key.subarray(16, 28), options) as CipherGCM;
-  cipher.setAAD(bytes.subarray(start, end), { plaintextLength: 0 }).final();
-  mac.set(cipher.getAuthTag());
+  { key, nonce }: Record<"key" | "nonce", Uint8Array>,
+): Uint8Array {
+  const cipher = createCipheriv("chacha20-poly1305" as CipherGCMTypes, key, nonce, {
+    authTagLength: 16,
+  }) as CipherGCM;
+  cipher.setAAD(bytes, { plaintextLength: 0 }).final();
+  return cipher.getAuthTag();
 }

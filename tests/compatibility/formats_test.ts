@@ -18,6 +18,8 @@ const versions = frozenVersions(), last = versions.at(-1)!;
 
 for (const version of versions) {
   const { format, samples, vectors } = readFrozen(version, "formats");
+  // Two nodes of 0.1.0 negotiate another MAC. With a newer node, they use the session `plain`.
+  delete (vectors as { nodes: { sessions: { packetMac?: unknown } } }).nodes.sessions.packetMac;
 
   Deno.test(`${version}: each codec reads and writes the same bytes`, () =>
     requireCompatible({ version, advice }, async () => {

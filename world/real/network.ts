@@ -16,7 +16,6 @@ import {
   type Network,
   NetworkError,
   type OutboundTls,
-  type PacketMac,
 } from "../network.ts";
 import { READ_BYTES_MAX } from "./ciphertext_stream.ts";
 import { HandshakeQueue } from "./handshake_queue.ts";
@@ -75,10 +74,6 @@ export class RealNetwork implements Network {
 
   get isEncrypted(): boolean {
     return this.#tls !== null;
-  }
-
-  get packetMac(): PacketMac | null {
-    return this.#tcp.packetMac ?? null;
   }
 
   /** Sets the TLS settings for new connections. @throws if the identity is invalid. The old settings then remain. */

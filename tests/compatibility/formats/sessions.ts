@@ -7,7 +7,7 @@
 import assert from "node:assert/strict";
 import { RejectedError } from "../../../server/common/errors.ts";
 import type * as handshake from "../../../server/rpc/handshake.ts";
-import { ClaimKind, packetMacByCipher } from "../../../server/rpc/proof.ts";
+import { ClaimKind } from "../../../server/rpc/proof.ts";
 import { RpcConnection } from "../../../server/rpc/rpc_connection.ts";
 import type { Connection, Random } from "../../../world/mod.ts";
 import { fake } from "../../helpers/fake.ts";
@@ -30,7 +30,6 @@ export async function recordSessions(format: number): Promise<unknown> {
   return {
     tls: await record(code, { isEncrypted: true }),
     plain: await record(code, { isEncrypted: false }),
-    packetMac: await record(code, { isEncrypted: false, packetMac: packetMacByCipher }),
   };
 }
 
