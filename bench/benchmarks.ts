@@ -48,17 +48,9 @@ export const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
     summary: "many consumer groups on one node",
     program: new URL("scaling/groups.ts", import.meta.url),
   },
-  search: {
-    summary: "a search of ten million messages, and its effect on another client",
-    program: new URL("scaling/search.ts", import.meta.url),
-  },
   schemas: {
     summary: "a search of Avro messages, compared with JSON",
     program: new URL("scaling/schemas.ts", import.meta.url),
-  },
-  console: {
-    summary: "page loads of the web console with 5,000 topics",
-    program: new URL("scaling/console.ts", import.meta.url),
   },
   terabytes: {
     summary: "a node with 20 TB: start, memory, a full disk",

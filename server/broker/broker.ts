@@ -2,7 +2,12 @@
  * The broker interface: the typed operations that a node offers to clients. Protocol sessions (server/protocols)
  * translate requests to these calls, and results to responses. They contain no policy.
  *
- * A session's call passes through two implementations: `auth/authorized_broker.ts`, and then `cluster_broker.ts`.
+ * A session's call passes through up to four wrappers, and then reaches `cluster_broker.ts`:
+ *
+ * 1. `protocols/admission.ts` reserves memory.
+ * 2. `auth/audited_broker.ts` writes the audit log.
+ * 3. `auth/call_costs.ts` throttles the user.
+ * 4. `auth/authorized_broker.ts` checks the ACLs.
  *
  * @module
  */

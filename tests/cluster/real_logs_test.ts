@@ -1,9 +1,8 @@
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { RawClient, registerTopics, withCluster } from "./mod.ts";
+import { filesIn, realLogFiles } from "../helpers/real_logs.ts";
 
-/** A directory of real log files next to the repository. If it is missing, the test uses source files. */
-const LOGS = new URL("../../../shared/data/loghub/", import.meta.url);
 const SOURCES = new URL("../../server/", import.meta.url);
 /** Number of requests in flight. */
 const DEPTH = 256;
@@ -26,23 +25,13 @@ function linesOf(bytes: Uint8Array): Uint8Array[] {
   return lines;
 }
 
-function readFiles(folder: URL, ending: string): LinesOfFile[] {
-  return [...Deno.readDirSync(folder)]
-    .filter(({ name }) => name.endsWith(ending))
-    .map(({ name }) => ({
-      topic: name,
-      lines: linesOf(Deno.readFileSync(fileURLToPath(new URL(name, folder)))),
-    }));
-}
-
 function findFiles(): LinesOfFile[] {
-  try {
-    const files = readFiles(LOGS, ".log");
-    if (files.length > 0) return files;
-  } catch (error) {
-    if (!(error instanceof Deno.errors.NotFound)) throw error;
-  }
-  return readFiles(SOURCES, ".ts");
+  const logs = realLogFiles(),
+    paths = logs.length > 0 ? logs : filesIn(fileURLToPath(SOURCES), ".ts");
+  return paths.map((path) => ({
+    topic: path.split("/").at(-1)!,
+    lines: linesOf(Deno.readFileSync(path)),
+  }));
 }
 
 /** Encodes a `PUT` with a binary payload. */

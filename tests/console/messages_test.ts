@@ -6,7 +6,6 @@
 
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
-import { existsSync } from "node:fs";
 import type { Locator } from "playwright-core";
 import { readOwnerToken } from "../../cli/common/mod.ts";
 import { WalrusClient } from "../../client/mod.ts";
@@ -21,10 +20,10 @@ import {
   WHY_SKIPPED,
   withBrowser,
 } from "./browser.ts";
+import { realLogFiles } from "../helpers/real_logs.ts";
 
-/** A real log next to the repository. If it is missing, the test uses the lines of a document. */
-const LOG = ["../../../shared/data/loghub/OpenSSH_2k.log", "../../docs/reference/http-api.md"]
-  .map((path) => new URL(path, import.meta.url)).find(existsSync)!;
+const LOG = realLogFiles().find((path) => path.includes("OpenSSH")) ??
+  new URL("../../docs/reference/http-api.md", import.meta.url);
 const ORDERS = 3000;
 /** Order `n` has a timestamp `n` minutes after this one. */
 const FIRST_MS = (Math.floor(Date.now() / 60_000) - ORDERS) * 60_000;

@@ -18,6 +18,7 @@ import {
 } from "./phases.ts";
 import { ROOT, type Step } from "./step.ts";
 import { clusterFiles, PLANTED_BUGS_FILE, simulationFiles, unitFiles } from "./test_files.ts";
+import { realLogFiles } from "../helpers/real_logs.ts";
 
 /** One part of the nightly run. */
 export interface Part {
@@ -33,7 +34,6 @@ export interface Part {
 
 /** A directory that contains only `deno`. */
 const ONLY_DENO = `${ROOT}.cache/only-deno`;
-const DEMO_DATA = "../shared/data/loghub";
 /** The planted bugs are divided among this many parts. */
 const BUG_PARTS = 2;
 
@@ -255,11 +255,7 @@ function bugPart(part: number): Part {
 
 /** Uses the real log files, if they are available. Without arguments the demo uses the source files. */
 function demoStep(name: string, environment: Record<string, string>): Step {
-  const entries = existsSync(ROOT + DEMO_DATA) ? [...Deno.readDirSync(ROOT + DEMO_DATA)] : [];
-  const files = entries.map(({ name }) => `${DEMO_DATA}/${name}`).filter((path) =>
-    path.endsWith(".log")
-  );
-  return { name, args: ["task", "demo", ...files.sort()], report: "exit code", environment };
+  return { name, args: ["task", "demo", ...realLogFiles()], report: "exit code", environment };
 }
 
 /** Creates {@link ONLY_DENO}, and deletes the shim. The next process with a C compiler builds it again. */

@@ -32,9 +32,9 @@ export class HttpServer implements SessionServer {
   readonly #app: App;
   readonly #bodyBytesMax: number;
 
-  constructor(chunks: HttpDeps) {
-    this.#app = makeApp(chunks);
-    this.#bodyBytesMax = chunks.maxFrameBytes;
+  constructor(deps: HttpDeps) {
+    this.#app = makeApp(deps);
+    this.#bodyBytesMax = deps.maxFrameBytes;
     this.#server = new Server({ maxHeaderSize: HEAD_BYTES_MAX });
     // A server that isn't listening would close each connection after one response.
     Object.defineProperty(this.#server, "listening", { value: true });
