@@ -10,7 +10,7 @@ const DEFINED = FILES.filter(({ path }) => path.startsWith("docs/internals/"))
   .flatMap((match) => match[1]!.split(", "));
 
 /** Names that look like rule ids. */
-const OTHER_NAMES: readonly string[] = ["V8"];
+const OTHER_NAMES: readonly string[] = ["V8", "T00"];
 
 Deno.test("docs/internals defines each rule id once", () => {
   assert.ok(DEFINED.length > 100, DEFINED.join());
@@ -25,4 +25,9 @@ Deno.test("Source files, models and pages cite only rule ids that are defined", 
     .flatMap(({ path, text }) => (text.match(id) ?? []).map((id) => ({ id, path })));
   assert.ok(cited.length > DEFINED.length);
   assert.deepEqual(cited.filter(({ id }) => ![...DEFINED, ...OTHER_NAMES].includes(id)), []);
+});
+
+Deno.test("rule-ids.md lists each prefix", () => {
+  const { text } = FILES.find(({ path }) => path === "docs/internals/rule-ids.md")!;
+  assert.deepEqual(DEFINED.filter((id) => !text.includes(`| ${id.replace(/ ?\d+$/, "")} `)), []);
 });
