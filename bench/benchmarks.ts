@@ -60,10 +60,6 @@ export const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
     summary: "a node with ten million segments in the bucket",
     program: new URL("scaling/aged_metadata.ts", import.meta.url),
   },
-  "aged-cluster": {
-    summary: "failover, join and restore of a simulated long-running cluster",
-    program: new URL("scaling/aged_cluster.ts", import.meta.url),
-  },
   attacks: {
     summary: "latency of other clients during attacks",
     program: new URL("scaling/attacks.ts", import.meta.url),

@@ -55,6 +55,9 @@ interface Conversion extends Omit<CodecRequest, "bytes" | "lengths"> {
   readonly id: number | string;
 }
 
+/** It fails the entire request, because a filter would skip the undecoded messages. */
+class BusyError extends UnavailableError {}
+
 interface Job {
   readonly result: DecodedPart;
   readonly payload: Uint8Array;
@@ -83,7 +86,7 @@ export class SchemaCodec {
     return unframe(message, "value") !== null || unframe(message, "key") !== null;
   }
 
-  /** Decodes the first messages, at least one. A failure is part of the result. */
+  /** Decodes the first messages, at least one. A failure is part of the result. @throws {UnavailableError} under overload. */
   async decode(
     messages: readonly Content[],
     { signal, topic }: { topic: string; signal: AbortSignal },
@@ -173,7 +176,10 @@ export class SchemaCodec {
     const id = jobs[0]!.result.schemaId;
     const outcomes = await this.registry.byId(id, topic)
       .then((schema) => this.#convert(jobs, { operation: "decode", schema, id, topic }))
-      .catch((error) => new Array<Outcome>(jobs.length).fill({ error: errorMessage(error) }));
+      .catch((error) => {
+        if (error instanceof BusyError) throw error;
+        return new Array<Outcome>(jobs.length).fill({ error: errorMessage(error) });
+      });
     let chars = 0;
     for (const [i, { result }] of jobs.splice(0, outcomes.length).entries()) {
       const outcome = outcomes[i]!;
@@ -202,7 +208,7 @@ export class SchemaCodec {
       return [{ error: `it exceeds the limit of ${INPUT_BYTES_MAX} bytes for a conversion` }];
     }
     if (this.#waiting >= WAITING_MAX) {
-      throw new UnavailableError("too many conversions are in progress: retry");
+      throw new BusyError("too many conversions are in progress: retry");
     }
     this.#waiting++;
     return await this.#sandbox.take(() => this.#run(inputs, request)).finally(() =>

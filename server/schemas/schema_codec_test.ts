@@ -72,3 +72,11 @@ Deno.test("SchemaCodec stops asking a slow registry for unknown ids", async () =
   }
   assert.ok(clock.nowMs() <= 22_000, `${clock.nowMs()} ms`);
 });
+
+Deno.test("SchemaCodec rejects requests under overload, instead of leaving messages undecoded", async () => {
+  const { decode } = setUp({ "/schemas/ids/1": SCHEMA });
+  const results = await Promise.all(
+    Array.from({ length: 100 }, () => decode("t").then(({ json }) => json, ({ name }) => name)),
+  );
+  assert.deepEqual(new Set(results), new Set(["10", "UnavailableError"]));
+});

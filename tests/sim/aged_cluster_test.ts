@@ -1,4 +1,4 @@
-/** The steps of `aged_steps.ts` on a small aged cluster. `bench/scaling/aged_cluster.ts` runs them at full size. */
+/** The steps of `aged_steps.ts` on a small aged cluster. */
 
 import { agedCluster } from "./aged_cluster.ts";
 import { AgedSteps } from "./aged_steps.ts";
