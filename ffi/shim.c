@@ -42,15 +42,12 @@
 #include <sys/syscall.h>
 #include <sys/uio.h>
 #include <unistd.h>
-#ifdef __SSE2__
-#include <emmintrin.h>
-#endif
 
 #define EXPORT __attribute__((visibility("default")))
 
 /* Increment this for every change that ffi/shim.ts depends on. */
 #ifndef WALRUS_SHIM_ABI
-#define WALRUS_SHIM_ABI 11
+#define WALRUS_SHIM_ABI 12
 #endif
 /*
  * The kernel transfers slightly less than 2 GiB per call (MAX_RW_COUNT), so we stay below that. Tests build with a tiny
@@ -72,7 +69,6 @@
 #define SLOT_BYTES (1u << 20)
 #endif
 #define SLOTS 8u
-#define CACHE_LINE_BYTES 64u
 /* Chunk size for direct writes that need no bounce buffer. */
 #ifndef DIRECT_CHUNK_BYTES
 #define DIRECT_CHUNK_BYTES (1u << 20)
@@ -479,25 +475,6 @@ EXPORT uint32_t walrus_read_cached(double *job, uint32_t reads) {
     item[LENGTH] = 0;
   }
   return reads;
-}
-
-/*
- * Copies with non-temporal stores, for targets that the disk has recently read. A virtual disk reads on another CPU,
- * which then holds those cache lines. Ordinary stores must invalidate each of them: 64 KiB takes 14 µs instead of 3.
- */
-EXPORT void walrus_copy_uncached(uint8_t *target, uint32_t at, const uint8_t *source, uint32_t length) {
-  uint8_t *to = target + at;
-  uint32_t done = 0;
-#ifdef __SSE2__
-  done = (uint32_t)(-(uintptr_t)to % CACHE_LINE_BYTES);
-  if (done > length) done = length;
-  memcpy(to, source, done);
-  for (; length - done >= sizeof(__m128i); done += sizeof(__m128i)) {
-    _mm_stream_si128((__m128i *)(to + done), _mm_loadu_si128((const __m128i *)(source + done)));
-  }
-  _mm_sfence(); /* makes the stores visible to the disk */
-#endif
-  memcpy(to + done, source + done, length - done);
 }
 
 /* Asks for transparent huge pages. A direct write then pins one page, and the device gets one segment. */

@@ -121,13 +121,6 @@ export class Shim {
     return bytes;
   }
 
-  /** Like `target.set(source, at)`, but bypasses the CPU caches. The ranges must not overlap. */
-  copyUncached(target: Uint8Array, at: number, source: Uint8Array): void {
-    this.#check(target, at, at + source.length);
-    const { walrus_copy_uncached: copy } = this.#library.symbols;
-    copy(target as Uint8Array<ArrayBuffer>, at, source as Uint8Array<ArrayBuffer>, source.length);
-  }
-
   /**
    * Allocates blocks for `[offset, offset + length)` of a file, and extends the file if necessary.
    * Returns `null`, or the name of the system error.

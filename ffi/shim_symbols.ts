@@ -4,7 +4,7 @@
  * @module
  */
 
-export const SHIM_ABI = 11;
+export const SHIM_ABI = 12;
 
 export const SYMBOLS = {
   walrus_abi: { parameters: [], result: "u32" },
@@ -25,7 +25,6 @@ export const SYMBOLS = {
   walrus_writer_wait: { parameters: ["pointer"], result: "i32", nonblocking: true },
   walrus_read: { parameters: ["pointer", "buffer", "u32"], result: "void", nonblocking: true },
   walrus_read_cached: { parameters: ["buffer", "u32"], result: "u32" },
-  walrus_copy_uncached: { parameters: ["buffer", "u32", "buffer", "u32"], result: "void" },
   walrus_advise_huge: { parameters: ["buffer", "u32"], result: "void" },
   walrus_fallocate: { parameters: ["i32", "f64", "f64"], result: "i32", nonblocking: true },
   walrus_survive_size_limit: { parameters: [], result: "void" },

@@ -123,19 +123,3 @@ Deno.test("errnoName() returns the name, or the number if the errno is unknown",
   assert.equal(errnoName(28), "ENOSPC");
   assert.equal(errnoName(99_999), "errno 99999");
 });
-
-testShim("Shim.copyUncached() copies exactly the source, at any alignment", async () => {
-  const shim = await loadShim();
-  const bytes = Uint8Array.from({ length: 400 }, (_, index) => 1 + index % 251);
-  for (let at = 0; at <= 70; at++) {
-    for (const length of [0, 1, 15, 16, 63, 64, 65, 127, 300]) {
-      const source = bytes.subarray(at % 7, at % 7 + length);
-      const target = shim.newAlignedBuffer(400, 64), expected = new Uint8Array(400);
-      shim.copyUncached(target, at, source);
-      expected.set(source, at);
-      assert.deepEqual(target, expected);
-    }
-  }
-  assert.throws(() => shim.copyUncached(new Uint8Array(400), 1, bytes), /within its buffer/);
-  shim.close();
-});

@@ -84,8 +84,6 @@ export interface Disk {
   readonly lost: Promise<DiskError>;
   /** Allocates zeroed, garbage-collected memory that is aligned for direct I/O (see {@link DIRECT_BLOCK_BYTES}). */
   newBuffer(lengthBytes: number): Uint8Array;
-  /** An optional, faster `buffer.set(source, at)` for such memory. The ranges must not overlap. */
-  copyToBuffer?(buffer: Uint8Array, at: number, source: Uint8Array): void;
   /** Names and sizes of all files in the directory. */
   list(): Promise<{ name: string; sizeBytes: number }[]>;
   /**

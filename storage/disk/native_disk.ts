@@ -61,8 +61,6 @@ const CACHED_READS_MAX = 16;
 const CACHED_WRITE_BYTES_MAX = 256 * 1024;
 /** Maximum size of an inline commit. Larger commits are faster in chunks, on another thread. */
 const INLINE_COMMIT_BYTES_MAX = 512 * 1024;
-/** Minimum size of an uncached copy. Smaller copies are not worth a shim call. */
-const UNCACHED_COPY_BYTES_MIN = 4 * 1024;
 /** Minimum size of a buffer in huge pages. It excludes staging buffers, of which an idle store touches little. */
 const HUGE_BUFFER_BYTES_MIN = 6 * 1024 * 1024;
 /** Maximum time that the main thread blocks on an inline commit, in microseconds. */
@@ -145,11 +143,6 @@ export class NativeDisk extends DirectoryDisk implements Disk {
   newBuffer(lengthBytes: number): Uint8Array {
     if (lengthBytes >= HUGE_BUFFER_BYTES_MIN) return this.#shim.newHugeBuffer(lengthBytes);
     return this.#shim.newAlignedBuffer(lengthBytes, DIRECT_BLOCK_BYTES);
-  }
-
-  copyToBuffer(buffer: Uint8Array, at: number, source: Uint8Array): void {
-    if (source.length < UNCACHED_COPY_BYTES_MIN) buffer.set(source, at);
-    else this.#shim.copyUncached(buffer, at, source);
   }
 
   commit(writes: readonly DiskWrite[], syncs: readonly DiskFile[]): Promise<void> {

@@ -58,10 +58,10 @@ export class Chunk implements FrameBuffer {
 /** A pool of staging buffers, shared by the cycles, the journal and the record mover. */
 export class ChunkPool {
   readonly limits: StorageLimits;
-  readonly #disk: Pick<Disk, "newBuffer" | "copyToBuffer">;
+  readonly #disk: Pick<Disk, "newBuffer">;
   readonly #idle: Chunk[] = [];
 
-  constructor(disk: Pick<Disk, "newBuffer" | "copyToBuffer">, limits: StorageLimits) {
+  constructor(disk: Pick<Disk, "newBuffer">, limits: StorageLimits) {
     this.#disk = disk;
     this.limits = limits;
   }
@@ -78,8 +78,7 @@ export class ChunkPool {
 
   /** Copies external bytes to the end of a staged frame. */
   extend(staged: StagedFrame, bytes: Uint8Array): void {
-    if (this.#disk.copyToBuffer === undefined) staged.chunk.bytes.set(bytes, staged.end);
-    else this.#disk.copyToBuffer(staged.chunk.bytes, staged.end, bytes);
+    staged.chunk.bytes.set(bytes, staged.end);
     staged.end += bytes.length;
   }
 

@@ -64,7 +64,7 @@ interface RingBuffer {
 /** Dependencies of a {@link TailCache}. */
 interface TailCacheDeps {
   readonly clock: Pick<Clock, "nowMs">;
-  readonly disk: Pick<Disk, "copyToBuffer" | "newBuffer">;
+  readonly disk: Pick<Disk, "newBuffer">;
   readonly limits: Pick<StorageLimits, "tailBufferBytes" | "tailCacheBytes">;
 }
 
@@ -112,7 +112,7 @@ export class TailCache {
     log: LogState,
     { frames, list }: { frames: readonly PlacedFrame[]; list: WriteList },
   ): boolean {
-    const { disk, limits: { tailBufferBytes } } = this.#deps;
+    const { tailBufferBytes } = this.#deps.limits;
     if (this.#ring.length === 0) this.#allocate();
     // ⛔ W2: the ring must not wrap onto the frames of this cycle, which are not written yet.
     if (this.#cycleBuffers + this.#buffersFor(frames) >= this.#ring.length) return false;
@@ -125,8 +125,7 @@ export class TailCache {
         run = this.#startRun(log, frame);
       }
       const bytes = chunk.bytes.subarray(start, start + length);
-      if (disk.copyToBuffer === undefined) run.chunk.bytes.set(bytes, run.end);
-      else disk.copyToBuffer(run.chunk.bytes, run.end, bytes);
+      run.chunk.bytes.set(bytes, run.end);
       run.end += length;
     }
     this.#write(run!, { list, isContinued: false });
