@@ -1,3 +1,4 @@
+import assert from "node:assert/strict";
 import { checkContents, HOUR_MS } from "./stored/contents.ts";
 import { checkLibrary } from "./stored/library.ts";
 import { type FrozenCluster, openCluster, restoreCluster } from "./stored/site.ts";
@@ -10,13 +11,14 @@ const advice =
 
 const CHECKS = {
   "opens the data directories": async (frozen) =>
-    checkContents(await openCluster(frozen), frozen.contents.opened),
+    checkContents(await openCluster(frozen), frozen, "opened"),
   "restores the bucket in place": async (frozen) =>
-    checkContents(await restoreCluster(frozen, { isInPlace: true }), frozen.contents.restored),
+    checkContents(await restoreCluster(frozen, { isInPlace: true }), frozen, "restored"),
   "restores, ten years later, the bucket": async (frozen) =>
     checkContents(
       await restoreCluster(frozen, { afterMs: 3653 * 24 * HOUR_MS }),
-      frozen.contents.restoredLater,
+      frozen,
+      "restoredLater",
     ),
 } satisfies Record<string, (frozen: FrozenCluster) => Promise<string[]>>;
 
@@ -29,6 +31,7 @@ for (const version of frozenVersions()) {
     requireCompatible({ version, advice }, () => checkLibrary(readFrozen(version, "library"))));
 }
 
-Deno.test("freezeCluster() still reaches every feature, for the next release", async () => {
-  await freezeCluster();
+Deno.test("freezeCluster() still reaches every feature, and this build serves the contents", async () => {
+  const frozen = await freezeCluster();
+  for (const check of Object.values(CHECKS)) assert.deepEqual(await check(frozen), []);
 });

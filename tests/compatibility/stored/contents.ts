@@ -6,12 +6,17 @@
  */
 
 import assert from "node:assert/strict";
+// Preloaded, because simulated time would advance while a node loads it.
+import "../../../server/auth/oidc/mod.ts";
 import { isPasswordOf } from "../../../server/auth/scram.ts";
 import type { ClusterBroker } from "../../../server/broker/cluster_broker.ts";
 import { messagesOf } from "../../../server/records/mod.ts";
+import { TestIssuer } from "../../helpers/users/mod.ts";
 import type { Site } from "../../sim/bucket/site.ts";
 import { sendHttp } from "../../sim/http_client.ts";
+import { ShareConsumer } from "../../sim/queues/share_consumer.ts";
 import { differences, plainOf } from "../differences.ts";
+import { type Files, type FrozenCluster, startMirrorSource } from "./site.ts";
 
 /** The probes to run, in order. Some change the cluster. */
 export type Contents = [probe: keyof typeof PROBES, argument: string, result: unknown][];
@@ -20,6 +25,10 @@ export type Contents = [probe: keyof typeof PROBES, argument: string, result: un
 export const USER = "reader";
 /** The queue of the workload. */
 export const QUEUE = { topic: "jobs", queue: "workers" } as const;
+/** The mirror of the workload. */
+export const MIRROR = "migration";
+/** The identity provider of the workload. */
+export const ISSUER_URL = "https://id.test";
 /** One hour, in milliseconds. */
 export const HOUR_MS = 3_600_000;
 
@@ -45,6 +54,39 @@ export async function acquire(site: Site, count: number): Promise<number[]> {
     }));
   return taken.flatMap(({ spans }) => spans)
     .flatMap(({ end, first }) => Array.from({ length: end - first }, (_, at) => first + at));
+}
+
+/** Connects a member of the share group. */
+export function shareConsumer(site: Site): Promise<ShareConsumer> {
+  const { clock, machines, network } = site;
+  return ShareConsumer.connect(
+    { clock, machines, network, call: (request) => call(site, request) },
+    "member",
+  );
+}
+
+/** Restarts all nodes with an issuer. */
+export async function trust(site: Site, { config, http }: TestIssuer): Promise<void> {
+  site.end();
+  for (const machine of site.machines) {
+    machine.settings = { issuers: [config] };
+    machine.extensions = { http, readConfigFile: () => Promise.reject(new Error("no such file")) };
+  }
+  await site.start();
+  await awaitLeaders(site);
+}
+
+/** Waits until a topic has a committed message at this offset. */
+export async function awaitOffset(
+  site: Site,
+  { offset, topic }: { topic: string; offset: number },
+): Promise<void> {
+  await site.settle(
+    `${topic} has offset ${offset}`,
+    site.insist(site.random, async (broker) => {
+      if ((await broker.listOffsets(topic)).lastStableOffset <= offset) throw new Error("not yet");
+    }),
+  );
 }
 
 function get(site: Site, path: string): ReturnType<typeof sendHttp> {
@@ -110,9 +152,54 @@ const PROBES = {
     for (let more; (more = await acquire(site, 100)).length > 0;) offsets.push(...more);
     return offsets.sort((a, b) => a - b);
   },
-} satisfies Record<string, (site: Site, argument: string) => Promise<unknown>>;
+  /** Fetches all available messages of the share group. */
+  async shareFetch(site) {
+    await awaitLeaders(site);
+    const consumer = await shareConsumer(site), all = [];
+    for (let jobs; (jobs = await consumer.poll(1000)).length > 0;) {
+      for (const job of jobs) assert.ok(await consumer.accept(job));
+      all.push(...jobs);
+    }
+    consumer.crash();
+    return all.sort((a, b) => a.offset - b.offset);
+  },
+  /** The range of offsets whose loss was accepted. */
+  lost: (site, topic) => site.metadata.partitions.get(topic)!.lost,
+  mirror: async (site, name) =>
+    (await call(site, ({ mirrors }) => mirrors.list())).find((each) => each.name === name),
+  /** Starts the mirror's source, and resumes the mirror until it has copied another message of the topic. */
+  async resumeMirror(site, topic, { mirrorSource }) {
+    const source = await startMirrorSource(site, mirrorSource);
+    try {
+      const { lastStableOffset: offset } = await call(site, (broker) => broker.listOffsets(topic));
+      await call(site, ({ mirrors }) => mirrors.resume(MIRROR));
+      await awaitOffset(site, { topic, offset });
+    } finally {
+      source.finish();
+    }
+  },
+  /** Tries to append a message. */
+  isWritable: (site, topic) =>
+    call(site, (broker) => broker.put(topic, [Uint8Array.of(0)])).then(() => true, (error) => {
+      assert.match(error.message, /read-only/);
+      return false;
+    }),
+  /** The quota that applies to a principal, including defaults. */
+  quota: (site, name) => site.metadata.users.quotaOf(name),
+  hasExternalLogins: (site) => site.metadata.users.hasExternalLogins,
+  /** Logs in while the issuer is down, so only the stored keys can verify the token. */
+  async token(site, token) {
+    await trust(site, Object.assign(new TestIssuer(ISSUER_URL), { isDown: true }));
+    const request = { line: "GET /v1/session", headers: { authorization: `Bearer ${token}` } };
+    return (await site.settle("the login ends", sendHttp(site, request))).json;
+  },
+} satisfies Record<
+  string,
+  (site: Site, argument: string, cluster: { mirrorSource?: Files }) => unknown
+>;
 
-async function awaitLeaders(site: Site): Promise<void> {
+/** Waits until all nodes, the coordinator and the first partition of each topic serve requests. */
+export async function awaitLeaders(site: Site): Promise<void> {
   await site.poll(
     "all nodes are ready",
     () =>
@@ -133,12 +220,16 @@ async function awaitLeaders(site: Site): Promise<void> {
 }
 
 /** Runs the probes, stops the cluster, and returns the differences from the required results. */
-export async function checkContents(site: Site, contents: Contents): Promise<string[]> {
+export async function checkContents(
+  site: Site,
+  cluster: FrozenCluster,
+  start: keyof FrozenCluster["contents"],
+): Promise<string[]> {
   try {
     await awaitLeaders(site);
     const problems = [];
-    for (const [probe, argument, frozen] of contents) {
-      const current = plainOf(await PROBES[probe](site, argument));
+    for (const [probe, argument, frozen] of cluster.contents[start]) {
+      const current = plainOf(await PROBES[probe](site, argument, cluster));
       problems.push(...differences(`${probe}(${argument})`, { frozen, current }));
     }
     return problems;

@@ -15,6 +15,7 @@ import {
 import { crc32cByTables as crc32c } from "../../../storage/mod.ts";
 import { drawBucketShape } from "../../sim/bucket/shape.ts";
 import { Site } from "../../sim/bucket/site.ts";
+import { type DirectedCluster, directedCluster } from "../../sim/directed_cluster.ts";
 import { LIGHT_STORAGE, type Shape } from "../../sim/shape.ts";
 import { SeededRandom, type SimDrive } from "../../sim/world/mod.ts";
 import type { Contents } from "./contents.ts";
@@ -28,6 +29,8 @@ export interface FrozenCluster {
   wallMs: number;
   directories: Files[];
   objects: { name: string; hex: string; modifiedMs: number }[];
+  /** The data directory of the mirror's source. 0.1.0 has none. */
+  mirrorSource?: Files;
   /** The required contents after a start from the directories, after a restore, and after a restore years later. */
   contents: Record<"opened" | "restored" | "restoredLater", Contents>;
 }
@@ -64,6 +67,22 @@ export function newSite(seed: string, nodes: number = 3): Site {
     bucketBounds: { pieceBytes: 1000, foldEntriesMin: 2 },
   };
   return new Site({ random: new SeededRandom(seed), shape });
+}
+
+/** Starts a second cluster on the site's network. Its only node is `s1`. */
+export async function startMirrorSource(
+  { clock, network, shape }: Site,
+  files: Files = {},
+): Promise<DirectedCluster> {
+  const source = directedCluster("source", {
+    nodes: 1,
+    diskLatencyMs: shape.diskLatencyMs,
+    beside: { clock, network, hostPrefix: "s" },
+  });
+  Object.assign(source.shape, { storage: shape.storage, replicationFactor: 1 });
+  putFiles(source.machines[0]!.drive, files);
+  await source.start();
+  return source;
 }
 
 function siteWithBucket(

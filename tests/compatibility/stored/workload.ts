@@ -8,26 +8,54 @@
 import assert from "node:assert/strict";
 import { pbkdf2Sync } from "node:crypto";
 import { credentialOfSalted } from "../../../server/auth/scram.ts";
-import { ANONYMOUS } from "../../../server/common/mod.ts";
+import { ANONYMOUS, EVERYONE, NO_QUOTA } from "../../../server/common/mod.ts";
 import { DELIVER_AFTER } from "../../../server/features/queues/control_headers.ts";
 import { isFolded } from "../../../server/metadata/mod.ts";
 import { BatchWriter } from "../../../server/records/mod.ts";
+import { digestOf } from "../../../server/replication/mod.ts";
+import { damageOf } from "../../../server/reports/mod.ts";
 import { crc32cByTables as crc32c } from "../../../storage/mod.ts";
 import { keyedBatch } from "../../helpers/records/mod.ts";
+import { TestIssuer } from "../../helpers/users/mod.ts";
 import type { Site } from "../../sim/bucket/site.ts";
+import { DiskCorruption } from "../../sim/disk_corruption.ts";
+import { CLIENT_PORT } from "../../sim/machine.ts";
+import { commit } from "../../sim/mirror/cluster_pair.ts";
 import { openTransaction } from "../../sim/open_transaction.ts";
-import { acquire, call, type Contents, HOUR_MS, QUEUE, USER } from "./contents.ts";
-import { filesOf, type FrozenCluster, newSite } from "./site.ts";
+import { QUEUE as SHARE_GROUP } from "../../sim/queues/directed.ts";
+import {
+  acquire,
+  awaitLeaders,
+  awaitOffset,
+  call,
+  type Contents,
+  HOUR_MS,
+  ISSUER_URL,
+  MIRROR,
+  QUEUE,
+  shareConsumer,
+  trust,
+  USER,
+} from "./contents.ts";
+import { type Files, filesOf, type FrozenCluster, newSite, startMirrorSource } from "./site.ts";
 
-/** The contents of a feature. `always` applies to every start, and is checked first. */
-type FeatureContents = Partial<FrozenCluster["contents"] & { always: Contents }>;
+/** The contents of a feature. `always` and `last` apply to every start, before and after the others. */
+type FeatureContents = Partial<
+  FrozenCluster["contents"] & { always: Contents; last: Contents; mirrorSource: Files }
+>;
 
 const ENCODER = new TextEncoder();
+/** Restarts and long waits come first, because they would end the sessions and transactions of other features. */
 const FEATURES = [
+  acceptedLoss,
+  mirror,
+  shareGroup,
+  externalLogins,
   tieredTopic,
   compactedTopic,
   producers,
   groups,
+  classicGroup,
   transactions,
   queue,
   sharedCursor,
@@ -85,12 +113,14 @@ export async function freezeCluster(): Promise<FrozenCluster> {
   const after = (start: keyof FrozenCluster["contents"]) =>
     features.flatMap((each) => each.always ?? []).concat(
       features.flatMap((each) => each[start] ?? []),
+      features.flatMap((each) => each.last ?? []),
     );
   return {
     clusterId,
     wallMs: site.clock.wallMs(),
     directories: machines.map(({ drive }) => filesOf(drive)),
     objects,
+    mirrorSource: features.find((each) => each.mirrorSource)!.mirrorSource!,
     contents: {
       opened: after("opened"),
       restored: after("restored"),
@@ -180,22 +210,30 @@ async function producers(site: Site): Promise<FeatureContents> {
   };
 }
 
+async function coordinatorOf(site: Site) {
+  return site.machines[await call(site, ({ groups }) => groups.coordinator()) - 1]!.node!.broker;
+}
+
 async function groups(site: Site): Promise<FeatureContents> {
-  const { groups } =
-    site.machines[await call(site, ({ groups }) => groups.coordinator()) - 1]!.node!.broker;
+  const { groups } = await coordinatorOf(site);
   const member = { memberId: "member", instanceId: null };
-  const { epoch } = await call(site, () =>
-    groups.consumerHeartbeat("billing", {
-      ...member,
-      clientId: "client",
-      clientHost: "client",
-      epoch: 0,
-      rebalanceTimeoutMs: 60_000,
-      topics: ["orders"],
-      pattern: null,
-      assignor: null,
-      owned: [],
-    }));
+  const join = (memberId: string) =>
+    call(site, () =>
+      groups.consumerHeartbeat("billing", {
+        ...member,
+        memberId,
+        clientId: "client",
+        clientHost: "client",
+        epoch: 0,
+        rebalanceTimeoutMs: 60_000,
+        topics: ["orders"],
+        pattern: null,
+        assignor: null,
+        owned: [],
+      }));
+  const { epoch } = await join(member.memberId);
+  // Its record refers to the equal subscription of the first member.
+  await join("second");
   const offsets = [{ partition: "orders", offset: 3, leaderEpoch: -1, metadata: "note" }];
   assert.deepEqual(
     await call(site, () => groups.commit("billing", { ...member, generation: epoch }, offsets)),
@@ -205,8 +243,65 @@ async function groups(site: Site): Promise<FeatureContents> {
     always: [["http", "/v1/groups/billing", {
       json: { offsets: [{ topic: "orders", committedOffset: 3 }] },
     }]],
-    opened: [["group", "billing", { members: [{ clientId: "client" }] }]],
+    opened: [["group", "billing", {
+      members: ["member", "second"].map((id) => ({ id, clientId: "client", topics: ["orders"] })),
+    }]],
   };
+}
+
+async function classicGroup(site: Site): Promise<FeatureContents> {
+  const { groups } = await coordinatorOf(site), group = "classic";
+  const client = { instanceId: "instance", clientId: "client", sessionTimeoutMs: 600_000 };
+  const type = { protocolType: "connect", protocol: "sessioned" };
+  const metadata = ENCODER.encode("metadata"), assignment = ENCODER.encode("assignment");
+  const { generation, memberId } = await call(site, () =>
+    groups.join(group, {
+      ...client,
+      memberId: "",
+      clientHost: "client",
+      rebalanceTimeoutMs: 60_000,
+      protocolType: type.protocolType,
+      protocols: [{ name: type.protocol, metadata }],
+      supportsMemberIdRequired: false,
+      canSkipAssignment: false,
+    }));
+  const member = { generation, memberId, instanceId: client.instanceId };
+  await call(
+    site,
+    () => groups.sync(group, { ...member, ...type, assignments: [{ memberId, assignment }] }),
+  );
+  const offsets = [{ partition: "orders", offset: 4, leaderEpoch: -1, metadata: "" }];
+  assert.deepEqual(await call(site, () => groups.commit(group, member, offsets)), [null]);
+  const members = [{
+    ...client,
+    id: memberId,
+    metadata: metadata.toBase64(),
+    assignment: assignment.toBase64(),
+  }];
+  return {
+    always: [["http", `/v1/groups/${group}`, {
+      json: { offsets: [{ topic: "orders", committedOffset: 4 }] },
+    }]],
+    opened: [["group", group, { kind: "classic", state: "stable", ...type, generation, members }]],
+    restored: [["group", group, { kind: "classic", members: [] }]],
+  };
+}
+
+/** Offset 0 precedes the group, 1 and 3 are accepted, 2 is released, and 4 is new. Members are not stored. */
+async function shareGroup(site: Site): Promise<FeatureContents> {
+  const { topic } = SHARE_GROUP;
+  await createTopic(site, topic);
+  await append(site, { topic, value: "v0" });
+  const consumer = await shareConsumer(site);
+  assert.deepEqual(await consumer.poll(500), []);
+  const batch = keyedBatch([1, 2, 3].map((n) => ({ key: "k", value: `v${n}` })));
+  await call(site, (broker) => broker.openAppends().append(topic, batch));
+  const jobs = await consumer.poll(5000);
+  assert.deepEqual(jobs.map(({ offset }) => offset), [1, 2, 3]);
+  for (const job of jobs) assert.ok(await consumer[job.offset === 2 ? "release" : "accept"](job));
+  consumer.crash();
+  await append(site, { topic, value: "v4" });
+  return { last: [["shareFetch", "", [{ offset: 2, attempt: 2 }, { offset: 4, attempt: 1 }]]] };
 }
 
 async function transactions(site: Site): Promise<FeatureContents> {
@@ -314,5 +409,134 @@ async function users(site: Site): Promise<FeatureContents> {
     always: [["user", USER, { quota, acls }], ["password", password, true], ["http", "/v1/users", {
       status: 403,
     }]],
+  };
+}
+
+/** Offset 1 is damaged on all disks before the backup has it. */
+async function acceptedLoss(site: Site): Promise<FeatureContents> {
+  const { bucket, machines, random } = site, { intercept } = bucket;
+  const topic = "salvaged", lost = "<lost message>", messages = [];
+  await createTopic(site, topic);
+  bucket.intercept = () => "refused";
+  for (const value of ["before", lost, "after"]) {
+    messages.push(await append(site, { topic, value }));
+  }
+  for (const machine of machines) machine.stop();
+  await site.until("all nodes stop", () => machines.every(({ state }) => state === "off"));
+  for (const machine of machines) {
+    assert.ok(new DiskCorruption(random).flipIn(machine, ENCODER.encode(lost)));
+  }
+  bucket.intercept = intercept;
+  await site.start();
+  for (const log of machines.flatMap(({ node }) => node!.inspect().store.list())) {
+    await site.settle("a replica is read", digestOf(log, crc32c).catch(() => {}));
+  }
+  await site.settle(
+    "the loss is accepted",
+    site.insist(random, async (broker) => {
+      const [damage] = damageOf(await broker.allStatuses());
+      if (damage?.state !== "lost") throw new Error("no loss is reported yet");
+      await broker.acceptLoss(damage);
+    }),
+  );
+  await site.poll(
+    "the segment is salvaged",
+    () => site.metadata.partitions.get(topic)!.lost !== undefined,
+  );
+  await awaitLeaders(site);
+  return {
+    always: [["messages", topic, messages.toSpliced(1, 1)], ["lost", topic, { first: 1, end: 2 }]],
+  };
+}
+
+/** A paused mirror with three topics: one lags, one has stopped at deleted records, and one is promoted. */
+async function mirror(site: Site): Promise<FeatureContents> {
+  const source = await startMirrorSource(site), { administer } = source;
+  const topics = ["copied", "stopped", "promoted"];
+  const produce = (topic: string, value: string) =>
+    administer((broker) => broker.openAppends().append(topic, keyedBatch([{ key: "k", value }])));
+  for (const topic of topics) {
+    await administer((broker) => broker.createTopic(topic, { partitions: 1, settings: {} }));
+    for (const value of ["v0", "v1"]) await produce(topic, value);
+  }
+  await administer((broker) => broker.deleteRecords("copied", 1));
+  await administer((broker) =>
+    commit(broker, { group: "moved", partition: "promoted", offset: 1 })
+  );
+  const spec = {
+    name: MIRROR,
+    bootstrap: `s1:${CLIENT_PORT}`,
+    configFile: "",
+    include: topics.join("|"),
+    exclude: "other",
+    bytesPerSecond: 9e6,
+    copiesAcls: false,
+  };
+  await call(site, ({ mirrors }) => mirrors.start(spec));
+  for (const topic of topics) await awaitOffset(site, { topic, offset: 1 });
+  await call(
+    site,
+    ({ mirrors }) => mirrors.promote({ name: MIRROR, topics: ["promoted"], isForced: false }),
+  );
+  await call(site, ({ mirrors }) => mirrors.pause(MIRROR));
+  await produce("stopped", "v2");
+  await administer((broker) => broker.deleteRecords("stopped", 3));
+  await call(site, ({ mirrors }) => mirrors.resume(MIRROR));
+  await site.poll(
+    "a copy stops",
+    () => site.metadata.topics.get("stopped")!.mirror!.stops.length > 0,
+  );
+  await call(site, ({ mirrors }) => mirrors.pause(MIRROR));
+  await produce("copied", "v2");
+  source.finish();
+  return {
+    mirrorSource: filesOf(source.machines[0]!.drive),
+    always: [
+      ["mirror", MIRROR, {
+        ...spec,
+        state: "paused",
+        promotedTopics: 1,
+        topics: [{ name: "copied", stoppedPartitions: 0 }, {
+          name: "stopped",
+          stoppedPartitions: 1,
+        }],
+      }],
+      ["messages", "copied", ["1 k=v1"]],
+      ["messages", "promoted", ["0 k=v0", "1 k=v1"]],
+      ["http", "/v1/groups/moved", {
+        json: { offsets: [{ topic: "promoted", committedOffset: 1 }] },
+      }],
+      ["isWritable", "copied", false],
+      ["isWritable", "promoted", true],
+    ],
+    last: [["resumeMirror", "copied", null], ["messages", "copied", ["1 k=v1", "2 k=v2"]]],
+  };
+}
+
+async function externalLogins(site: Site): Promise<FeatureContents> {
+  const issuer = await new TestIssuer(ISSUER_URL, () => site.clock.wallMs()).rotate();
+  // It outlasts the latest restore. Its private key is discarded.
+  const token = await issuer.token({ lifetimeS: 20 * 365 * 24 * 3600 }), name = "oidc:billing";
+  await trust(site, issuer);
+  await site.poll("the issuer's keys are stored", () => site.metadata.users.issuerKeys.size > 0);
+  const acls = [{
+    operation: "write",
+    resource: "topic",
+    isPrefix: false,
+    name: "orders",
+  }] as const;
+  const quota = { ...NO_QUOTA, connections: 11 },
+    defaults = { ...NO_QUOTA, connections: 22, partitions: 33 };
+  await call(site, ({ users }) => users.alterAcls(name, { add: acls }));
+  await call(site, ({ users }) => users.put(name, { quota }));
+  await call(site, ({ users }) => users.put(EVERYONE, { quota: defaults }));
+  return {
+    always: [
+      ["hasExternalLogins", "", true],
+      ["user", name, { acls, quota }],
+      ["quota", name, { connections: 11, partitions: 33 }],
+      ["quota", "oidc:other", defaults],
+    ],
+    last: [["token", token, { user: name }]],
   };
 }
