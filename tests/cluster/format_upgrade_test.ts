@@ -149,13 +149,22 @@ Deno.test("A cluster under load is upgraded, rolled back, upgraded again and fin
   });
 });
 
-Deno.test("The last release restores a backup of an upgraded cluster, which is then finalized", async () => {
+Deno.test("The last release is upgraded, rolled back, upgraded and finalized, and each build restores the other's backup", async () => {
   const release = exportLastRelease();
   await withClusterOf(
     release,
     (running) =>
       underLoad({ ...running, clientRoot: release }, async (load) => {
-        await load.roll(WORKING_TREE);
+        await restore(await backUp(running, load), { root: WORKING_TREE });
+        for (const root of [WORKING_TREE, release, WORKING_TREE]) {
+          for (const node of running.nodes) {
+            await load.roll(root, [node]);
+            // The operator upgrades the CLI last.
+            const args = ["cli", "--addr", node.clientAddress, "check", "--within", "120s"];
+            const { code, error, out } = await walrus(args, {}, { script: `${release}/main.ts` });
+            assert.equal(code, 0, out + error);
+          }
+        }
         await restore(await backUp(running, load), { root: release });
         assertResult(await finalize(running.nodes[0]!), { code: 0, text: /metadata version/ });
         await load.roll(WORKING_TREE);

@@ -16,9 +16,14 @@ export const WORKING_TREE: string = resolve(import.meta.dirname!, "../..");
 /** The paths are stable, because Deno caches compiled modules by their path. */
 const BUILDS = `${WORKING_TREE}/.cache/builds`;
 
-/** Exports the commit in `last_release.json`, and returns its root. @throws {Error} if git doesn't have the commit. */
+/** Like {@link exportRelease}, for the commit in `last_release.json`. */
 export function exportLastRelease(): string {
-  const { commit, version } = LAST_RELEASE, root = `${BUILDS}/${commit}`;
+  return exportRelease(LAST_RELEASE);
+}
+
+/** Exports the commit of a release, and returns its root. @throws {Error} if git doesn't have the commit. */
+export function exportRelease({ commit, version }: { commit: string; version: string }): string {
+  const root = `${BUILDS}/${commit}`;
   if (existsSync(root)) return root;
   const partial = `${root}.${Deno.pid}`;
   Deno.mkdirSync(partial, { recursive: true });

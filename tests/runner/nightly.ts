@@ -98,7 +98,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
   ),
   upgrades: {
     ...filePart("upgrades to a newer format, on real nodes and in the simulation", [
-      ...clusterFiles("format_upgrade"),
+      ...clusterFiles("format_upgrade", "unfinalized"),
       "tests/sim/mixed_builds_test.ts",
     ]),
     effort: 20,
