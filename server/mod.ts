@@ -16,6 +16,7 @@
  * | `partitions/` | appends, fetches and long polls, routed to the partition leader |
  * | `replication/` | segments: leader, followers, fencing and recovery |
  * | `metadata/` | the Raft state machine: nodes, topics, segments and users |
+ * | `schemas/` | decoding and encoding with a schema registry |
  * | `rpc/`, `records/`, `quotas/` | calls between nodes, the record batch format, and rate limits |
  * | `common/`, `metrics/` | configuration, errors, memory budget, background jobs and the metric registry |
  *

@@ -25,6 +25,7 @@ Deno.test("mirroredAclsOf() copies the rules that mean the same here", () => {
     "read topic logs,read topic lo*,read topic *",
   );
   assert.equal(granted({ operation: 7 }, { operation: 11 }), "alter topic logs");
+  assert.equal(granted({ principal: "User:CN=Zoë,O=Shop Ltd" }), "read topic logs");
   assert.equal(
     granted({}, { ...DENY, principal: "User:eve" }, { ...DENY, resourceName: "lo" }),
     "read topic logs",
@@ -37,7 +38,8 @@ Deno.test("mirroredAclsOf() never grants more than the source", () => {
     [{}, { ...DENY, ...PREFIX, principal: "User:*", host: "10.0.0.1", operation: 8 }],
     [{}, { ...DENY, resourceName: "*", principal: "Group:staff" }],
     [{ host: "10.0.0.1" }],
-    ["User:*", "User:ANONYMOUS", "User:anonymous", "Group:bob"].map((principal) => ({ principal })),
+    ["User:*", "User:ANONYMOUS", "User:anonymous", "Group:bob", "User:group:oidc:a", "User:@local"]
+      .map((principal) => ({ principal })),
     [{ resourceType: 4, resourceName: "kafka-cluster", operation: 7 }],
     [{ operation: 7 }],
     [{ ...PREFIX, resourceName: "" }, { patternType: 9 }],
