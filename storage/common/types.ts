@@ -95,6 +95,8 @@ export interface AppendWaiter {
  */
 export interface Log {
   readonly name: string;
+  /** The log's own durability mode, or else the store's. */
+  readonly durability: FsyncPolicy;
   /** Position of the first retained record. `trimHead` advances it. */
   readonly startPosition: number;
   readonly startOffset: number;

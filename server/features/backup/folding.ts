@@ -7,7 +7,7 @@
  * @module
  */
 
-import { sha256Of } from "../../../world/mod.ts";
+import { assert, sha256Of } from "../../../world/mod.ts";
 import type { BucketBounds } from "../../common/mod.ts";
 import {
   estimatedSnapshotBytes,
@@ -67,6 +67,10 @@ export class Folding {
   async fold({ partition }: Due, prefix: string): Promise<void> {
     const run = this.#isCurrent(partition) ? this.#nextRun(partition, prefix) : null;
     if (run === null) return;
+    assert(
+      run.every(({ replicas, stored }) => replicas.length === 0 && stored === prefix),
+      "only segments that are offloaded to the current prefix are folded",
+    );
     const sequence = (partition.foldCount ?? 0) + 1, entries = withAborts(partition, run);
     const bytes = await this.#encode(partition, { run, entries }), sha256 = sha256Of(bytes);
     const { topicEpoch, name: partitionName } = partition;

@@ -11,6 +11,7 @@
 
 import { INTERNAL_OFFSETS_TOPIC } from "../groups/offsets/mod.ts";
 import {
+  assert,
   AssertionError,
   Backoff,
   LogLimiter,
@@ -585,6 +586,16 @@ export class Planner {
         partition.info.compaction.generation > 0;
       if (!isDue || losesKeys) return problem;
       [isUnresponsive, second] = [true, this.#uploadedEnd(partition, failed.segment)];
+    }
+    for (const upload of uploads) {
+      const { isDone, segment } = upload;
+      if (isDone || segment.number < firstSegment || segment.number > second.segment) continue;
+      assert(
+        this.#uploads.hasObject(segment) || this.#uploads.isLost(upload) ||
+          (segment.number === second.segment &&
+            second.position <= this.#coveredOf(name, segment).position),
+        "M4: a restore point ends before the first record that is not uploaded",
+      );
     }
     const old = this.#newest?.partitions.get(name)?.first;
     const canReuseOld = old?.segment === second.segment && old.position <= second.position;

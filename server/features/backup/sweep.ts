@@ -14,6 +14,7 @@
  */
 
 import {
+  assert,
   isObjectStoreError,
   listObjects,
   MalformedError,
@@ -22,6 +23,7 @@ import {
 } from "../../../world/mod.ts";
 import { type BackgroundJob, forEachConcurrently, SerialTasks } from "../../common/mod.ts";
 import {
+  foldedRangeOf,
   isBackedUp,
   isManifestObsolete,
   type MetadataState,
@@ -47,6 +49,7 @@ import {
   parseManifestName,
   parseSegmentObjectName,
   parseTailName,
+  type SegmentId,
   segmentObjectName,
   snapshotObjectName,
   sweepObjectName,
@@ -265,6 +268,14 @@ export class Sweeper {
     const retained = restorePoints.filter(isRetained);
     // ⛔ Delete restore points before any object that they reference.
     const expired = restorePoints.filter((restorePoint, at) => !isRetained(restorePoint, at));
+    assert(
+      retained.some(({ timeMs }) => timeMs <= nowMs - keepMs),
+      "M5: the oldest time within the backup retention stays restorable",
+    );
+    assert(
+      retained.some(({ isWhole }) => isWhole) || !expired.some(({ isWhole }) => isWhole),
+      "a sweep keeps a complete restore point",
+    );
     await this.#runConcurrently(expired, ({ name }) => this.#deletions.add(name));
     const snapshotIndex = retained.reduce((min, m) => Math.min(min, m.snapshotIndex), Infinity);
     const kept = snapshotObjectName(prefix, snapshotIndex);
@@ -287,7 +298,10 @@ export class Sweeper {
   #deleteSegments(oldest: FoldedLogs): Promise<void> {
     return this.#forEach("segments/", async ({ name }) => {
       const id = parseSegmentObjectName(name);
-      if (id !== null && await oldest.isGone(id)) await this.#deletions.add(name);
+      if (id !== null && await oldest.isGone(id)) {
+        assertObsolete(oldest.state, id);
+        await this.#deletions.add(name);
+      }
     });
   }
 
@@ -403,4 +417,14 @@ export class Sweeper {
     // A backup cycle may detect a conflict during the sweep.
     await this.#deps.claims.requireNoConflict();
   }
+}
+
+/** It doesn't compare with the current metadata, because a forged restore point could then stop the node. */
+function assertObsolete(oldest: MetadataState, id: SegmentId): void {
+  const partition = oldest.partitions.get(id.partition);
+  if (partition === undefined || foldedRangeOf(partition, id.segment) !== undefined) return;
+  assert(
+    id.segment < openSegmentOf(partition).number && segmentWith(oldest, id) === undefined,
+    "Rule 7: a sweep keeps the segments of the oldest restore point, and all newer ones",
+  );
 }

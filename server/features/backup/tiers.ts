@@ -8,7 +8,7 @@
  * @module
  */
 
-import { isObjectStoreError } from "../../../world/mod.ts";
+import { assert, isObjectStoreError } from "../../../world/mod.ts";
 import { type BackgroundJob, forEachConcurrently, segmentSubject } from "../../common/mod.ts";
 import {
   backupPrefixOf,
@@ -62,6 +62,8 @@ export class Tiers {
    * until the manifest copy has been attempted.
    */
   readonly #copiedBefore: Map<string, number> = new Map();
+  /** The attempts that have compared their object with the replicas. Only assertions read it. */
+  readonly #verified: WeakSet<Due> = new WeakSet();
   #isStopped = false;
 
   constructor(context: BackupContext) {
@@ -181,6 +183,7 @@ export class Tiers {
       },
     );
     await this.#verifyAgainstReplicas(due, digest);
+    this.#verified.add(due);
     // Check again, because the replica reads may have been slow.
     const lastCheckMs = clock.nowMs();
     await requireReadable(this.#context, name);
@@ -287,7 +290,8 @@ export class Tiers {
     // The source may be missing if an earlier attempt has already copied it.
     await unlessUnusable(this.#context.store.copy(manifestObjectOf(folded).name, name));
     if (isFirstTry) return;
-    for (const segment of (await readRange(this.#context, folded, own)).all()) {
+    const segments = (await readRange(this.#context, folded, own)).all(), last = segments.at(-1);
+    for (const segment of segments) {
       if (this.#isStopped || !isRaftLeader()) return;
       if (segment.number < (this.#copiedBefore.get(name) ?? 0) || isGone(segment.number)) continue;
       // Continue after a lost object, so that the other objects are still copied before the old prefix is deleted.
@@ -299,6 +303,10 @@ export class Tiers {
       job.progressed();
     }
     if (failures.length > 0) throw failures[0];
+    assert(
+      last === undefined || last.number < this.#copiedBefore.get(name)! || isGone(last.number),
+      "F6: a range changes its prefix only after its segments are copied",
+    );
     // Identify the range by its last segment, because retention may have deleted the first ones.
     const segment = { ...range, number: range.manifest.lastNumber };
     await this.#propose({ kind: "storeSegments", prefix: own }, { partition, segment });
@@ -321,8 +329,13 @@ export class Tiers {
 
   #propose(
     command: typeof MARK_MISSING | { kind: "offloadSegments" | "storeSegments"; prefix: string },
-    { partition, segment: { generation, number, sha256 } }: Due,
+    due: Due,
   ): Promise<void> {
+    assert(
+      command.kind !== "offloadSegments" || this.#verified.has(due),
+      "a segment is offloaded only by the attempt that has verified its object",
+    );
+    const { partition, segment: { generation, number, sha256 } } = due;
     const segments = [{ partition: partition.name, segment: number, generation, sha256 }];
     return this.#context.metadata.propose({ ...command, segments });
   }

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { assert } from "../../../world/mod.ts";
 import type { FsyncPolicy, Log, RecordBatch } from "../../../storage/mod.ts";
 import { UnavailableError } from "../../common/mod.ts";
 import { copiesNeeded, isInternal, type PartitionInfo } from "../../metadata/mod.ts";
@@ -102,6 +103,11 @@ export class NewLog {
         throw new Error("digest mismatch between the copy and its source");
       }
     });
+    const log = this.#log, isDeleted = this.#context.store.get(log.name) !== log;
+    assert(
+      isDeleted || log.durablePosition === log.endPosition,
+      "a rewritten log is synced before it replaces a segment",
+    );
     return [nodeId, ...this.#others];
   }
 

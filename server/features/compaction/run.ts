@@ -7,6 +7,7 @@
  * @module
  */
 
+import { assert } from "../../../world/mod.ts";
 import { RecordBatchBuilder } from "../../../storage/mod.ts";
 import type { NewLogUpload } from "../backup/mod.ts";
 import type { StoredRecords } from "../../records/mod.ts";
@@ -27,6 +28,7 @@ import { addGap, type CleanerThread, type CleanResult, EMPTY_LOG, type LogEnd } 
 import { type CompactionContext, DISABLED_REASON } from "./context.ts";
 import { NewLog, otherReplicasFor } from "./new_log.ts";
 import { endOf, mayJoin, type Plan } from "./plan.ts";
+import { assertSafePlan } from "./plan_invariants.ts";
 
 /** The inputs of one {@link CompactionRun}. */
 export interface RunDeps {
@@ -57,6 +59,8 @@ export class CompactionRun {
   #generation: number;
   /** The segment for which the current generation is reserved, or `null` if there is none. */
   #reservedFor: SegmentInfo | null = null;
+  /** The segments that the second pass has reached. Only assertions read it. */
+  readonly #visited: Set<SegmentInfo> = new Set();
   #carriedOver = 0;
   #keyless = 0;
 
@@ -70,6 +74,11 @@ export class CompactionRun {
     this.#cleanedBefore = partition.compaction.cleanedBefore;
     this.#firstOpen = context.segments.leaderSegment(partition.name)!;
     this.#generation = partition.compaction.generation;
+    assertSafePlan(plan, {
+      partition,
+      lastStableOffset: this.#firstOpen.lastStableOffset,
+      hasBackup: context.backup !== null && isBackedUp(partition.topic),
+    });
   }
 
   /** Runs the compaction. After a failure, metadata may still show the run as in progress. */
@@ -170,6 +179,7 @@ export class CompactionRun {
   /** Cleans the first segment, merging the following ones if possible. Returns the number of segments processed. */
   async #cleanFirst(segments: readonly SegmentInfo[]): Promise<number> {
     const [first, second] = segments as [SegmentInfo, SegmentInfo?];
+    this.#visited.add(first);
     // Keep a hole (a range lost in a restore) as it is, so that consumers are still notified of the data loss.
     if (isHole(first)) return 1;
     const partition = this.#partition;
@@ -201,6 +211,7 @@ export class CompactionRun {
         end = cleaned.end;
       }
       merged.push(segment);
+      this.#visited.add(segment);
     }
     await this.#swap(log, { merged, end });
     return merged.length;
@@ -247,6 +258,11 @@ export class CompactionRun {
     log: NewLog,
     { end, merged }: { merged: readonly SegmentInfo[]; end: LogEnd },
   ): Promise<void> {
+    assert(
+      this.#plan.stateOnly !== undefined ||
+        this.#segments[this.#visited.size - 1] === merged.at(-1),
+      "a segment is replaced only after all earlier ones are cleaned",
+    );
     const gap = new RecordBatchBuilder(0);
     addGap(gap, end);
     await log.append(gap);

@@ -34,6 +34,8 @@ import type { StorageQuotas } from "../../quotas/mod.ts";
 import type { AppendMeter, RepairLink, Segments } from "../../replication/mod.ts";
 import type { Endpoints, Peers } from "../../rpc/mod.ts";
 
+export { assertContained } from "./assert_contained.ts";
+
 /** Everything that a feature adds to a node. */
 export interface Feature<Calls extends object = object> {
   /** The calls that the broker offers to clients. */

@@ -174,9 +174,13 @@ class Pair {
   }
 
   #led(number: number, node: { awaits: Promise<void> }) {
+    const log = this.#log;
     return {
       number,
       baseOffset: 0,
+      get highWatermark() {
+        return log.length;
+      },
       writer: {
         log: this.#accepted,
         hasLease: true,

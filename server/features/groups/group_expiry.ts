@@ -16,6 +16,7 @@ import {
   Sweep,
 } from "./offsets/mod.ts";
 import { earliestWallMs } from "../../replication/mod.ts";
+import { assertContained } from "../contract/mod.ts";
 
 /** Time for which an empty group without offsets stays visible, in milliseconds. */
 const EMPTY_GROUP_MS = 60_000;
@@ -56,11 +57,24 @@ export class GroupExpiry {
         writer.appendEach(names, (append, name) => {
           for (const record of expiredOf(table.groups.get(name))) {
             if (append.isFull) return "again";
+            this.#assertUnused(name, record);
             append.delete(record);
             if (isGroupState(record.partition)) onExpired(name);
           }
         }),
     });
+  }
+
+  #assertUnused(groupId: string, { commitMetadata, partition }: StoredOffset): void {
+    const { emptySinceMs, routes } = this.#deps, { name, topicEpoch } = partition;
+    if (!isGroupState(partition)) {
+      if (routes.isDeleted({ partition: name, topicEpoch })) return;
+      assertContained(
+        commitMetadata !== null,
+        "an offset that was committed over HTTP never expires",
+      );
+    }
+    assertContained(emptySinceMs(groupId) < Infinity, "a group with members never expires");
   }
 
   #expiredOf(

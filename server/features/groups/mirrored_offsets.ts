@@ -8,6 +8,7 @@ import type { Routes } from "../../partitions/mod.ts";
 import type { GroupCoordinator } from "./coordinator.ts";
 import { validateNames } from "./group_names.ts";
 import type { OffsetCommit, OffsetTable, StoredGroup } from "./offsets/mod.ts";
+import { assertContained } from "../contract/mod.ts";
 
 /** Whether a group has had a member or a commit in this cluster. Its records show that, also during a restart. */
 export function hasMoved(group: StoredGroup | undefined): boolean {
@@ -32,10 +33,16 @@ export function storeMirroredOffsets(
     const copies = commits.filter(({ partition }) =>
       routes.partitionNow(partition.name)?.topic.mirror !== undefined
     );
-    return quotas.write(
-      "",
-      copies,
-      () => writer.appendCommits(copies, { owner: "", quotaOwner: "" }),
-    );
+    return quotas.write("", copies, () => {
+      const group = table.groups.get(groupId);
+      for (const { partition } of copies) {
+        const old = table.groups.offsetIn(group, partition);
+        assertContained(
+          old === undefined || old.commitMetadata?.isMirrored,
+          "MR9: a mirror never replaces a local commit",
+        );
+      }
+      return writer.appendCommits(copies, { owner: "", quotaOwner: "" });
+    });
   }, segment);
 }

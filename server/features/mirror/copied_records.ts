@@ -19,7 +19,7 @@ import {
   type RecordBatchBuilder,
   RecordReader,
 } from "../../../storage/mod.ts";
-import { getInt16, getInt32, getInt64, MalformedError } from "../../../world/mod.ts";
+import { assert, getInt16, getInt32, getInt64, MalformedError } from "../../../world/mod.ts";
 import {
   assignBatch,
   type BatchHeader,
@@ -190,6 +190,10 @@ export class CopiedRecords {
   #place(batch: Uint8Array, baseOffset: number): void {
     const { out } = this.#deps;
     addGap(out, { gap: baseOffset - this.#firstOffset - out.entryCount, timestampMs: -1 });
+    assert(
+      this.#firstOffset + out.entryCount === baseOffset,
+      "MR2: a copied batch keeps the source's offset",
+    );
     assignBatch(batch, { baseOffset, leaderEpoch: -2 - this.end.epoch });
   }
 }

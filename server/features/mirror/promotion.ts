@@ -4,7 +4,7 @@
  * @module
  */
 
-import { sleep } from "../../../world/mod.ts";
+import { assert, sleep } from "../../../world/mod.ts";
 import { RejectedError, type SerialTasks, UnavailableError, withLimit } from "../../common/mod.ts";
 import {
   openSegmentOf,
@@ -60,6 +60,8 @@ export class Promoter {
   #ends: ReadonlyMap<string, { offset: number }> = new Map();
   #groups = 0;
   #isAbandoned = false;
+  /** Whether all checks have run. Only assertions read it. */
+  #isChecked = false;
 
   constructor(session: MirrorSession, request: PromotionRequest) {
     this.#session = session;
@@ -164,6 +166,7 @@ export class Promoter {
       }
     }
     await this.#checkAdded(partitions);
+    this.#isChecked = true;
   }
 
   /** A partition that appeared during the checks would be promoted unchecked, or left behind. */
@@ -253,6 +256,10 @@ export class Promoter {
           openSegmentOf(each).baseOffset
       ),
     }));
+    assert(
+      isForced || (this.#isChecked && this.#obstacles.size === 0),
+      "a promotion has passed all checks, unless it is forced",
+    );
     await metadata.propose({ kind: "promoteTopics", mirror, topics, isAll: names === null });
   }
 

@@ -21,6 +21,7 @@ import type { ListBounds } from "../../common/mod.ts";
 import { compareKeys, type PartReader, PartsWriter } from "./delay_list_part.ts";
 import type { QueueState } from "./queue_state.ts";
 import type { CurrentTime, ListKey, StoredList } from "./queue_types.ts";
+import { assertContained } from "../contract/mod.ts";
 
 /** Maximum number of messages in the lists of one queue and partition. Further delayed messages stay in runs. */
 export const DELAYED_MAX = 16_000_000;
@@ -133,6 +134,12 @@ export class DelayLists {
       return 0;
     }
     const end = Math.min(reader.end, first + count);
+    for (const { head } of stored.lists) {
+      assertContained(
+        compareKeys(head, reader) >= 0,
+        "the watermark skips no message of another delay list",
+      );
+    }
     this.#state.admit({ first, end, attempts, dateMs, lease: null, cause: null });
     list.head = stored.mark = { dateMs, first: end };
     list.left = Math.max(0, list.left - (end - first));

@@ -44,6 +44,7 @@ import { startOffsetOf } from "./queue_start.ts";
 import { QueueState } from "./queue_state.ts";
 import type { CurrentTime, StoredList } from "./queue_types.ts";
 import { RECORD_OVERHEAD_BYTES, RecordChain } from "./record_chain.ts";
+import { assertContained } from "../contract/mod.ts";
 
 /** Backoff after a failed write of a state record. */
 const BACKOFF = new Backoff({ minMs: 2, maxMs: 250 });
@@ -304,6 +305,10 @@ export class PartitionQueues {
     }
     // A list may have been removed only in memory, or its write may be in flight.
     await this.commit();
+    assertContained(
+      this.#lists().every(({ segment, unsaved }) => unsaved !== null || segment > lastSegment),
+      "Q13: no delay list remains in the segments that are compacted",
+    );
   }
 
   /** Returns an upper bound for the bytes that {@link carryLists} writes, or Infinity while the state is loading. */

@@ -234,6 +234,7 @@ export class Salvager {
     if (state === "lost") return loss.manifest !== null;
     const found = manifestLossOf(range), isLost = await backup.isManifestLost({ partition, range });
     if (loss.id === found.id) {
+      assert(state === "salvaging", "D2: a manifest is rebuilt only after its loss is accepted");
       if (isLost) await backup.unfold({ partition, segment: range }, { isManifestLost: true });
       dismiss(suspect);
     } else if (isLost) {
@@ -359,6 +360,7 @@ export class Salvager {
       rebuilt.log.isComplete || suspect.loss.id === acceptedId,
       "D2: only the accepted loss is given up",
     );
+    assert(log.count === sealed.segment.count, "a salvaged log has every offset of its segment");
     const replicas = await log.finish(), fields = fieldsOf(sealed.segment, rebuilt);
     await metadata.propose({ kind: "salvageSegment", ...target, ...fields, replicas });
     logger.log("warn", "salvaged a damaged segment", {

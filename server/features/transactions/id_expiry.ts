@@ -17,6 +17,7 @@ import {
   Sweep,
 } from "../groups/offsets/mod.ts";
 import { earliestWallMs } from "../../replication/mod.ts";
+import { assertContained } from "../contract/mod.ts";
 
 /** Minimum time to retain the id of an HTTP request, with its idempotency key, in milliseconds. */
 const RESERVED_RETENTION_MS_MIN = 60_000;
@@ -66,7 +67,12 @@ export class IdExpiry {
       expire: (names) =>
         writer.appendEach(names, (append, name) => {
           const id = table.transactionalIds.get(name);
-          if (id !== undefined && isExpired(id) && !isBusy(name)) append.saveId(name, null);
+          if (id === undefined || !isExpired(id) || isBusy(name)) return;
+          assertContained(
+            !table.transactionalIds.isUnfinished(name),
+            "an id with an unfinished transaction never expires",
+          );
+          append.saveId(name, null);
         }),
     });
   }

@@ -61,6 +61,7 @@ import type {
   TransactionReport,
 } from "./transaction_api.ts";
 import { IdExpiry } from "./id_expiry.ts";
+import { assertContained } from "../contract/mod.ts";
 
 /** Maximum wait for the id's previous transaction to complete, in milliseconds. Waiting saves the client a retry. */
 const ENDING_WAIT_MS = 2000;
@@ -519,6 +520,11 @@ export class TransactionCoordinator implements TransactionApi {
       term.ids.shares.addActive(id.share, growthBytes);
       term.writing.set(name, id);
       writes.push({ id, growthBytes, requests, responses });
+      assertContained(
+        !term.endings.has(name),
+        "a decision stays until all of its markers are committed",
+      );
+      if (before !== undefined) assertSuccessor(before, id);
       // ⛔ The decision and its offsets must be one append. A crash between them would make the group reprocess input.
       append.quotaOwner = id.saved.owner;
       id.writeTo(append);
@@ -703,6 +709,20 @@ export class TransactionCoordinator implements TransactionApi {
     this.#term.ids.close();
     this.#term = new Term(this.#deps);
   }
+}
+
+/** Asserts that a state may replace the id's committed state. Several requests may lie between the two. */
+function assertSuccessor({ saved: old }: TransactionalId, { saved }: TransactionalId): void {
+  assertContained(
+    saved.producer.producerId !== old.producer.producerId ||
+      saved.producer.epoch >= old.producer.epoch,
+    "a producer's epoch never decreases",
+  );
+  if (old.state !== "open" || old.partitions.size === 0) return;
+  assertContained(
+    saved.transaction === old.transaction && saved.partitions.size >= old.partitions.size,
+    "a transaction keeps its partitions until its decision is committed",
+  );
 }
 
 /** Describes an id, with at most `itemsMax` partitions and `itemsMax` groups. */

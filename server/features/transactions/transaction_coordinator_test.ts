@@ -74,7 +74,16 @@ class World {
       allCommitted: async () => void await this.#lastAppend,
       confirmHighWatermark: () => Promise.resolve(!this.isReplaced),
     };
-    const appendKeyedMessages = (batch: KeyedMessages) => this.#append(batch);
+    const led = {
+      number: 1,
+      baseOffset: 0,
+      highWatermark: 0,
+      writer,
+      appendKeyedMessages: async (batch: KeyedMessages): Promise<void> => {
+        await this.#append(batch);
+        led.highWatermark += batch.count;
+      },
+    };
     const partitionNow = (name: string) => (
       { ...PARTITION, name, index: 0, topic: {}, segments: [{ number: 1, leader: 1, count: null }] }
     );
@@ -84,7 +93,7 @@ class World {
       mustFindPartition: (name: string) => Promise.resolve(partitionNow(name)),
       topicIds: { of: () => "" },
       segments: {
-        leaderSegment: () => ({ number: 1, baseOffset: 0, writer, appendKeyedMessages }),
+        leaderSegment: () => led,
       },
     });
     const newFile = (): ScratchFile => {

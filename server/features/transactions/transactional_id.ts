@@ -44,6 +44,7 @@ import {
   UnknownProducerError,
 } from "../../common/mod.ts";
 import { type OffsetAppend, shareOf, type StoredId } from "../groups/offsets/mod.ts";
+import { assertContained } from "../contract/mod.ts";
 
 /** The highest epoch that is issued to a producer. The next epoch is reserved for markers that fence the producer. */
 export const EPOCH_MAX = 32_766;
@@ -575,6 +576,7 @@ export class TransactionalId {
 
   #decide(isCommit: boolean, marker: ProducerEpoch, now: CurrentTime): void {
     const saved = this.#saved;
+    assertContained(!isCommit || saved.state === "open", "only an open transaction commits");
     if (isCommit) this.#committedOffsets = [...this.#committedOffsets, ...saved.offsets.values()];
     this.#entriesBytes -= bytesOf(saved.offsets.values());
     saved.offsets.clear();

@@ -191,6 +191,10 @@ export class Replicas {
       this.#isReady && !this.#deps.fences.isUncertain(replica.name),
       "an uncertain replica acknowledges nothing",
     );
+    assert(
+      replica.log?.durability !== "each" || extent.durable <= replica.log.durablePosition,
+      "a follower syncs records before it acknowledges them",
+    );
     replica.emit?.({ kind: "acknowledge", length: extent.durable });
     return extent;
   }

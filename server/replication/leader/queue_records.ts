@@ -6,6 +6,7 @@
  * @module
  */
 
+import { assert } from "../../../world/mod.ts";
 import {
   hasControlRecords,
   type PartitionInfo,
@@ -138,6 +139,10 @@ export class QueueRecords {
    * Appends a record synchronously, and resolves when it is committed. Throws like `SegmentWriter.appendAtomically`.
    */
   append(queues: Uint8Array, { isChange = false, listsFrom, parts }: DelayListRefs): Promise<void> {
+    assert(
+      !isChange || this.#writer.control.queuesAt !== null,
+      "QS1: a delta follows a state record in its segment",
+    );
     return this.#writer.appendControl((before, position) =>
       encodeQueuesRecords(before, { isChange, listsFrom, parts, queues, position })
     );

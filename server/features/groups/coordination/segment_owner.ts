@@ -17,6 +17,7 @@ import { errorCodeOf, NotLeaderError, SegmentClosedError } from "../../../common
 import type { KeyedMessages } from "../../../records/mod.ts";
 import { openSegmentOf } from "../../../metadata/mod.ts";
 import { isNotLeading, type Routes } from "../../../partitions/mod.ts";
+import { assertContained } from "../../contract/mod.ts";
 
 /** Maximum time that a request waits for this node to open its next segment, in milliseconds. */
 const OPEN_WAIT_MS_MAX = 2000;
@@ -114,9 +115,14 @@ export class SegmentOwner {
     if (entries.count === 0) return;
     const led = this.#deps.routes.segments.leaderSegment(this.#deps.topic);
     if (led?.number !== this.#segment) throw this.notOwnerError();
+    const endMin = led.highWatermark + entries.count;
     this.#writes++;
     try {
       await led.appendKeyedMessages(entries);
+      assertContained(
+        led.highWatermark >= endMin,
+        "a coordinator's append is committed in its own segment",
+      );
     } catch (error) {
       if (isNotLeading(error)) throw this.notOwnerError();
       this.#isUncertain = true;

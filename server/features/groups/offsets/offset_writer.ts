@@ -28,6 +28,7 @@ import {
 import type { OffsetTable } from "./offset_table.ts";
 import type { StoredOffset } from "./stored_group.ts";
 import type { LagProbe } from "./lag_probe.ts";
+import { assertContained } from "../../contract/mod.ts";
 
 /** Target number of records per append in a bulk operation. An append can hold twice as many maximum-length keys. */
 export const APPEND_BATCH_MESSAGES = 1000;
@@ -108,6 +109,11 @@ export class OffsetWriter {
   /** See `SegmentOwner.append()`. */
   async append(append: OffsetAppend): Promise<void> {
     if (append.entries.count === 0) return;
+    const before = this.#log.next;
+    assertContained(
+      append.start === before.baseOffset + before.index,
+      "no record is written between the checks of an append and the append",
+    );
     const committed = this.#log.append(append.entries);
     const { baseOffset, index, segment } = this.#log.next;
     const unapplied = this.#unapplied, table = this.#table;

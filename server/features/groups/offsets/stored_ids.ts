@@ -77,6 +77,10 @@ export class StoredIds {
     return [...this.#ids.resident.values()];
   }
 
+  isUnfinished(name: string): boolean {
+    return this.#ids.resident.has(name);
+  }
+
   apply(record: Exclude<OffsetRecord, { kind: "offset" }>, offset: number): void {
     const { name } = record, ids = this.#ids;
     if (record.kind === "change") {
