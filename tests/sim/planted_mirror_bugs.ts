@@ -7,6 +7,7 @@
 import type { PlantedBug } from "./planted_bugs.ts";
 
 const MIRROR = "server/features/mirror/", APPENDER = "server/replication/leader/batch_appender.ts";
+const OFFSETS = "server/features/groups/mirrored_offsets.ts";
 const HISTORIES = { file: "tests/sim/mirror/histories_test.ts", filter: "despite faults" };
 const PROMOTION = "tests/sim/mirror/promotion_test.ts";
 const COPY = "tests/sim/mirror/copy_test.ts";
@@ -65,12 +66,17 @@ export const PLANTED_MIRROR_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "verifiedMs > startMs",
     to: "true",
   }),
-  mirrorOverwritesGroup: foundBy({ file: PROMOTION, filter: "follows the source" }, {
+  mirrorOverwritesGroup: {
     rule: "MR9: a group that has moved is never overwritten",
-    file: "server/features/groups/mirrored_offsets.ts",
-    from: "!commitMetadata?.isMirrored",
-    to: "false",
-  }),
+    edits: [
+      { file: OFFSETS, from: "!commitMetadata?.isMirrored", to: "false" },
+      // The assertion alone would also prevent the write.
+      { file: OFFSETS, from: "old.commitMetadata?.isMirrored", to: "true" },
+    ],
+    scenario: null,
+    seedsMax: 1,
+    test: { file: PROMOTION, filter: "follows the source" },
+  },
   mirrorCopiesLate: foundBy({ file: PROMOTION, filter: "cut off" }, {
     rule: "MR7: a promotion waits for the leaders",
     file: `${MIRROR}promotion.ts`,
