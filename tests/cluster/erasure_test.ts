@@ -1,5 +1,5 @@
 /**
- * Searches the files of three real nodes and their bucket for deleted values. `tests/sim/erasure_test.ts` covers more
+ * Searches the files of three real nodes and their bucket for deleted values. `tests/sim/operations/erasure_test.ts` covers more
  * scenarios.
  *
  * @module

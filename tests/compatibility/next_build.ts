@@ -3,7 +3,7 @@
  * tree as the _older_ side of an upgrade, which can't be fixed once it is released.
  *
  * Its feature is a cluster label. `PUT /v1/cluster/label` commits a new command, and snapshots store the label.
- * `tests/sim/planted_edits_test.ts` fails if an edit no longer applies.
+ * `tests/sim/planted/edits_test.ts` fails if an edit no longer applies.
  *
  * @module
  */

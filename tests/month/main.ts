@@ -12,9 +12,9 @@ import type { ClusterBroker } from "../../server/broker/mod.ts";
 import { INTERNAL_OFFSETS_TOPIC } from "../../server/features/groups/offsets/mod.ts";
 import { encodeSnapshot, partitionName } from "../../server/metadata/mod.ts";
 import { producedBatch } from "../helpers/records/mod.ts";
-import { sendHttp } from "../sim/http_client.ts";
-import { SimKafkaClient } from "../sim/kafka_client.ts";
-import { SmallNode } from "../sim/small_node.ts";
+import { sendHttp } from "../sim/clients/http_client.ts";
+import { SimKafkaClient } from "../sim/clients/kafka_client.ts";
+import { SmallNode } from "../sim/memory/small_node.ts";
 
 const MINUTE_MS = 60_000, DAY_MS = 24 * 60 * MINUTE_MS, MIB = 1024 * 1024;
 const DAYS = 30, PARTITIONS = 3, FLINK_PARALLELISM = 16;

@@ -33,14 +33,14 @@ const README_TESTS = taskStep("test");
 
 /** The simulations of `deno task test`. */
 const SHORT_SIMULATIONS = [
-  "tests/sim/failed_disk_test.ts",
-  "tests/sim/planted_edits_test.ts",
+  "tests/sim/damage/failed_disk_test.ts",
+  "tests/sim/planted/edits_test.ts",
   "tests/sim/raft/simulation_test.ts",
-  "tests/sim/replay_test.ts",
+  "tests/sim/seeded/replay_test.ts",
   "tests/sim/storage/store_simulation_test.ts",
 ];
 /** Simulations that are too slow for the gate. The nightly part `seeds` runs them. */
-const NIGHTLY_SIMULATIONS = ["tests/sim/unread_responses_test.ts"];
+const NIGHTLY_SIMULATIONS = ["tests/sim/memory/unread_responses_test.ts"];
 /** The multi-process tests of `deno task test`. */
 const SHORT_FILES = [
   ...clusterFiles("protocol", "rollover", "crash"),

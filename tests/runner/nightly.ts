@@ -5,7 +5,7 @@
  */
 
 import { existsSync } from "node:fs";
-import { PLANTED_BUGS } from "../sim/planted_bugs.ts";
+import { PLANTED_BUGS } from "../sim/planted/bugs.ts";
 import { EXECUTABLE_STEPS } from "./gate.ts";
 import {
   fileStep,
@@ -99,7 +99,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
   upgrades: {
     ...filePart("upgrades to a newer format, on real nodes and in the simulation", [
       ...clusterFiles("format_upgrade"),
-      "tests/sim/mixed_builds_test.ts",
+      "tests/sim/operations/mixed_builds_test.ts",
     ]),
     effort: 20,
   },

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { SUITES as KAFKA_SUITES } from "../conformance/kafka/results.ts";
-import { PLANTED_BUGS } from "../sim/planted_bugs.ts";
+import { PLANTED_BUGS } from "../sim/planted/bugs.ts";
 import { SUITES } from "./gate.ts";
 import { PARTS } from "./nightly.ts";
 import type { Phase } from "./phases.ts";

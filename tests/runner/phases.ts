@@ -26,7 +26,7 @@ const LONG_GROUPS = [
  */
 const NEEDS_OWN_ISOLATE = /\bmemoryUsage\(|\bDeno\.test\.\w|"unhandledrejection"|assign\(Deno, /;
 const CPUS = navigator.hardwareConcurrency;
-const LONGEST_SIMULATION = "tests/sim/simulation_test.ts";
+const LONGEST_SIMULATION = "tests/sim/seeded/simulation_test.ts";
 /** Number of simulation files that share an isolate. */
 const SIMULATIONS_PER_GROUP = 8;
 

@@ -30,7 +30,7 @@ const LONG_SIMULATIONS = [
 const NOT_SOURCE = /^(dist|data)$|(^|\/)(\.|node_modules$)/;
 
 /** The search for planted bugs. It is neither a unit test nor one of {@link simulationFiles}. */
-export const PLANTED_BUGS_FILE = "tests/sim/planted_bugs_test.ts";
+export const PLANTED_BUGS_FILE = "tests/sim/planted/bugs_test.ts";
 
 /** Returns the paths of all test files, relative to the repository root and sorted. */
 export function testFiles(): string[] {

@@ -9,12 +9,12 @@ import type { Broker } from "../../server/broker/mod.ts";
 import { NODE_SETTINGS } from "../../server/common/mod.ts";
 import { type ObjectStore, onBrokenInvariant } from "../../world/mod.ts";
 import { SeededRandom, SimBucket, SimClock, SimNetwork } from "./world/mod.ts";
-import { SimClient } from "./client.ts";
+import { SimClient } from "./clients/client.ts";
 import { Machine, type MachineEnvironment, RAFT_PORT } from "./machine.ts";
 import { drawShape } from "./draw_shape.ts";
 import type { Shape } from "./shape.ts";
 import { Transcript } from "./transcript.ts";
-import { SimKafkaClient } from "./kafka_client.ts";
+import { SimKafkaClient } from "./clients/kafka_client.ts";
 
 /** Timeout of one test step, in simulated milliseconds. */
 export const STEP_MS_MAX = 60_000;

@@ -6,7 +6,7 @@
 
 import type { FsyncPolicy } from "../../storage/mod.ts";
 import { bypassLimits, TINY_LIMITS } from "../helpers/storage/tiny_limits.ts";
-import { type FaultScenarioName, ON_DEMAND, SCENARIOS } from "./scenarios.ts";
+import { type FaultScenarioName, ON_DEMAND, SCENARIOS } from "./seeded/scenarios.ts";
 import type { FaultName, Shape } from "./shape.ts";
 import type { SeededRandom } from "./world/mod.ts";
 

@@ -8,24 +8,24 @@
 // deno-lint-ignore-file no-console
 import { parseArgs } from "node:util";
 import { fileURLToPath } from "node:url";
-import { describePlantedBug } from "./planted_bug_list.ts";
-import { PLANTED_BUGS } from "./planted_bugs.ts";
+import { describePlantedBug } from "./planted/bug_list.ts";
+import { PLANTED_BUGS } from "./planted/bugs.ts";
 import {
   describeFinding,
   type PlantedBugFinding,
   RepositoryCopy,
   summarizeFindings,
-} from "./planted_bug_run.ts";
+} from "./planted/bug_run.ts";
 import {
   addTotals,
   replayCommand,
   runSeedsInParallel,
   type SeedFailure,
-} from "./parallel_seeds.ts";
+} from "./seeded/parallel_seeds.ts";
 import { BUCKET_SCENARIOS } from "./bucket/mod.ts";
-import { CRASH_SCENARIOS } from "./crash_steps.ts";
-import { SCENARIOS } from "./scenarios.ts";
-import { type ScenarioName, simulate } from "./simulation.ts";
+import { CRASH_SCENARIOS } from "./seeded/crash_steps.ts";
+import { SCENARIOS } from "./seeded/scenarios.ts";
+import { type ScenarioName, simulate } from "./seeded/simulation.ts";
 
 const PROBLEMS_SHOWN_MAX = 12;
 const WORKERS_MAX = 256;

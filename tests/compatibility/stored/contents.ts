@@ -10,7 +10,7 @@ import { isPasswordOf } from "../../../server/auth/scram.ts";
 import type { ClusterBroker } from "../../../server/broker/cluster_broker.ts";
 import { messagesOf } from "../../../server/records/mod.ts";
 import type { Site } from "../../sim/bucket/site.ts";
-import { sendHttp } from "../../sim/http_client.ts";
+import { sendHttp } from "../../sim/clients/http_client.ts";
 import { differences, plainOf } from "../differences.ts";
 
 /** The probes to run, in order. Some change the cluster. */

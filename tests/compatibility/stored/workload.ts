@@ -15,7 +15,7 @@ import { BatchWriter } from "../../../server/records/mod.ts";
 import { crc32cByTables as crc32c } from "../../../storage/mod.ts";
 import { keyedBatch } from "../../helpers/records/mod.ts";
 import type { Site } from "../../sim/bucket/site.ts";
-import { openTransaction } from "../../sim/open_transaction.ts";
+import { openTransaction } from "../../sim/clients/open_transaction.ts";
 import { acquire, call, type Contents, HOUR_MS, QUEUE, USER } from "./contents.ts";
 import { filesOf, type FrozenCluster, newSite } from "./site.ts";
 

@@ -5,7 +5,7 @@
  * @module
  */
 
-import { decodeFetched, errorNameOf } from "../../sim/fetched.ts";
+import { decodeFetched, errorNameOf } from "../../sim/clients/fetched.ts";
 import { type Body, isStruct, type RequestStep, type Session, textOf } from "./steps.ts";
 
 /** One field that differs. */

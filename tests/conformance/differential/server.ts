@@ -10,7 +10,7 @@ import type { ApiName } from "../../../server/protocols/kafka/frames.ts";
 import { RealNetwork } from "../../../world/real/mod.ts";
 import { pause } from "../../cluster/load.ts";
 import { type Body, isStruct, type RequestStep } from "./steps.ts";
-import { errorNameOf } from "../../sim/fetched.ts";
+import { errorNameOf } from "../../sim/clients/fetched.ts";
 
 /** After these errors, the request had no effect, and clients repeat it. A lasting one is a difference. */
 const TRANSIENT =

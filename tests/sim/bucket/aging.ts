@@ -18,7 +18,7 @@
 import { type Command, isFolded } from "../../../server/metadata/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import type { Machine } from "../machine.ts";
-import { findPartialReplicaOf, readReplicas } from "../replicas_checker.ts";
+import { findPartialReplicaOf, readReplicas } from "../checks/replicas_checker.ts";
 import type { SeededRandom } from "../world/mod.ts";
 import type { BackedUpSite } from "./backed_up_site.ts";
 import { ORDERS } from "./clients.ts";

@@ -26,7 +26,7 @@ import { sleep } from "../../../world/mod.ts";
 import type { SeededRandom } from "../world/mod.ts";
 import { type BucketHistory, type Content, type Sent, textOf } from "./history.ts";
 import type { Site } from "./site.ts";
-import { committedOffset } from "../committed_offset.ts";
+import { committedOffset } from "../clients/committed_offset.ts";
 
 /** The names of the partitions in the table above, and of the queue. */
 export const ORDERS = "orders";

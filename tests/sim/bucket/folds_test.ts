@@ -1,6 +1,6 @@
 /**
  * Directed tests of folded ranges (docs/internals/tiered-storage.md). A test with a rule id in its name detects its
- * planted bugs (`planted_fold_bugs.ts`). The scenario `bucket` combines folds with random faults.
+ * planted bugs (`planted/fold_bugs.ts`). The scenario `bucket` combines folds with random faults.
  *
  * @module
  */
@@ -26,7 +26,7 @@ import {
 import { crc32cByTables as crc32c } from "../../../storage/mod.ts";
 import { keyedBatch } from "../../helpers/records/mod.ts";
 import { STEP_MS_MAX } from "../directed_cluster.ts";
-import { openTransaction } from "../open_transaction.ts";
+import { openTransaction } from "../clients/open_transaction.ts";
 import { setUp } from "../queues/directed.ts";
 import { SeededRandom } from "../world/mod.ts";
 import { metricValue } from "../../helpers/metric_value.ts";

@@ -18,7 +18,7 @@ import { DELIVER_AFTER } from "../../../server/features/queues/mod.ts";
 import type { TraceEvent } from "../../../server/replication/segment/mod.ts";
 import { crc32cByTables } from "../../../storage/mod.ts";
 import type { AppendEvent } from "../../conformance/transactions/checker.ts";
-import { GroundTruth } from "../ground_truth.ts";
+import { GroundTruth } from "../checks/ground_truth.ts";
 
 const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder();

@@ -13,10 +13,10 @@
 
 import { enableSlowAssertions } from "../../../world/mod.ts";
 import { isFolded, isOffloaded } from "../../../server/metadata/mod.ts";
-import { Nemesis } from "../nemesis.ts";
-import { Operator } from "../operator.ts";
-import { findPartialReplica } from "../replicas_checker.ts";
-import type { SimOptions, SimResult } from "../simulation.ts";
+import { Nemesis } from "../seeded/nemesis.ts";
+import { Operator } from "../seeded/operator.ts";
+import { findPartialReplica } from "../checks/replicas_checker.ts";
+import type { SimOptions, SimResult } from "../seeded/simulation.ts";
 import { SeededRandom } from "../world/mod.ts";
 import { Aging } from "./aging.ts";
 import { BackedUpSite } from "./backed_up_site.ts";

@@ -11,7 +11,7 @@ import type { ObservedCluster, ObservedMessage, ObservedPartition } from "./chec
 import { BILLING, JOBS, ORDERS, QUEUE, read, take } from "./clients.ts";
 import { type BucketHistory, catalogOf, textOf } from "./history.ts";
 import type { Site } from "./site.ts";
-import { committedOffset } from "../committed_offset.ts";
+import { committedOffset } from "../clients/committed_offset.ts";
 
 const PAUSE_MS = 10;
 

@@ -1,6 +1,6 @@
 /**
  * Directed schedules for the backup rules (docs/internals/backup.md), most of which random faults rarely produce. The
- * tests use the checks of the scenario `bucket`, and each detects a planted bug (`planted_bucket_bugs.ts`).
+ * tests use the checks of the scenario `bucket`, and each detects a planted bug (`planted/bucket_bugs.ts`).
  *
  * Node 1 is the Raft leader and the backup planner. By default, node 2 leads all partitions.
  *

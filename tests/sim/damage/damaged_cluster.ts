@@ -10,7 +10,7 @@ import { runDump } from "../../../cli/dump.ts";
 import { damageOf, problemLine, problemsOf } from "../../../server/reports/mod.ts";
 import { keyedBatch } from "../../helpers/records/mod.ts";
 import { STEP_MS_MAX } from "../directed_cluster.ts";
-import { DiskCorruption } from "../disk_corruption.ts";
+import { DiskCorruption } from "./disk_corruption.ts";
 import { setUp } from "../queues/directed.ts";
 import type { Shape } from "../shape.ts";
 import { SeededRandom } from "../world/mod.ts";

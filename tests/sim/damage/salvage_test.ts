@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import type { ClusterBroker } from "../../../server/broker/mod.ts";
 import { isFolded, openSegmentOf } from "../../../server/metadata/mod.ts";
 import { keyedBatch } from "../../helpers/records/mod.ts";
-import { openTransaction } from "../open_transaction.ts";
+import { openTransaction } from "../clients/open_transaction.ts";
 import { type DamagedCluster, damagedCluster, valueOf } from "./damaged_cluster.ts";
 
 const BUCKET = { everyMs: 1000, keepMs: 3_600_000 };

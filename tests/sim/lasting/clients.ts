@@ -7,10 +7,10 @@
 import assert from "node:assert/strict";
 import type { ClusterBroker } from "../../../server/broker/mod.ts";
 import { keyedBatch } from "../../helpers/records/mod.ts";
-import { SimClient } from "../client.ts";
+import { SimClient } from "../clients/client.ts";
 import type { DirectedCluster } from "../directed_cluster.ts";
-import { readPage, sendHttp } from "../http_client.ts";
-import { SimKafkaClient } from "../kafka_client.ts";
+import { readPage, sendHttp } from "../clients/http_client.ts";
+import { SimKafkaClient } from "../clients/kafka_client.ts";
 import type { Machine } from "../machine.ts";
 import { QUEUE } from "../queues/directed.ts";
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import type { Broker } from "../../../server/broker/mod.ts";
 import { decodeSnapshot, encodeSnapshot } from "../../../server/metadata/mod.ts";
 import { mirrorProblems } from "../../../server/reports/mirror_problems.ts";
-import { openTransaction } from "../open_transaction.ts";
+import { openTransaction } from "../clients/open_transaction.ts";
 import { batchOf, ClusterPair, commit, committed, MIRROR, readAll } from "./cluster_pair.ts";
 
 /** Copies two messages, and lets `change` act on the source during a pause. Returns the advice of `check`. */

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import type { Broker, ClusterBroker } from "../../../server/broker/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import { testSeeds } from "../../helpers/world/mod.ts";
-import { administer } from "../administer.ts";
+import { administer } from "../clients/administer.ts";
 import type { DirectedCluster } from "../directed_cluster.ts";
 import { SeededRandom } from "../world/mod.ts";
 import { batchOf, ClusterPair, commit, committed, MIRROR, readAll } from "./cluster_pair.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import type { PromotionRequest } from "../../../server/features/mirror/mod.ts";
-import { openTransaction } from "../open_transaction.ts";
+import { openTransaction } from "../clients/open_transaction.ts";
 import { batchOf, ClusterPair, commit, committed, MIRROR } from "./cluster_pair.ts";
 
 function promote({ target }: ClusterPair, request: Partial<PromotionRequest> = {}) {

@@ -17,7 +17,7 @@ import {
 import { crc32cByTables } from "../../../storage/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import { startedCluster } from "../directed_cluster.ts";
-import { SimKafkaClient } from "../kafka_client.ts";
+import { SimKafkaClient } from "../clients/kafka_client.ts";
 import type { Shape } from "../shape.ts";
 
 /** The queue of these tests. */

@@ -6,7 +6,7 @@
 
 import { openSegmentOf } from "../../../server/metadata/mod.ts";
 import { sleep } from "../../../world/mod.ts";
-import { SimKafkaClient } from "../kafka_client.ts";
+import { SimKafkaClient } from "../clients/kafka_client.ts";
 import { QUEUE, type setUp } from "./directed.ts";
 
 const FETCH_WAIT_MS = 100;

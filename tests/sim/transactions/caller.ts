@@ -7,7 +7,7 @@
 import { parsePartitionName } from "../../../server/metadata/mod.ts";
 import { ERROR_CODES } from "../../../server/protocols/kafka/codec/mod.ts";
 import { sleep } from "../../../world/mod.ts";
-import { SimKafkaClient } from "../kafka_client.ts";
+import { SimKafkaClient } from "../clients/kafka_client.ts";
 import type { SeededRandom, SimClock, SimNetwork } from "../world/mod.ts";
 import type { Reading, TransactionHistory } from "./history.ts";
 

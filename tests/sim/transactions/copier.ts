@@ -9,7 +9,7 @@ import { parsePartitionName } from "../../../server/metadata/mod.ts";
 import { ERROR_CODES } from "../../../server/protocols/kafka/codec/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import { producedBatch } from "../../helpers/records/mod.ts";
-import type { SimKafkaClient } from "../kafka_client.ts";
+import type { SimKafkaClient } from "../clients/kafka_client.ts";
 import type { SeededRandom } from "../world/mod.ts";
 import { Caller, NonRetriableError, type TransactionDeps } from "./caller.ts";
 import type { Job } from "./history.ts";

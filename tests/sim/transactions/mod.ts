@@ -8,8 +8,8 @@
 import { ERROR_CODES } from "../../../server/protocols/kafka/codec/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import { producedBatch } from "../../helpers/records/mod.ts";
-import { readPage } from "../http_client.ts";
-import type { TopicAdmin } from "../topic_admin.ts";
+import { readPage } from "../clients/http_client.ts";
+import type { TopicAdmin } from "../seeded/topic_admin.ts";
 import type { SeededRandom } from "../world/mod.ts";
 import { Caller, NonRetriableError, type TransactionDeps } from "./caller.ts";
 import { BRIEF_TOPIC, Copier, offsetPartitionOf, TRANSACTION_TIMEOUT_MS } from "./copier.ts";

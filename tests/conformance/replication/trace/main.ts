@@ -20,8 +20,8 @@
 // deno-lint-ignore-file no-console
 import { parseArgs } from "node:util";
 import type { TraceEvent } from "../../../../server/replication/segment/mod.ts";
-import { type FaultScenarioName, SCENARIOS } from "../../../sim/scenarios.ts";
-import { simulate } from "../../../sim/simulation.ts";
+import { type FaultScenarioName, SCENARIOS } from "../../../sim/seeded/scenarios.ts";
+import { simulate } from "../../../sim/seeded/simulation.ts";
 import { mergeTraces, parseTrace } from "../merge.ts";
 import type { SpecTrace } from "./spec_step.ts";
 import { mutateTrace } from "./mutations.ts";

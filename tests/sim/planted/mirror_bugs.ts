@@ -1,0 +1,98 @@
+/**
+ * Planted bugs in mirrors. docs/internals/mirror.md defines the rules.
+ *
+ * @module
+ */
+
+import type { PlantedBug } from "./bugs.ts";
+
+const MIRROR = "server/features/mirror/", APPENDER = "server/replication/leader/batch_appender.ts";
+const OFFSETS = "server/features/groups/mirrored_offsets.ts";
+const HISTORIES = { file: "tests/sim/mirror/histories_test.ts", filter: "despite faults" };
+const PROMOTION = "tests/sim/mirror/promotion_test.ts";
+const COPY = "tests/sim/mirror/copy_test.ts";
+
+function foundBy(
+  test: NonNullable<PlantedBug["test"]>,
+  { rule, ...edit }: Record<"file" | "from" | "rule" | "to", string>,
+): PlantedBug {
+  return { rule, edits: [edit], scenario: null, seedsMax: 1, test };
+}
+
+/** The planted bugs of this file, by name. */
+export const PLANTED_MIRROR_BUGS: Readonly<Record<string, PlantedBug>> = {
+  mirrorTakesWrites: foundBy(HISTORIES, {
+    rule: "MR1: a mirrored topic takes no other write",
+    file: APPENDER,
+    from: "requireUnmirrored(this.#deps.topic?.());",
+    to: "",
+  }),
+  mirrorClosesGaps: foundBy(HISTORIES, {
+    rule: "MR2: missing offsets become gap records",
+    file: `${MIRROR}copied_records.ts`,
+    from: "gap: baseOffset - this.#firstOffset - out.entryCount",
+    to: "gap: 0",
+  }),
+  mirrorCopiesAborted: foundBy({
+    file: `${MIRROR}copied_records_test.ts`,
+    filter: "exactly the committed",
+  }, {
+    rule: "MR3: only committed records are copied",
+    file: `${MIRROR}copied_records.ts`,
+    from: "!this.#producers.has(header.producerId)",
+    to: "true",
+  }),
+  mirrorIgnoresEpochs: foundBy({ file: COPY, filter: "lost its end" }, {
+    rule: "MR4: a truncated source stops the copy",
+    file: `${MIRROR}partition_copy.ts`,
+    from: "if (hasDiverged)",
+    to: "if (false)",
+  }),
+  mirrorIgnoresTopicId: foundBy({ file: COPY, filter: "re-created" }, {
+    rule: "MR4: a re-created topic stops the copy",
+    file: `${MIRROR}context.ts`,
+    from: "id !== sourceId",
+    to: "false",
+  }),
+  mirrorDoesNotClamp: foundBy({ file: PROMOTION, filter: "follows the source" }, {
+    rule: "MR8: a copied offset is within the copy",
+    file: `${MIRROR}group_sync.ts`,
+    from: "Math.min(commit.offset, end.offset)",
+    to: "commit.offset",
+  }),
+  mirrorDoesNotVerify: foundBy({ file: PROMOTION, filter: "re-created" }, {
+    rule: "MR8: no offset is copied for a partition that has diverged",
+    file: `${MIRROR}copier.ts`,
+    from: "verifiedMs > startMs",
+    to: "true",
+  }),
+  mirrorOverwritesGroup: {
+    rule: "MR9: a group that has moved is never overwritten",
+    edits: [
+      { file: OFFSETS, from: "!commitMetadata?.isMirrored", to: "false" },
+      // The assertion alone would also prevent the write.
+      { file: OFFSETS, from: "old.commitMetadata?.isMirrored", to: "true" },
+    ],
+    scenario: null,
+    seedsMax: 1,
+    test: { file: PROMOTION, filter: "follows the source" },
+  },
+  mirrorCopiesLate: foundBy({ file: PROMOTION, filter: "cut off" }, {
+    rule: "MR7: a promotion waits for the leaders",
+    file: `${MIRROR}promotion.ts`,
+    from: "await this.#drain(promoted);",
+    to: "",
+  }),
+  mirrorIgnoresDenies: foundBy({ file: `${MIRROR}mirrored_acls_test.ts`, filter: "never grants" }, {
+    rule: "MR10: no denied right is granted",
+    file: `${MIRROR}mirrored_acls.ts`,
+    from: "isDenied ?",
+    to: "false ?",
+  }),
+  mirrorSkipsSilently: foundBy({ file: COPY, filter: "has deleted" }, {
+    rule: "MR4: only an operator accepts a loss",
+    file: `${MIRROR}partition_copy.ts`,
+    from: "stop?.cause === cause",
+    to: "true",
+  }),
+};

@@ -1,0 +1,92 @@
+import assert from "node:assert/strict";
+import type { ClusterBroker } from "../../../server/broker/mod.ts";
+import { producedBatch } from "../../helpers/records/mod.ts";
+import { ENTRIES_PER_SEGMENT, STEP_MS_MAX } from "../directed_cluster.ts";
+import { sendHttp } from "../clients/http_client.ts";
+import { QUEUE, setUp } from "./directed.ts";
+
+type Cluster = Awaited<ReturnType<typeof setUp>>;
+
+/** Commits messages in one transaction, and waits for its marker. */
+async function commit(cluster: Cluster, count: number): Promise<void> {
+  const messages = Array.from({ length: count }, () => ({ topic: "t", value: "job" }));
+  const request = { line: "POST /v1/transactions", body: { messages } };
+  assert.equal((await cluster.clock.settle(sendHttp(cluster, request))).status, 200);
+  await cluster.wait(100);
+}
+
+/** Writes messages in one transaction, and aborts it. */
+async function abort({ call }: Cluster, count: number): Promise<void> {
+  await call(async (broker) => {
+    const { transactionAdmin } = broker as ClusterBroker;
+    const producer = await transactionAdmin.init("aborts", { timeoutMs: STEP_MS_MAX, owner: "" });
+    const values = Array<string>(count).fill("aborted");
+    const batch = producedBatch({ ...producer, sequence: 0, values, isTransactional: true });
+    await broker.openAppends().append("t", batch, { transactionalId: "aborts", mayAdd: true });
+    await transactionAdmin.end(producer, { isCommit: false, isAwaited: true });
+  });
+}
+
+async function withQueue(seed: string, settings = ""): Promise<Cluster> {
+  const cluster = await setUp(seed, settings);
+  await cluster.call(({ queues }) => queues.create(QUEUE, { isShareGroup: false }));
+  assert.equal((await cluster.report()).available, 0);
+  return cluster;
+}
+
+Deno.test("The available count excludes transaction markers and aborted messages", async () => {
+  const cluster = await withQueue("markers");
+  const { finish, report, say, take } = cluster;
+  await commit(cluster, 1);
+  await abort(cluster, 3);
+  await commit(cluster, 2);
+  const { partitions, available } = await report();
+  assert.deepEqual([available, partitions[0]!.end], [3, 9]);
+  assert.deepEqual(await take("a", 1), [0]);
+  assert.equal((await report()).available, 2);
+  assert.deepEqual(await take("a", 2), [6, 7]);
+  assert.ok(await say("a", "accept", 0) && await say("a", "accept", 6, 8));
+  const after = await report();
+  assert.deepEqual([after.available, after.oldestMs, after.partitions[0]!.start], [0, null, 9]);
+  finish();
+});
+
+Deno.test("The lost count includes only deleted offsets that had messages, even without an earlier report", async () => {
+  const cluster = await withQueue("lost markers");
+  const { call, finish, report, wait } = cluster;
+  await commit(cluster, 2);
+  await abort(cluster, 3);
+  await wait(2000);
+  await call((broker) => broker.deleteRecords("t", 7));
+  const { lostTotal, available } = await report();
+  assert.deepEqual({ lostTotal, available }, { lostTotal: 2, available: 0 });
+  finish();
+});
+
+Deno.test("A new leader does not count the transaction marker of an acknowledged message as lost", async () => {
+  const cluster = await withQueue("marker and leader");
+  const { call, finish, leader, report, say, take, wait } = cluster;
+  await commit(cluster, 1);
+  assert.deepEqual(await take("a", 1), [0]);
+  assert.ok(await say("a", "accept", 0));
+  await wait(2000);
+  leader().kill();
+  await wait(3000);
+  await call((broker) => broker.deleteRecords("t", 2));
+  assert.equal((await report()).lostTotal, 0);
+  finish();
+});
+
+Deno.test("The available count excludes messages that compaction has removed", async () => {
+  const { clock, finish, partition, put, report, take } = await withQueue(
+    "compacted counts",
+    "cleanup.policy=compact min.cleanable.dirty.ratio=0",
+  );
+  await put(1);
+  await put(7, "key");
+  await report();
+  await put(2 * ENTRIES_PER_SEGMENT);
+  await clock.runUntil(() => partition().compaction.cleanedBefore >= 8, { maxMs: STEP_MS_MAX });
+  assert.deepEqual([(await report()).available, (await take("a")).length], [10, 10]);
+  finish();
+});

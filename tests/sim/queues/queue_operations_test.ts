@@ -1,0 +1,204 @@
+/**
+ * Tests the admin operations on a queue over HTTP: purge, seek, and redrive of a single dead letter.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import { REDRIVEN_MAX } from "../../../server/features/queues/mod.ts";
+import type { DeadLetterPage } from "../../../server/protocols/http/api.ts";
+import { sendHttp } from "../clients/http_client.ts";
+import { QUEUE, setUp as setUpQueues } from "./directed.ts";
+
+const upTo = (end: number, first = 0) => Array.from({ length: end - first }, (_, at) => first + at);
+
+async function setUp(...args: Parameters<typeof setUpQueues>) {
+  const cluster = await setUpQueues(...args);
+  const { clock, leader, machines, put, say, take, wait } = cluster;
+  const send = (method: string, path: string, body?: unknown) => {
+    const { host } = machines.findLast(({ state }) => state === "up")!;
+    const line = `${method} /v1/topics/t/queues/q${path}`;
+    return clock.settle(sendHttp(cluster, { line, body }, host));
+  };
+  return {
+    ...cluster,
+    send,
+    deadLetters: async (after?: number): Promise<DeadLetterPage> =>
+      (await send("GET", `/dead-letters${after === undefined ? "" : `?after=${after}`}`)).json,
+    redriveMessages: (deadLetterOffset: number) =>
+      send("POST", `/dead-letters/${deadLetterOffset}/redrive`),
+    /** Dead-letters the first messages of the topic. */
+    kill: async (count: number) => {
+      await put(count);
+      assert.equal((await take("a", count)).length, count);
+      assert.ok(await say("a", "reject", 0, count));
+      await wait(5000);
+    },
+    failOver: async () => {
+      leader().kill();
+      await wait(5000);
+    },
+  };
+}
+
+Deno.test("A purge permanently drops available and delayed messages, but not acquired ones", async () => {
+  const { delay, failOver, finish, put, report, say, send, take, wait } = await setUp("purge");
+  await delay(...upTo(600).map((index) => 30_000 + index)); // enough for a delay list
+  await put(5);
+  assert.deepEqual(await take("a", 2), [600, 601]);
+  assert.ok(await say("a", "renew", 600, 602));
+  assert.deepEqual((await send("POST", "/purge")).json, { purged: 603 });
+  await failOver();
+  const { delayed, lostTotal, acquired, available } = await report();
+  assert.deepEqual({ delayed, lostTotal, acquired, available }, {
+    delayed: 0,
+    lostTotal: 0,
+    acquired: 2,
+    available: 0,
+  });
+  assert.ok(await say("a", "accept", 600, 602));
+  await put(1);
+  await wait(30_000);
+  assert.deepEqual(await take("b"), [605]);
+  finish();
+});
+
+Deno.test("A seek to an offset, a timestamp or the end replays or skips messages, and survives a failover", async () => {
+  const { clock, failOver, finish, put, say, send, take, wait } = await setUp("seek");
+  const seek = async (body: object) => (await send("POST", "/seek", body)).json.changes;
+  await put(3);
+  await wait(1000);
+  const time = new Date(clock.wallMs()).toISOString();
+  await put(3);
+  assert.deepEqual(await take("a"), upTo(6));
+  assert.ok(await say("a", "accept", 0, 5));
+  assert.deepEqual(await seek({ time, dryRun: true }), [{ partition: 0, from: 5, to: 3 }]);
+  assert.deepEqual(await take("b"), []);
+  await seek({ time });
+  assert.equal(await say("a", "accept", 5), false);
+  await failOver();
+  assert.deepEqual(await take("b"), [3, 4, 5]);
+  await seek({ to: "earliest" });
+  assert.deepEqual(await take("c", 2), [0, 1]);
+  await seek({ offset: 5 });
+  assert.deepEqual(await take("d"), [5]);
+  assert.deepEqual(await seek({ to: "latest" }), [{ partition: 0, from: 5, to: 6 }]);
+  await put(1);
+  assert.deepEqual(await take("e"), [6]);
+  finish();
+});
+
+Deno.test("An invalid seek reports the reason, and changes nothing", async () => {
+  const { finish, put, send, take } = await setUp("bad seeks", "partitions=2", { nodes: 1 });
+  assert.equal((await send("POST", "/seek", { to: "latest" })).json.code, "unknownQueue");
+  await put(2);
+  await send("PUT", "", { settings: {} });
+  const refusals = [
+    [{ offset: 1 }, 400, /requires a partition: the topic has 2 partitions/],
+    [{ offset: 3, partition: 0 }, 410, /offset 3 is out of range for t: expected 0 to 2/],
+    [{ to: "latest", partition: 2 }, 404, /t\/2/],
+  ] as const;
+  for (const [body, status, detail] of refusals) {
+    const { json } = await send("POST", "/seek", body);
+    assert.equal(json.status, status);
+    assert.match(json.detail, detail);
+  }
+  assert.deepEqual(await take("a"), [0, 1]);
+  finish();
+});
+
+Deno.test("A purge and a seek keep the messages whose dead letters are not written yet", async () => {
+  const { ask, finish, kill, report, send, wait } = await setUp("archiving", "", { nodes: 1 });
+  assert.equal(await ask("REGISTER dlq.t.q"), "OK");
+  await kill(1);
+  await send("POST", "/purge");
+  await send("POST", "/seek", { to: "latest" });
+  assert.equal(await ask("REGISTER dlq.t.q errors.deadletterqueue.group.enable=true"), "OK");
+  await wait(10_000);
+  assert.equal((await report()).deadLetters, 1);
+  finish();
+});
+
+Deno.test("A single dead letter is redriven once, even after a failover or a later redrive", async () => {
+  const { failOver, finish, kill, deadLetters, report, say, send, redriveMessages, take } =
+    await setUp(
+      "one",
+    );
+  await kill(3);
+  const { deadLetters: [, { timestamp: _, ...second } = { timestamp: null }], next, topic } =
+    await deadLetters();
+  assert.deepEqual([topic, next], ["dlq.t.q", null]);
+  const job = {
+    partition: 0,
+    offset: 1,
+    attempts: 1,
+    reason: "rejected by the worker",
+    preview: "1",
+  };
+  assert.deepEqual(second, { deadLetterOffset: 1, ...job });
+  assert.equal((await redriveMessages(1)).status, 204);
+  assert.deepEqual(await take("b"), [1]);
+  assert.ok(await say("b", "accept", 1));
+  await failOver();
+  for (const offset of [1, 3]) {
+    assert.equal((await redriveMessages(offset)).json?.code, "unknownDeadLetter");
+  }
+  assert.deepEqual((await deadLetters()).deadLetters.map(({ offset }) => offset), [0, 2]);
+  assert.equal((await report()).deadLetters, 2);
+  assert.deepEqual((await send("POST", "/redrive")).json, {
+    redriven: 2,
+    deleted: 0,
+    remaining: 0,
+  });
+  assert.deepEqual(await take("c"), [0, 2]);
+  finish();
+});
+
+Deno.test("Redriving dead letters one by one uses bounded state, and leaves none behind", async () => {
+  const count = REDRIVEN_MAX + 2, shape = { nodes: 1, maxSegmentEntries: 1000 };
+  const { finish, kill, deadLetters, report, redriveMessages, take } = await setUp(
+    "bounded",
+    "",
+    shape,
+  );
+  await kill(count);
+  const page = await deadLetters();
+  assert.equal(
+    (await deadLetters(page.next!)).deadLetters[0]!.deadLetterOffset,
+    page.deadLetters.length,
+  );
+  for (const offset of upTo(count - 1, 1)) {
+    assert.equal((await redriveMessages(offset)).status, 204);
+  }
+  assert.match((await redriveMessages(count - 1)).json.detail, /the oldest one \(offset 0\)/);
+  for (const offset of [0, count - 1]) assert.equal((await redriveMessages(offset)).status, 204);
+  assert.equal((await report()).deadLetters, 0);
+  assert.equal((await take("b", 1000)).length, count);
+  finish();
+});
+
+Deno.test("Redriving a dead letter whose message was deleted needs a write ACL, and affects only its queue", async () => {
+  const { call, finish, kill, redriveMessages, take } = await setUp("copy", "", { nodes: 1 });
+  await kill(2);
+  await call((broker) => broker.deleteRecords("t", 2));
+  const options = { deadLetterOffset: 1, mayAppend: false };
+  await assert.rejects(call(({ queues }) => queues.redriveSingle(QUEUE, options)), /write ACL/);
+  assert.equal((await redriveMessages(1)).status, 204);
+  assert.deepEqual([await take("b"), await take("c", 10, "other")], [[2], []]);
+  finish();
+});
+
+Deno.test("A dead letter in a new dead-letter topic is pending, even at the offset of a redriven one", async () => {
+  const cluster = await setUp("new topic", "", { nodes: 1 });
+  const { call, finish, kill, put, say, send, redriveMessages, take, wait } = cluster;
+  await kill(3);
+  assert.equal((await redriveMessages(1)).status, 204);
+  await call((broker) => broker.deleteTopic("dlq.t.q"));
+  await put(1);
+  assert.deepEqual((await take("b")).sort(), [1, 3]);
+  for (const offset of [1, 3]) assert.ok(await say("b", "reject", offset));
+  await wait(5000);
+  assert.equal((await send("POST", "/redrive")).json.redriven, 2);
+  assert.deepEqual(await take("c"), [1, 3]);
+  finish();
+});

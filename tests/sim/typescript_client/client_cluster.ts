@@ -1,0 +1,72 @@
+/**
+ * Connects the TypeScript client to a simulated cluster, over a network that can lose responses.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import { type ClientOptions, type Message, WalrusClient } from "../../../client/mod.ts";
+import type { Network } from "../../../world/mod.ts";
+import { type DirectedCluster, startedCluster } from "../directed_cluster.ts";
+import "../clients/http_client.ts";
+import { CLIENT_PORT } from "../machine.ts";
+
+/** See {@link clientCluster}. */
+export interface ClientCluster extends DirectedCluster {
+  readonly client: WalrusClient;
+  /** The HTTP request lines that the client has sent. */
+  readonly requests: string[];
+  /** Number of connections that the client has opened. */
+  readonly connections: () => number;
+  /** While `isLost` returns true for a request line, the connection breaks when the response arrives. */
+  readonly faults: { isLost: (line: string) => boolean };
+}
+
+/** Runs a test in simulated time, with a client of all nodes and the topic `t`. */
+export async function clientCluster(
+  { nodes = 1, settings = "", ...options }: ClientOptions & { nodes?: number; settings?: string },
+  test: (cluster: ClientCluster) => Promise<void>,
+): Promise<void> {
+  const cluster = await startedCluster("our client", {
+    nodes,
+    diskLatencyMs: { min: 0.2, max: 1 },
+    shape: { maxSegmentEntries: 1000, maxSegmentBytes: 1e9 },
+  });
+  assert.equal(await cluster.ask(`REGISTER t ${settings}`), "OK");
+  const { clock, machines } = cluster, wires = cluster.network.host("client");
+  const requests: string[] = [], faults: ClientCluster["faults"] = { isLost: () => false };
+  let connections = 0;
+  const network: Pick<Network, "connect"> = {
+    connect: async (...all) => {
+      const connection = await wires.connect(...all);
+      connections++;
+      let isLost = false;
+      return {
+        remote: connection.remote,
+        close: () => connection.close(),
+        write: (bytes) => {
+          const line = /^(\w+ \/v1\S+) HTTP/.exec(new TextDecoder().decode(bytes.subarray(0, 300)))
+            ?.[1];
+          if (line !== undefined) isLost = requests.push(line) > 0 && faults.isLost(line);
+          return connection.write(bytes);
+        },
+        read: async (into) => {
+          const count = await connection.read(into);
+          return isLost ? null : count;
+        },
+      };
+    },
+  };
+  const addresses = machines.map(({ host }) => ({ host, port: CLIENT_PORT }));
+  const client = await clock.settle(
+    WalrusClient.connect(addresses, { clock, network, ...options }),
+  );
+  const run = test({ ...cluster, client, faults, requests, connections: () => connections });
+  await clock.settle(run.finally(() => client.close()), { maxMs: 60_000 });
+  cluster.finish();
+}
+
+/** Returns the values of messages as text. */
+export function valuesOf(messages: readonly Message[]): string[] {
+  return messages.map(({ value }) => new TextDecoder().decode(value!));
+}

@@ -1,0 +1,201 @@
+/**
+ * Tests the latency that clients observe when nodes shut down gracefully or are killed. Disk and network latency is at
+ * most a millisecond here, so any long delay means that something waited for a timer.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import { WalrusClient } from "../../../client/mod.ts";
+import { CLIENTS_MOVE_MS } from "../../../server/common/mod.ts";
+import { INTERNAL_OFFSETS_TOPIC } from "../../../server/features/groups/offsets/mod.ts";
+import { openSegmentOf } from "../../../server/metadata/mod.ts";
+import {
+  DELIST_DELAY_MS,
+  FAILOVER_WAIT_MS_MAX,
+  POST_FAILOVER_PERIOD_MS,
+  POST_FAILOVER_WAIT_MS,
+} from "../../../server/partitions/mod.ts";
+import { ERROR_CODES } from "../../../server/protocols/kafka/codec/mod.ts";
+import { producedBatch } from "../../helpers/records/mod.ts";
+import { SimKafkaClient } from "../clients/kafka_client.ts";
+import { sleep } from "../../../world/mod.ts";
+import { type DirectedCluster, startedCluster, STEP_MS_MAX } from "../directed_cluster.ts";
+import "../clients/http_client.ts";
+import { CLIENT_PORT, type Machine } from "../machine.ts";
+
+const PARTITIONS = 3;
+const SEND_EVERY_MS = 4;
+/** Shorter than any retry backoff, in milliseconds. */
+const PAUSE_MS_MAX = 25;
+
+async function start(seed: string): Promise<DirectedCluster> {
+  const cluster = await startedCluster(seed, {
+    diskLatencyMs: { min: 0.2, max: 1 },
+    shape: { maxSegmentEntries: 1_000_000, maxSegmentBytes: 1e9 },
+  });
+  assert.equal(await cluster.ask(`REGISTER t partitions=${PARTITIONS}`), "OK");
+  return cluster;
+}
+
+async function restart({ clock }: DirectedCluster, machine: Machine): Promise<void> {
+  machine.stop();
+  await clock.runUntil(() => machine.state === "off", { maxMs: STEP_MS_MAX });
+  await clock.runFor(100);
+  machine.start();
+  await clock.runUntil(() => machine.state === "up", { maxMs: STEP_MS_MAX });
+  await clock.runFor(100);
+}
+
+Deno.test("The TypeScript client never waits for a timer during a rolling restart", async () => {
+  const cluster = await start("our client in a rolling restart");
+  const { clock, machines, network } = cluster;
+  const addresses = machines.map(({ host }) => ({ host, port: CLIENT_PORT }));
+  const options = { clock, network: network.host("client") };
+  const client = await clock.settle(WalrusClient.connect(addresses, options));
+  const longestMs = { put: 0, read: 0 };
+  const note = (what: keyof typeof longestMs, sentMs: number) => {
+    longestMs[what] = Math.max(longestMs[what], clock.nowMs() - sentMs);
+  };
+  const ending = new AbortController();
+  const puts: Promise<void>[] = [];
+  const sending = (async () => {
+    while (!ending.signal.aborted) {
+      const sentMs = clock.nowMs();
+      const put = client.put(`t/${puts.length % PARTITIONS}`, `${sentMs}`);
+      puts.push(put.then(() => note("put", sentMs)));
+      await sleep(clock, SEND_EVERY_MS);
+    }
+  })();
+  let read = 0;
+  const reading = (async () => {
+    for await (const { value } of client.tail("t", { from: "earliest" })) {
+      note("read", Number(new TextDecoder().decode(value!)));
+      if (++read === puts.length && ending.signal.aborted) return;
+    }
+  })();
+  await clock.runFor(100);
+  for (const machine of machines) {
+    await restart(cluster, machine);
+  }
+  await clock.runUntil(() => read < puts.length, { maxMs: STEP_MS_MAX });
+  ending.abort();
+  await clock.settle(Promise.all([sending, reading, ...puts]));
+  for (const [what, ms] of Object.entries(longestMs)) {
+    assert.ok(ms < PAUSE_MS_MAX, `a message took ${ms} ms to ${what}`);
+  }
+  await clock.settle(client.close());
+  cluster.finish();
+});
+
+function leaderOf({ machines }: DirectedCluster, partition: string): Machine {
+  const { metadata } = machines.find(({ state }) => state === "up")!.node!.inspect();
+  return machines[openSegmentOf(metadata.partitions.get(partition)!).leader - 1]!;
+}
+
+function connect(cluster: DirectedCluster, { host }: Machine): Promise<SimKafkaClient> {
+  return cluster.clock.settle(SimKafkaClient.connect(cluster, "client", host));
+}
+
+/** Returns the result and its latency. */
+async function timed<T>({ clock }: DirectedCluster, asked: Promise<T>): Promise<[T, number]> {
+  const startMs = clock.nowMs();
+  return await clock.settle(
+    asked.then((response): [T, number] => [response, clock.nowMs() - startMs]),
+  );
+}
+
+Deno.test("A stopping node closes a Kafka producer's connection between requests, after it has transferred leadership", async () => {
+  const cluster = await start("a Kafka producer at a node that stops");
+  const { clock, machines } = cluster;
+  const first = await connect(cluster, machines[0]!);
+  await clock.settle(first.ask("FindCoordinator", 3, { key: "g" }));
+  const stopping = leaderOf(cluster, INTERNAL_OFFSETS_TOPIC);
+  const producer = await connect(cluster, stopping);
+  const index = [0, 1, 2].find((i) => leaderOf(cluster, i === 0 ? "t" : `t/${i}`) === stopping)!;
+  const topicData = [{ name: "t", partitionData: [{ index, records: producedBatch() }] }];
+  const produce = () => producer.ask("Produce", 9, { acks: -1, topicData });
+  await clock.settle(produce());
+  stopping.stop();
+  // Each request is sent before the previous response arrives, until well after the leadership transfer.
+  const answers = [];
+  for (const endMs = clock.nowMs() + 100; clock.nowMs() < endMs; await clock.runFor(0.2)) {
+    answers.push(
+      produce().then(({ responses }) => responses[0]!.partitionResponses[0]!.errorCode, String),
+    );
+  }
+  assert.deepEqual(new Set(await clock.settle(Promise.all(answers))), new Set([ERROR_CODES.NONE]));
+  await clock.runFor(1);
+  await assert.rejects(clock.settle(produce()));
+  await clock.runFor(CLIENTS_MOVE_MS / 2);
+  assert.notEqual(stopping.node, null, "it stays while its clients move");
+  const other = await connect(cluster, machines.find((machine) => machine !== stopping)!);
+  const { topics } = await clock.settle(other.ask("Metadata", 12, { topics: [{ name: "t" }] }));
+  const { nodeId } = await clock.settle(other.ask("FindCoordinator", 3, { key: "g" }));
+  for (const id of [nodeId, ...topics[0]!.partitions.map(({ leaderId }) => leaderId)]) {
+    assert.equal(machines[id - 1]?.state, "up");
+  }
+  cluster.finish();
+});
+
+Deno.test("A Metadata request right after a leader is killed returns the new leader", async () => {
+  const cluster = await start("questions about leaders after a kill");
+  const { clock, machines } = cluster;
+  const first = await connect(cluster, machines[0]!);
+  await clock.settle(first.ask("FindCoordinator", 3, { key: "g" }));
+  await clock.runFor(1000);
+  const killed = leaderOf(cluster, INTERNAL_OFFSETS_TOPIC);
+  const other = machines.find((machine) => machine !== killed)!;
+  const clients = [];
+  for (let i = 0; i < 3; i++) clients.push(await connect(cluster, other));
+  killed.kill();
+  await clock.runFor(0.5);
+  const [[named, all, coordinator], ms] = await timed(
+    cluster,
+    Promise.all([
+      clients[0]!.ask("Metadata", 12, { topics: [{ name: "t" }] }),
+      clients[1]!.ask("Metadata", 12, { topics: null }),
+      clients[2]!.ask("FindCoordinator", 3, { key: "g" }),
+    ]),
+  );
+  const leaders = [named, all].flatMap(({ topics }) =>
+    topics[0]!.partitions.map(({ leaderId }) => leaderId)
+  );
+  for (const id of [coordinator.nodeId, ...leaders]) assert.equal(machines[id - 1]?.state, "up");
+  assert.ok(ms < FAILOVER_WAIT_MS_MAX / 2, `${ms} ms`);
+  assert.equal(named.brokers.length, 3, "the old leader is still listed");
+  await clock.runFor(DELIST_DELAY_MS);
+  const later = await clock.settle(clients[0]!.ask("Metadata", 12, { topics: [] }));
+  assert.equal(later.brokers.length, 2);
+  cluster.finish();
+});
+
+for (const end of ["kill", "stop"] as const) {
+  Deno.test(`All nodes shorten the wait of Kafka fetches for a while after a ${end}`, async () => {
+    const cluster = await start(`idle fetches after a ${end}`);
+    const { clock } = cluster;
+    await clock.runFor(1000);
+    const maxWaitMs = 500;
+    const clients = [
+      await connect(cluster, leaderOf(cluster, "t/1")),
+      await connect(cluster, leaderOf(cluster, "t/2")),
+    ];
+    const fetchAll = () =>
+      Promise.all(clients.map((client, i) => {
+        const partitions = [{ partition: i + 1, fetchOffset: 0, partitionMaxBytes: 1000 }];
+        return client.ask("Fetch", 12, {
+          maxWaitMs,
+          minBytes: 1,
+          topics: [{ topic: "t", partitions }],
+        });
+      }));
+    const waiting = fetchAll();
+    await clock.runFor(10);
+    leaderOf(cluster, "t")[end]();
+    assert.ok((await timed(cluster, waiting))[1] < maxWaitMs / 2);
+    assert.ok((await timed(cluster, fetchAll()))[1] < 2 * POST_FAILOVER_WAIT_MS);
+    await clock.runFor(POST_FAILOVER_PERIOD_MS);
+    assert.ok((await timed(cluster, fetchAll()))[1] >= maxWaitMs);
+    cluster.finish();
+  });
+}

@@ -1,0 +1,173 @@
+import assert from "node:assert/strict";
+import {
+  InvalidRequestError,
+  OutcomeUnknownError,
+  ServerError,
+  UnknownTopicError,
+} from "../../../client/errors.ts";
+import type { WalrusClient } from "../../../client/mod.ts";
+import { sleep } from "../../../world/mod.ts";
+import { clientCluster, valuesOf } from "./client_cluster.ts";
+import { sendHttp } from "../clients/http_client.ts";
+import { keyedBatch } from "../../helpers/records/mod.ts";
+
+const bytes = (text: string) => new TextEncoder().encode(text);
+const isProduce = (line: string) => /^POST .*batches/.test(line);
+const stored = async (client: WalrusClient) =>
+  valuesOf(await Array.fromAsync(client.tail("t", { from: "earliest", follow: false })));
+
+Deno.test("produce() batches calls, preserves their order, and returns the offset of each", () =>
+  clientCluster({}, async ({ client, requests }) => {
+    const places = await Promise.all(
+      [["a", "b"], "c", ["d"]].map((each) => client.produce("t", each)),
+    );
+    assert.deepEqual(places.map(({ offset }) => offset), [0, 2, 3]);
+    assert.equal(requests.filter(isProduce).length, 1);
+    assert.deepEqual(await stored(client), ["a", "b", "c", "d"]);
+    await assert.rejects(client.produce("t", []), InvalidRequestError);
+    await assert.rejects(client.produce("t", new Uint8Array(20e6)), /limit/);
+    await assert.rejects(client.produce("nobody", "x"), UnknownTopicError);
+    await assert.rejects(client.produce("t/1", "x"), UnknownTopicError);
+  }));
+
+Deno.test("produce() preserves keys, headers and timestamps, and partitions keys as Kafka does", () =>
+  clientCluster({ settings: "partitions=4" }, async ({ client }) => {
+    const headers = [{ name: "é", value: bytes("x") }, { name: "é", value: null }];
+    const message = { timestampMs: 7, key: bytes("anna"), headers, value: null };
+    const place = await client.produce("t", message);
+    assert.deepEqual(place, { partition: 3, offset: 0 });
+    assert.deepEqual((await client.fetch("t/3", 0)).messages, [{ ...place, ...message }]);
+    await assert.rejects(
+      client.produce("t", [message, { key: "foobar", value: "" }]),
+      /separately/,
+    );
+    for (let i = 0; i < 4; i++) await client.produce("t", new Uint8Array(20_000));
+    assert.deepEqual((await client.offsets("t")).map(({ lastStableOffset }) => lastStableOffset), [
+      1,
+      1,
+      1,
+      2,
+    ]);
+  }));
+
+Deno.test("produce() stores a batch only once if its responses are lost", () =>
+  clientCluster({}, async ({ client, faults, requests }) => {
+    faults.isLost = (line) => isProduce(line) && requests.filter(isProduce).length <= 3;
+    assert.equal((await client.produce("t", ["a", "b"])).offset, 0);
+    assert.equal(requests.filter(isProduce).length, 4);
+    assert.deepEqual(await stored(client), ["a", "b"]);
+  }));
+
+Deno.test("produce() does not mistake a new batch for a duplicate of an abandoned one", () =>
+  clientCluster({ timeoutMs: 2000 }, async ({ client, faults }) => {
+    faults.isLost = isProduce;
+    await assert.rejects(client.produce("t", "in doubt"), OutcomeUnknownError);
+    faults.isLost = () => false;
+    assert.equal((await client.produce("t", "next")).offset, 1);
+    assert.deepEqual(await stored(client), ["in doubt", "next"]);
+  }));
+
+Deno.test("produce() fails only the rejected call of a batch", () =>
+  clientCluster({ settings: "cleanup.policy=compact" }, async ({ client }) => {
+    const calls = ["a", null, "c"].map((key) => client.produce("t", { key, value: `${key}` }));
+    await assert.rejects(calls[1]!, ServerError);
+    await Promise.allSettled(calls);
+    assert.deepEqual(await stored(client), ["a", "c"]);
+  }));
+
+Deno.test("produce() and tail() neither lose nor duplicate messages while each node is killed", () =>
+  clientCluster({ nodes: 3, timeoutMs: 60_000 }, async ({ client, clock, machines }) => {
+    const sent: string[] = [], calls: Promise<unknown>[] = [], read: string[] = [];
+    const reading = (async () => {
+      for await (const message of client.tail("t", { from: "earliest" })) {
+        if (read.push(...valuesOf([message])) && read.at(-1) === "last") return;
+      }
+    })();
+    for (const machine of machines) {
+      for (let i = 0; i < 20; i++, await sleep(clock, 1)) {
+        calls.push(client.produce("t", sent[sent.length] = `${calls.length}`));
+        if (i === 10) machine.kill();
+      }
+      await Promise.all(calls);
+      machine.start();
+      await sleep(clock, 3000);
+    }
+    await client.produce("t", "last");
+    await reading;
+    assert.deepEqual(read, [...sent, "last"]);
+  }));
+
+Deno.test("produce() continues after the topic is recreated", () =>
+  clientCluster({}, async ({ client }) => {
+    await client.produce("t", ["a", "b"]);
+    await client.http("DELETE /v1/topics/t");
+    await client.register("t");
+    assert.equal((await client.produce("t", "c")).offset, 0);
+  }));
+
+Deno.test("produce() and fetch() do not open a connection per partition", () =>
+  clientCluster({ settings: "partitions=200" }, async ({ client, connections }) => {
+    const names = Array.from({ length: 200 }, (_, partition) => `t/${partition}`);
+    await Promise.all(names.map((name) => client.produce(name, "x")));
+    assert.ok(connections() <= 9, `${connections()} after producing`);
+    await Promise.all(names.map((name) => client.fetch(name, 0)));
+    assert.ok(connections() <= 130, `${connections()} after fetching`);
+  }));
+
+Deno.test("produce() settles each batch of a combined request, and stores it once if the response is lost", () =>
+  clientCluster(
+    { settings: "partitions=40 cleanup.policy=compact" },
+    async ({ client, faults }) => {
+      let losses = 0;
+      faults.isLost = (line) => line.includes("/produce?") && ++losses <= 3;
+      const keys = Array.from({ length: 40 }, (_, i) => i === 32 ? null : `${i}`);
+      const results = await Promise.allSettled(
+        keys.map((key, i) => client.produce(`t/${i}`, { key, value: key })),
+      );
+      assert.ok(losses > 3);
+      assert.deepEqual(
+        results.map(({ status }) => status === "rejected"),
+        keys.map((key) => key === null),
+      );
+      const messages = await Array.fromAsync(client.tail("t", { from: "earliest", follow: false }));
+      assert.equal(messages.length, 39);
+      assert.deepEqual(valuesOf(messages), messages.map(({ partition }) => `${partition}`));
+    },
+  ));
+
+Deno.test("produce() does not delay the partitions of other leaders while one is unreachable", () =>
+  clientCluster(
+    { nodes: 3, settings: "partitions=90 replication.factor=1" },
+    async ({ client, clock, network }) => {
+      await sleep(clock, 1000);
+      network.partition(["n3"], ["n1", "n2"]);
+      let done = 0;
+      const calls = Array.from(
+        { length: 90 },
+        (_, i) => client.produce(`t/${i}`, "x").then(() => done++),
+      );
+      await sleep(clock, 200);
+      assert.equal(done, 60);
+      network.healAll();
+      await Promise.all(calls);
+    },
+  ));
+
+Deno.test("POST produce rejects a body that doesn't match its partitions", () =>
+  clientCluster({ settings: "partitions=2" }, async (cluster) => {
+    const batch = keyedBatch([{ key: "k", value: "v" }]);
+    for (
+      const [partitions, body, detail] of [
+        ["0,1", batch, /expected 2 record batches/],
+        ["0,x", batch, /partition numbers/],
+        ["0", batch.subarray(0, -1), /truncated/],
+      ] as const
+    ) {
+      const { json } = await sendHttp(cluster, {
+        line: `POST /v1/topics/t/produce?partitions=${partitions}`,
+        body,
+      });
+      assert.match(json.detail, detail);
+    }
+    assert.deepEqual(await stored(cluster.client), []);
+  }));
