@@ -46,13 +46,13 @@ export function partitionKey(topic: string, index: number): string {
   return `${index} ${topic.slice(0, 250)}`;
 }
 
-/** Returns the result if all offsets are safe integers from -1. */
+/** Returns the result if all offsets are from -1 to 2^52. The end of a batch that starts there is still exact. */
 export function checked<Result>(result: Result, offsets: readonly number[]): OrError<Result> {
   return offsets.every(isOffset) ? { ...result, error: null } : INVALID_OFFSET;
 }
 
 function isOffset(offset: number): boolean {
-  return Number.isSafeInteger(offset) && offset >= -1;
+  return Number.isSafeInteger(offset) && offset >= -1 && offset <= 2 ** 52;
 }
 
 type TopicEntry = SourceResponse<"Metadata">["topics"][number];
