@@ -13,7 +13,7 @@ import type { ClusterBroker } from "../../../server/broker/cluster_broker.ts";
 import { messagesOf } from "../../../server/records/mod.ts";
 import { TestIssuer } from "../../helpers/users/mod.ts";
 import type { Site } from "../../sim/bucket/site.ts";
-import { sendHttp } from "../../sim/http_client.ts";
+import { sendHttp } from "../../sim/clients/http_client.ts";
 import { ShareConsumer } from "../../sim/queues/share_consumer.ts";
 import { differences, plainOf } from "../differences.ts";
 import { type Files, type FrozenCluster, startMirrorSource } from "./site.ts";

@@ -18,10 +18,10 @@ import { crc32cByTables as crc32c } from "../../../storage/mod.ts";
 import { keyedBatch } from "../../helpers/records/mod.ts";
 import { TestIssuer } from "../../helpers/users/mod.ts";
 import type { Site } from "../../sim/bucket/site.ts";
-import { DiskCorruption } from "../../sim/disk_corruption.ts";
+import { DiskCorruption } from "../../sim/damage/disk_corruption.ts";
 import { CLIENT_PORT } from "../../sim/machine.ts";
 import { commit } from "../../sim/mirror/cluster_pair.ts";
-import { openTransaction } from "../../sim/open_transaction.ts";
+import { openTransaction } from "../../sim/clients/open_transaction.ts";
 import { QUEUE as SHARE_GROUP } from "../../sim/queues/directed.ts";
 import {
   acquire,
