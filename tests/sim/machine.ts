@@ -106,7 +106,7 @@ export class Machine {
   /** Overrides for the settings from the shape, effective at the next start. */
   settings: Partial<NodeConfig> = {};
   /** Additions to the environment of the node, effective at the next start. */
-  extensions: Pick<NodeWorld, "http" | "readConfigFile"> = {};
+  extensions: Pick<NodeWorld, "http" | "openSchemas" | "readConfigFile"> = {};
   /** Number of power losses while a process was running, and the total number of cold logs at those times. */
   powerCuts = 0;
   coldLogsAtPowerCuts = 0;

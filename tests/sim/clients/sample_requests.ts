@@ -67,6 +67,8 @@ const BODIES: Readonly<Record<string, unknown>> = {
   "PATCH /v1/topics/{topic}": { settings: { "retention.ms": 1e9 } },
   "POST /v1/topics/{topic}/trim": { time: "1970-01-01T00:00:00Z" },
   "POST /v1/topics/{topic}/messages": [{ key: "k", value: "v" }, { key: "gone", value: null }],
+  "POST /v1/topics/{topic}/decode": [{ value: "\0\0\0\0\x01\x02" }],
+  "POST /v1/topics/{topic}/encode": [{ value: "1" }],
   "POST /v1/topics/{topic}/batches": keyedBatch([{ key: "k", value: "v" }]),
   "POST /v1/topics/{topic}/produce": keyedBatch([{ key: "k", value: "v" }]),
   "POST /v1/topics/{topic}/poll": { partitions: [0], offsets: [0] },

@@ -1,7 +1,14 @@
 import assert from "node:assert/strict";
+// Preloaded, because simulated time would advance while a node loads it.
+import "../../../server/schemas/mod.ts";
 import { concatBytes, sleep } from "../../../world/mod.ts";
 import { metricValue } from "../../helpers/metric_value.ts";
-import { type DirectedCluster, startedCluster, STEP_MS_MAX } from "../directed_cluster.ts";
+import {
+  type DirectedCluster,
+  directedCluster,
+  startedCluster,
+  STEP_MS_MAX,
+} from "../directed_cluster.ts";
 import { connectTo, sendHttp } from "../clients/http_client.ts";
 import {
   type SampleRequest,
@@ -66,8 +73,18 @@ async function mustReachHandler(
 }
 
 Deno.test("A client disconnect during any request causes no internal error, and leaks no connection", async () => {
-  const cluster = await startedCluster("hang-ups", { shape: { maxSegmentEntries: 50 } });
+  const cluster = directedCluster("hang-ups");
   const { clock, failures, machines } = cluster;
+  cluster.shape.maxSegmentEntries = 50;
+  const schemas = {
+    url: "",
+    http: () => sleep(clock, 5).then(() => ({ status: 200, text: '{"schema":""}' })),
+    convert: () => sleep(clock, 5).then(() => ["1"]),
+  };
+  for (const machine of machines) {
+    machine.extensions = { openSchemas: () => Promise.resolve(schemas) };
+  }
+  await cluster.start();
   const samples = sampleRequests();
   assert.deepEqual(WAITING.filter((name) => !samples.some((each) => each.name === name)), []);
   for (const sample of samples) {
