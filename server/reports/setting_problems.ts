@@ -16,7 +16,8 @@ import {
 import { type ClusterProblem, listNames, problemLine } from "./problem.ts";
 
 /** Describes a conflict. No data is at risk, so it is a note, unless it holds back the cleanup of topics. */
-export function settingProblem({ isDynamic, name, nodes, value }: SettingConflict): ClusterProblem {
+export function settingProblem(conflict: SettingConflict): ClusterProblem {
+  const { isDynamic, name, nodes, value } = conflict;
   const textOf = (value: string | undefined) =>
     value === "" ? "an empty list" : value ?? "no value";
   const others = listNames(
@@ -27,11 +28,19 @@ export function settingProblem({ isDynamic, name, nodes, value }: SettingConflic
   return {
     severity: mayFillDisks ? "warning" : "note",
     text: `the cluster uses ${textOf(value)} for ${name}, but ${others}`,
-    advice: isDynamic
-      ? "The dynamic value has precedence. Remove the setting from the nodes' configuration"
-      : "Start all expected nodes with the same explicit value, or set it with kafka-configs.sh " +
-        "--entity-type brokers --entity-default. A lower retention deletes data",
+    advice: adviceFor(conflict),
   };
+}
+
+function adviceFor({ isDynamic, needsFinalization }: SettingConflict): string {
+  if (isDynamic) {
+    return "The dynamic value has precedence. Remove the setting from the nodes' configuration";
+  }
+  if (needsFinalization) {
+    return "The setting needs a newer metadata version. Upgrade all nodes, then run: walrus cli upgrade finalize";
+  }
+  return "Start all expected nodes with the same explicit value, or set it with kafka-configs.sh " +
+    "--entity-type brokers --entity-default. A lower retention deletes data";
 }
 
 /** Returns a metadata listener that logs each conflict when it appears or changes. */

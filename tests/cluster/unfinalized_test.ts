@@ -2,13 +2,11 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import type { LocalNode } from "../../tools/local/mod.ts";
-import { exportRelease, WORKING_TREE } from "../compatibility/builds.ts";
+import { exportRelease, FIRST_RELEASE, WORKING_TREE } from "../compatibility/builds.ts";
 import { serveTestIssuer } from "../helpers/users/test_issuer.ts";
 import { fetchTopic, stepsOf, until, walrus, withCluster } from "./mod.ts";
 import { install } from "./upgrades.ts";
 
-/** The last release with metadata version 1. */
-const RELEASE = { version: "0.1.0", commit: "690c7a9b47f506038592702526bb5fd888b6280c" };
 const REJECTED = /^1 .*needs metadata version 2, .* walrus cli upgrade finalize/s;
 const MIRROR = "mirror start --from 127.0.0.1:1";
 const CHANGES = [
@@ -31,10 +29,14 @@ function damage({ options: { dataDir } }: LocalNode): void {
 }
 
 Deno.test("New features ask for the finalization, and don't prevent a rollback to 0.1.0", async (t) => {
-  const step = stepsOf(t), release = exportRelease(RELEASE);
+  const step = stepsOf(t), release = exportRelease(FIRST_RELEASE);
   await using issuer = await serveTestIssuer();
   const token = { WALRUS_TOKEN: await issuer.token() };
-  const withIssuer = { WALRUS_OIDC_ISSUER: issuer.url, WALRUS_OIDC_AUDIENCE: "walrus" };
+  const newSettings = {
+    WALRUS_OIDC_ISSUER: issuer.url,
+    WALRUS_OIDC_AUDIENCE: "walrus",
+    WALRUS_OFFSETS_RETENTION_MINUTES: "20000",
+  };
   await withCluster({}, async ({ nodes, restart }) => {
     const node = nodes[0]!, { clientPort, dataDir, environment } = node.options;
     const cli = async (words: string, login = {}) => {
@@ -62,9 +64,13 @@ Deno.test("New features ask for the finalization, and don't prevent a rollback t
     // An issuer closes the cluster.
     await succeed(`--data-dir ${dataDir} grant anonymous alter cluster`);
     await step("each feature names the command that enables it", async () => {
-      await roll(WORKING_TREE, withIssuer);
+      await roll(WORKING_TREE, newSettings);
       for (const words of [MIRROR, ...CHANGES]) assert.match(await cli(words), REJECTED);
       assert.match(await cli("whoami", token), /^[1-9] .*walrus cli upgrade finalize/s);
+      assert.match(
+        await cli("check"),
+        /offsets\.retention\.minutes.*needs a newer metadata version/s,
+      );
       await until(
         "the issuer's keys are fetched",
         () => issuer.requests.some((url) => url.endsWith("/keys")),
@@ -76,7 +82,7 @@ Deno.test("New features ask for the finalization, and don't prevent a rollback t
       assert.deepEqual(await fetchTopic("t", clientPort), values);
     });
     await step("a loss is reported, but can't be accepted", async () => {
-      await roll(WORKING_TREE, withIssuer);
+      await roll(WORKING_TREE, newSettings);
       await Promise.all(nodes.map((each) => install(each, WORKING_TREE)));
       nodes.forEach(damage);
       await restart();
@@ -96,6 +102,7 @@ Deno.test("New features ask for the finalization, and don't prevent a rollback t
         async () => /^0 user +oidc:billing/.test(await cli("whoami", token)),
       );
       await succeed("check --within 120s");
+      assert.doesNotMatch(await cli("check"), /offsets\.retention\.minutes/);
       assert.match(await read(), /"before".*"after"/s);
     });
   }, { script: `${release}/main.ts` });

@@ -16,6 +16,12 @@ export const WORKING_TREE: string = resolve(import.meta.dirname!, "../..");
 /** The paths are stable, because Deno caches compiled modules by their path. */
 const BUILDS = `${WORKING_TREE}/.cache/builds`;
 
+/** The only release with metadata version 1. */
+export const FIRST_RELEASE = {
+  version: "0.1.0",
+  commit: "690c7a9b47f506038592702526bb5fd888b6280c",
+} as const;
+
 /** Like {@link exportRelease}, for the commit in `last_release.json`. */
 export function exportLastRelease(): string {
   return exportRelease(LAST_RELEASE);

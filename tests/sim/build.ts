@@ -11,7 +11,12 @@ import * as metadata from "../../server/metadata/mod.ts";
 import * as server from "../../server/mod.ts";
 import * as storage from "../../storage/mod.ts";
 import * as world from "../../world/mod.ts";
-import { exportLastRelease, writeNextBuild } from "../compatibility/builds.ts";
+import {
+  exportLastRelease,
+  exportRelease,
+  FIRST_RELEASE,
+  writeNextBuild,
+} from "../compatibility/builds.ts";
 
 /** The modules of one source tree. */
 export interface Build {
@@ -36,9 +41,17 @@ export const CURRENT_BUILD: Build = { name: "simulated", backup, metadata, serve
 /** The errors that the simulated disk, network and bucket throw. */
 const WORLD_ERRORS = ["DiskError", "NetworkError", "ObjectStoreError"] as const;
 
-/** Returns the builds that a scenario mixes, or `null` if it runs only the working tree. */
+/**
+ * Returns the builds that a scenario mixes, or `null` if it runs only the working tree. Directed tests use
+ * `firstRelease` for metadata version 1.
+ */
 export async function buildsOf(scenario: string | null | undefined): Promise<BuildPair | null> {
   switch (scenario) {
+    case "firstRelease":
+      return {
+        older: await loadBuild(scenario, exportRelease(FIRST_RELEASE)),
+        newer: CURRENT_BUILD,
+      };
     case "lastRelease":
       return { older: await loadBuild(scenario, exportLastRelease()), newer: CURRENT_BUILD };
     case "nextBuild":

@@ -41,9 +41,9 @@ for (const count of [1, 3]) {
   });
 }
 
-Deno.test("The offsets topic of the last release gets three replicas before the finalization", async () => {
+Deno.test("The offsets topic of 0.1.0 gets three replicas before the finalization", async () => {
   const cluster = directedCluster("offsets upgrade");
-  const { newer, older } = (await buildsOf("lastRelease"))!;
+  const { newer, older } = (await buildsOf("firstRelease"))!;
   for (const machine of cluster.machines) machine.build = older;
   await commitOn(cluster, 3);
   for (const machine of cluster.machines) {

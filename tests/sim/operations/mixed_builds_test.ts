@@ -154,7 +154,7 @@ Deno.test("A node that is declared lost doesn't block the finalization", async (
 });
 
 Deno.test("A lost node doesn't block the finalization even if it was never upgraded", async () => {
-  const { newer, older } = (await buildsOf("lastRelease"))!;
+  const { newer, older } = (await buildsOf("firstRelease"))!;
   const { administer, clock, connect, finish, machines, start } = directedCluster("lost and old");
   const wait = (ms: number) => clock.settle(sleep(clock, ms));
   for (const machine of machines) machine.build = older;
