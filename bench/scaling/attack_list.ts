@@ -133,13 +133,13 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
     const path = `topics/${attacker.name}/batches?offset=0`;
     return () => attacker.httpUnread(1000, { method: "GET", path });
   },
-  "10 filters that almost match a message of 15 MB": async (attacker) => {
+  "10 searches that almost match a message of 15 MB": async (attacker) => {
     const topic = await attacker.createTopic();
     await attacker.produce(zstdBatchOf({ value: letters(LONG_BYTES) }));
     return () =>
       times(
         10,
-        () => attacker.http("GET", `${topic}/messages?offset=0&filter=ab${"a".repeat(998)}`),
+        () => attacker.http("GET", `${topic}/messages?offset=0&search=ab${"a".repeat(998)}`),
       );
   },
   "10 searches in keys of 15 MB and of 6 KB": async (attacker) => {

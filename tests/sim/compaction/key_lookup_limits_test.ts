@@ -121,7 +121,7 @@ Deno.test("Searches in large messages and batches yield to the event loop, and f
   assert.ok(turns >= 1, "400 keys of 5,000 bytes need more than one turn");
   turns = 0;
   const search = (text: string) =>
-    sendHttp(cluster, { line: `GET /v1/topics/t/messages?offset=400&filter=${text}` });
+    sendHttp(cluster, { line: `GET /v1/topics/t/messages?offset=400&search=${text}` });
   const found = await clock.settle(Promise.all(["aNeedle", "other", "needle"].map(search)));
   assert.deepEqual(found.map(({ json }) => json.messages.length), [1, 0, 1]);
   assert.ok(turns >= 3, `${turns} turns`);
