@@ -8,7 +8,12 @@ import { assert } from "../../../world/mod.ts";
 import type { FsyncPolicy, Log, RecordBatch } from "../../../storage/mod.ts";
 import { UnavailableError } from "../../common/mod.ts";
 import { copiesNeeded, isInternal, type PartitionInfo } from "../../metadata/mod.ts";
-import { isSameDigest, openSegmentLog, type SegmentTarget } from "../../replication/mod.ts";
+import {
+  isSameDigest,
+  logNameOf,
+  openSegmentLog,
+  type SegmentTarget,
+} from "../../replication/mod.ts";
 import type { CompactionNeeds } from "./context.ts";
 
 /** Number of bytes after which new data is replicated, so that replication follows the run's rate limit. */
@@ -59,11 +64,19 @@ export class NewLog {
   #failure = "too few nodes are available";
   #uncopiedBytes = 0;
 
+  /** @throws {UnavailableError} if another rewrite on this node has created the log. */
   constructor(
     context: CompactionNeeds,
     target: SegmentTarget,
     options: { durability: FsyncPolicy | null; others: readonly number[]; copiesNeeded: number },
   ) {
+    // ⛔ A salvage and a compaction on one node can send equal `beginRewrite` commands. Metadata takes the second one
+    // for a retry, so both get the generation.
+    if (context.store.get(logNameOf(target)) !== undefined) {
+      throw new UnavailableError(
+        `another rewrite of segment ${target.segment} of ${target.partition} is in progress`,
+      );
+    }
     this.#context = context;
     this.#target = target;
     this.#others = options.others;

@@ -343,3 +343,31 @@ Deno.test("A reported loss ends within a minute if the read error was temporary"
   await expectHealthy(cluster, { count: 4, lost: [] });
   cluster.finish();
 });
+
+Deno.test("A salvage and a compaction that reserve the same generation don't share a log", async () => {
+  const settings = "cleanup.policy=compact min.cleanable.dirty.ratio=0";
+  const cluster = await damagedCluster("same generation", settings, { maxSegmentEntries: 20 });
+  const { call, clock, partition } = cluster, padding = "x".repeat(100_000);
+  // Compaction reads several chunks of the first segment before it fails.
+  for (let at = 0; at < 20; at++) {
+    const batch = keyedBatch([{ key: `${at}`, value: valueOf(100 + at) + padding }]);
+    await call((broker) => broker.openAppends().append("t", batch));
+  }
+  await clock.runUntil(() => partition().compaction.cleanedBefore === 20, { maxMs: 60_000 });
+  await cluster.restart(() => cluster.flip(valueOf(119)));
+  await cluster.write(20, "0");
+  const [loss] = await cluster.scrub(), { drive, node } = cluster.machines[0]!;
+  const { latencyMs } = drive, raft = () => node!.inspect().raft;
+  await clock.runUntil(() => partition().compaction.rewrite === null, { maxMs: 60_000 });
+  // The operator accepts the loss while the next run's `beginRewrite` is in flight.
+  drive.latencyMs = { min: 50, max: 50 };
+  await clock.runUntil(() => raft().lastIndex > raft().applied, { maxMs: 60_000 });
+  await call((broker) => broker.acceptLoss(loss!));
+  await clock.runUntil(() => partition().compaction.rewrite !== null, { maxMs: 60_000 });
+  drive.latencyMs = latencyMs;
+  await cluster.wait(30_000);
+  assert.equal(await cluster.check(), "");
+  const kept = Array.from({ length: 18 }, (_, at) => at + 1);
+  assert.deepEqual([...(await cluster.consume()).messages.keys()], [...kept, 39]);
+  cluster.finish();
+});
