@@ -41,7 +41,7 @@ export class QueueHistory {
   accepted = 0;
   readonly #jobs: Map<string, Job> = new Map();
   /** The times of each partition's leader changes and recoveries. */
-  readonly #changes: { partition: number; atMs: number }[] = [];
+  readonly #changes: { partition: number; atMs: number; isFailover: boolean }[] = [];
   readonly #onFailure: (message: string) => void;
 
   constructor(onFailure: (message: string) => void) {
@@ -60,8 +60,8 @@ export class QueueHistory {
     this.#job(place).isStored = true;
   }
 
-  leaderChanged(partition: number, atMs: number): void {
-    this.#changes.push({ partition, atMs });
+  leaderChanged(partition: number, change: { atMs: number; isFailover: boolean }): void {
+    this.#changes.push({ partition, ...change });
   }
 
   /** Records a delivery. `dueMs` is the due time from the message's header. */
@@ -70,7 +70,8 @@ export class QueueHistory {
     const job = this.#job(delivery);
     job.deliveries.push(delivery);
     const header = { sinceMs: 0, dueMs, why: "its header says later" };
-    const broken = [header, ...job.promises].find((promise) =>
+    const known = job.promises.filter(({ sinceMs }) => !this.#mayBeUnknown(delivery, sinceMs));
+    const broken = [header, ...known].find((promise) =>
       askedMs > promise.sinceMs && gotMs < promise.dueMs
     );
     if (broken === undefined) return;
@@ -112,6 +113,17 @@ export class QueueHistory {
       }
     }
     return problems;
+  }
+
+  /**
+   * Whether a deposed leader may have served the delivery, without knowing what its successor confirmed at `sinceMs`.
+   * A take doesn't confirm leadership (docs/internals/queues.md).
+   */
+  #mayBeUnknown({ askedMs, partition }: Delivery, sinceMs: number): boolean {
+    return this.#changes.some((change) =>
+      change.isFailover && change.partition === partition && change.atMs <= sinceMs &&
+      askedMs <= change.atMs + OLD_LEADER_MS
+    );
   }
 
   #hasChanged(first: Delivery, second: Delivery): boolean {

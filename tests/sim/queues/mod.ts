@@ -133,7 +133,10 @@ export class QueueLoad {
       ? command.nextLeader
       : 0;
     if (topic === WORK.topic && (leader === 0 || leader !== this.#leaders.get(command.partition))) {
-      this.history.leaderChanged(index, this.#deps.clock.nowMs());
+      this.history.leaderChanged(index, {
+        atMs: this.#deps.clock.nowMs(),
+        isFailover: leader === 0,
+      });
     }
     if (command.kind === "sealSegment") this.#leaders.set(command.partition, command.nextLeader);
   }
