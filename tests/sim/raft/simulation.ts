@@ -398,7 +398,8 @@ class Simulation implements SimWorld {
     }
     const boundMs = RECOVERY_TIMEOUTS * this.#limits.electionTicks * 12;
     const quietMs = this.#queue.nowMs;
-    const endMs = quietMs + boundMs;
+    // Slow writes that are still queued are faults too, and can last longer than the bound.
+    const endMs = Math.max(quietMs, ...this.#diskBusyMs.values()) + boundMs;
     const needed = this.#key;
     while (!this.#isWell(needed)) {
       if (this.#queue.nowMs > endMs) {
