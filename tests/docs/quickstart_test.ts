@@ -107,7 +107,7 @@ async function goEnvironment(): Promise<Record<string, string>> {
   return {
     GOMODCACHE: modules,
     GOCACHE: builds,
-    GOPROXY: `file://${modules}/cache/download`,
+    GOPROXY: `file://${INSTALLED}/guides/go,file://${modules}/cache/download`,
     GOSUMDB: "off",
   };
 }

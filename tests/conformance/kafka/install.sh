@@ -6,12 +6,14 @@ set -u
 . "$(dirname "$0")/lib.sh"
 [ $# -gt 0 ] || set -- kcat java python go node connect debezium s3
 
-# Fills Go's module cache and build cache.
+# Fills Go's module cache and build cache. The module cache also lists newer versions, but lacks their source. So the
+# guide's `go get` first asks a proxy that lists only the installed version.
 franz_go_ready() {
-  local dir
+  local dir version=v1.22.4 proxy=$CACHE/guides/go/github.com/twmb/franz-go/@v
+  mkdir -p "$proxy" && echo "$version" >"$proxy/list" || return
   dir=$(mktemp -d)
   (cd "$dir" && printf 'package main\n\nimport _ "github.com/twmb/franz-go/pkg/kgo"\n\nfunc main() {}\n' >main.go &&
-    go mod init install && go get github.com/twmb/franz-go/pkg/kgo@v1.22.4 && nice -n 10 go build -p 1 -o install .)
+    go mod init install && go get github.com/twmb/franz-go/pkg/kgo@$version && nice -n 10 go build -p 1 -o install .)
 }
 
 # Recreates the parts of Kafka's distribution that the guides use. The file connectors of 4.4.0 are not available.
