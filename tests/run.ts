@@ -89,7 +89,9 @@ async function runNightly(names: readonly string[]): Promise<TestResult[]> {
 
 function listParts(unknown: string | undefined): never {
   if (unknown !== undefined) console.error(`There is no part "${unknown}". Choose from these:`);
-  for (const [name, { summary }] of Object.entries(PARTS)) console.log(name.padEnd(17) + summary);
+  for (const [name, { summary }] of Object.entries(PARTS)) {
+    console.log(`${name.padEnd(18)} ${summary}`);
+  }
   Deno.exit(unknown === undefined ? 0 : 2);
 }
 
