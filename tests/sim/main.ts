@@ -139,8 +139,7 @@ interface Outcome {
 }
 
 async function runInProcesses(): Promise<Outcome> {
-  const ranges = [{ from, to, scenario }];
-  const report = await runSeedsInParallel(ranges, {
+  const report = await runSeedsInParallel({ from, to, scenario }, {
     workers,
     twice: values.twice,
     onFailure: show,

@@ -5,6 +5,7 @@ import { NON_MEMBER } from "../../../server/features/groups/mod.ts";
 import { Routes } from "../../../server/partitions/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import { metricValue } from "../../helpers/metric_value.ts";
+import { testSeeds } from "../../helpers/world/mod.ts";
 import { SeededRandom } from "../world/mod.ts";
 import { SimKafkaClient } from "../clients/kafka_client.ts";
 import {
@@ -339,7 +340,7 @@ async function run(seed: number): Promise<void> {
 }
 
 Deno.test("No acknowledged commit is lost if any node is killed while offsets are compacted", async () => {
-  for (let seed = 1; seed <= SEEDS; seed++) await run(seed);
+  for (const seed of testSeeds(SEEDS)) await run(seed);
 });
 
 Deno.test("Compressed commits of a group with a long name survive compaction and a failover", async () => {

@@ -66,12 +66,12 @@ export function addTotals(totals: Record<string, number>, result: SimResult): vo
   }
 }
 
-/** Runs all seeds of all ranges. */
+/** Runs all seeds of the range. */
 export async function runSeedsInParallel(
-  ranges: Iterable<SeedRange>,
+  range: SeedRange,
   options: ParallelRunOptions,
 ): Promise<ParallelRunReport> {
-  const batches = cut(ranges);
+  const batches = cut(range);
   const totals: Record<string, number> = {};
   const failures: SeedFailure[] = [];
   let seeds = 0;
@@ -99,13 +99,11 @@ export async function runSeedsInParallel(
   return { seeds, failures, totals };
 }
 
-function* cut(ranges: Iterable<SeedRange>): Generator<SeedRange> {
-  for (const range of ranges) {
-    const share = Math.ceil((range.to - range.from) / 20);
-    const seeds = Math.min(Math.max(share, BATCH_SEEDS.min), BATCH_SEEDS.max);
-    for (let from = range.from; from <= range.to; from += seeds) {
-      yield { ...range, from, to: Math.min(range.to, from + seeds - 1) };
-    }
+function* cut(range: SeedRange): Generator<SeedRange> {
+  const share = Math.ceil((range.to - range.from) / 20);
+  const seeds = Math.min(Math.max(share, BATCH_SEEDS.min), BATCH_SEEDS.max);
+  for (let from = range.from; from <= range.to; from += seeds) {
+    yield { ...range, from, to: Math.min(range.to, from + seeds - 1) };
   }
 }
 

@@ -1,81 +1,70 @@
-// deno-lint-ignore-file no-console -- prints how many seeds were run
 import assert from "node:assert/strict";
 import { firstTestSeed, testEffort, testSeeds } from "../../helpers/world/mod.ts";
-import {
-  type ParallelRunReport,
-  replayCommand,
-  runSeedsInParallel,
-  type SeedRange,
-} from "./parallel_seeds.ts";
+import { addTotals, replayCommand, runSeedsInParallel } from "./parallel_seeds.ts";
 import { CRASH_SCENARIOS, type CrashScenarioName } from "./crash_steps.ts";
 import { type FaultScenarioName, SCENARIOS } from "./scenarios.ts";
 import { type ScenarioName, simulate } from "./simulation.ts";
 
 /** Number of seeds with excessive faults that is sufficient to cause data loss. */
 const LOSING_SEEDS = 6;
+/** Number of `briefBucket` seeds that is sufficient to cover each kind of restore. */
+const RESTORING_SEEDS = 10;
 /** Number of `aging` seeds that is sufficient to cover each kind of background work. */
 const AGING_SEEDS = 12;
-/** The number of processes. */
-const WORKERS = 2;
 /** Minimum number of steps of a crash-at-every-step scenario. Fewer steps mean that the scenario is broken. */
 const STEPS_MIN = 80;
 /** Number of consecutive steps of such a scenario at which a crash is tried. */
 const CRASH_STEPS = 6;
-const FAILURES_SHOWN_MAX = 10;
+/** The scenarios that have their own tests. */
+const TESTED_SEPARATELY = ["beyondPromise", "lastRelease", "nextBuild"];
+const PROBLEMS_SHOWN_MAX = 5;
 
-function describe(report: ParallelRunReport): string {
-  return report.failures.slice(0, FAILURES_SHOWN_MAX).map((failure) =>
-    [
-      `seed ${failure.seed} failed; replay: ${replayCommand(failure)}`,
-      ...failure.problems.slice(0, 5),
-    ]
-      .join("\n")
-  ).join("\n");
+/** Like `testSeeds()`, but a low effort doesn't reduce the count. */
+function sufficientSeeds(count: number): number[] {
+  return testSeeds(count / Math.min(1, testEffort()));
 }
 
-/** Returns the test seeds (`testSeeds`) as one range for each worker. */
-function rangesOf(scenario: ScenarioName | null, count: number): SeedRange[] {
-  const seeds = testSeeds(count), length = Math.ceil(seeds.length / WORKERS);
-  return seeds.filter((_, index) => index % length === 0)
-    .map((from) => ({ from, to: Math.min(from + length - 1, seeds.at(-1)!), scenario }));
-}
-
-async function assertSeedsPass(ranges: readonly SeedRange[]): Promise<ParallelRunReport> {
-  const report = await runSeedsInParallel(ranges, { workers: WORKERS });
-  console.log(
-    `${report.seeds} simulated clusters tried: ${report.totals.acknowledged} entries acknowledged, ` +
-      `${report.failures.length} seeds failed`,
-  );
-  assert.deepEqual(report.failures.map(({ seed }) => seed), [], describe(report));
-  const count = ranges.reduce((sum, { from, to }) => sum + to - from + 1, 0);
-  assert.equal(report.seeds, count, "every seed has a result");
-  return report;
+/** Runs the seeds in this process, because the JIT warm-up of another one costs more than a seed. */
+async function assertSeedsPass(
+  scenario: ScenarioName,
+  seeds: readonly number[],
+  totals: Record<string, number> = {},
+): Promise<Record<string, number>> {
+  for (const seed of seeds) {
+    const result = await simulate({ seed, scenario });
+    const lines = [
+      replayCommand({ seed, scenario }),
+      ...result.problems.slice(0, PROBLEMS_SHOWN_MAX),
+    ];
+    assert.equal(result.problems.length, 0, lines.join("\n"));
+    addTotals(totals, result);
+  }
+  return totals;
 }
 
 Deno.test("Simulated clusters uphold all guarantees under faults, and recover from them", async () => {
-  const { seeds, totals } = await assertSeedsPass(rangesOf(null, 14));
+  const all = testSeeds(14), range = { from: all[0]!, to: all.at(-1)!, scenario: null };
+  const { failures, seeds, totals } = await runSeedsInParallel(range, { workers: 1 });
+  assert.deepEqual(failures.map((failure) => [replayCommand(failure), failure.problems[0]]), []);
+  assert.equal(seeds, all.length, "every seed has a result");
   assert.ok(totals.acknowledged! > 100 * seeds, `only ${totals.acknowledged} were acknowledged`);
 });
 
-Deno.test("Simulated clusters uphold all guarantees when one kind of fault is frequent", async () => {
-  const scenarios = (Object.keys(SCENARIOS) as FaultScenarioName[]).filter((scenario) =>
-    // These have their own tests.
-    !["beyondPromise", "lastRelease", "nextBuild"].includes(scenario)
-  );
-  const seeds = testSeeds(1);
-  await assertSeedsPass(
-    scenarios.map((scenario) => ({ from: seeds[0]!, to: seeds.at(-1)!, scenario })),
-  );
-});
+for (const scenario of Object.keys(SCENARIOS) as FaultScenarioName[]) {
+  if (TESTED_SEPARATELY.includes(scenario)) continue;
+  Deno.test(`Simulated clusters uphold all guarantees when one kind of fault is frequent: ${scenario}`, async () => {
+    await assertSeedsPass(scenario, testSeeds(1));
+  });
+}
 
 Deno.test("Simulated clusters report every data loss when faults exceed their tolerance", async () => {
-  const { totals } = await assertSeedsPass(rangesOf("beyondPromise", LOSING_SEEDS));
+  const totals = await assertSeedsPass("beyondPromise", sufficientSeeds(LOSING_SEEDS));
   assert.ok(totals.lost! > 0, "something was lost, and reported");
 });
 
 Deno.test("Simulated clusters can be restored to any restore point", async () => {
-  const ranges = [...rangesOf("bucket", 1), ...rangesOf("briefBucket", 10)];
-  const { totals } = await assertSeedsPass(ranges);
+  const totals = await assertSeedsPass("bucket", testSeeds(1));
+  await assertSeedsPass("briefBucket", sufficientSeeds(RESTORING_SEEDS), totals);
   for (
     const count of ["restores", "sweptRestorePoints", "sweptTails", "released", "swaps", "lost"]
   ) {
@@ -84,7 +73,7 @@ Deno.test("Simulated clusters can be restored to any restore point", async () =>
 });
 
 Deno.test("Simulated clusters uphold all guarantees through moves, folds, power losses and restores", async () => {
-  const { totals } = await assertSeedsPass(rangesOf("aging", AGING_SEEDS));
+  const totals = await assertSeedsPass("aging", sufficientSeeds(AGING_SEEDS));
   assert.ok(totals.seedsWithAll! >= AGING_SEEDS / 2, `only ${totals.seedsWithAll} have all four`);
   for (const count of ["reassignments", "erasures", "coldLogsAtPowerCuts", "triggeredCuts"]) {
     assert.ok(totals[count]! > 0, `no ${count}`);
@@ -92,7 +81,7 @@ Deno.test("Simulated clusters uphold all guarantees through moves, folds, power 
 });
 
 Deno.test("Simulated clusters survive consecutive zone outages", async () => {
-  await assertSeedsPass(rangesOf("zoneOutages", 4));
+  await assertSeedsPass("zoneOutages", testSeeds(4));
 });
 
 Deno.test("A seed replays a cluster with a bucket and its restores exactly", async () => {
@@ -108,6 +97,6 @@ for (const scenario of Object.keys(CRASH_SCENARIOS) as CrashScenarioName[]) {
     // The seed is the step at which the crash happens.
     const count = Math.min(steps, Math.ceil(CRASH_STEPS * testEffort()));
     const from = 1 + (firstTestSeed() - 1) % (steps - count + 1);
-    await assertSeedsPass([{ from, to: from + count - 1, scenario }]);
+    await assertSeedsPass(scenario, Array.from({ length: count }, (_, index) => from + index));
   });
 }
