@@ -39,8 +39,16 @@ const SHORT_SIMULATIONS = [
   "tests/sim/seeded/replay_test.ts",
   "tests/sim/storage/store_simulation_test.ts",
 ];
-/** Simulations that are too slow for the gate. The nightly part `seeds` runs them. */
-const NIGHTLY_SIMULATIONS = ["tests/sim/memory/unread_responses_test.ts"];
+/** Simulations that are too slow for the gate. `deno task nightly` runs them. */
+const NIGHTLY_SIMULATIONS = [
+  "storage/log_store_faults_test.ts",
+  "tests/sim/lasting/lasting_faults_test.ts",
+  "tests/sim/memory/unread_responses_test.ts",
+  "tests/sim/operations/mixed_builds_test.ts",
+  "tests/sim/operations/moves_test.ts",
+];
+/** The gate runs each test of the other simulations, but only this share of their seeds. */
+const SIMULATION_EFFORT = 0.25;
 /** The multi-process tests of `deno task test`. */
 const SHORT_FILES = [
   ...clusterFiles("protocol", "rollover", "crash"),
@@ -51,6 +59,8 @@ const CLUSTER_FILES = [
   ...clusterFiles("protocol", "real_logs", "rollover", "crash", "shared_cursor", "multi_topic"),
   ...clusterFiles("kafka_producers", "http", "queues", "synced", "mirror", "client_certificates"),
 ];
+/** The files of `deno task test:cluster` that the gate omits. The nightly part `protocols` runs them. */
+export const NIGHTLY_FILES: readonly string[] = clusterFiles("shared_cursor", "multi_topic");
 
 /** Builds the executable, and tests a cluster of it. */
 export const EXECUTABLE_STEPS: readonly Step[] = [
@@ -83,14 +93,14 @@ export const SUITES = {
       simulationFiles().filter((file) =>
         ![...SHORT_SIMULATIONS, ...NIGHTLY_SIMULATIONS].includes(file)
       ),
+      { WALRUS_TEST_EFFORT: `${SIMULATION_EFFORT}` },
     ),
     oneByOne(
-      ...CLUSTER_FILES.filter((file) => !SHORT_FILES.includes(file)).map(fileStep),
+      ...CLUSTER_FILES.filter((file) => ![...SHORT_FILES, ...NIGHTLY_FILES].includes(file))
+        .map(fileStep),
       // Not in `test:cluster`, because it needs the git history and a Kafka client.
       ...clusterFiles("rolling_upgrade").map(fileStep),
       taskStep("test:kafka clients kcat confluent-kafka"),
-      taskStep("test:kafka hostile confluent-kafka"),
-      fileStep("tests/npm/library_test.ts"),
       ...EXECUTABLE_STEPS,
     ),
   ],

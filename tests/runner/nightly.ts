@@ -6,7 +6,7 @@
 
 import { existsSync } from "node:fs";
 import { PLANTED_BUGS } from "../sim/planted/bugs.ts";
-import { EXECUTABLE_STEPS } from "./gate.ts";
+import { EXECUTABLE_STEPS, NIGHTLY_FILES } from "./gate.ts";
 import {
   fileStep,
   onAllCpus,
@@ -36,6 +36,9 @@ export interface Part {
 const ONLY_DENO = `${ROOT}.cache/only-deno`;
 /** The planted bugs are divided among this many parts. */
 const BUG_PARTS = 2;
+/** The simulations that other parts than `seeds` run, with a higher effort. */
+const LASTING_FAULTS = "tests/sim/lasting/lasting_faults_test.ts";
+const MIXED_BUILDS = "tests/sim/operations/mixed_builds_test.ts";
 
 /** All parts, by name. */
 export const PARTS: Readonly<Record<string, Part>> = {
@@ -46,12 +49,16 @@ export const PARTS: Readonly<Record<string, Part>> = {
   },
   seeds: {
     summary: "the simulations, with new and more seeds",
-    phases: () => [simulationPhase(simulationFiles())],
+    phases: () => [
+      simulationPhase(
+        simulationFiles().filter((file) => ![LASTING_FAULTS, MIXED_BUILDS].includes(file)),
+      ),
+    ],
     effort: 3,
   },
   lasting: {
     ...filePart("about 150 simulations of network and disk faults that never end", [
-      "tests/sim/lasting/lasting_faults_test.ts",
+      LASTING_FAULTS,
     ]),
     effort: 8,
   },
@@ -99,7 +106,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
   upgrades: {
     ...filePart("upgrades to a newer format, on real nodes and in the simulation", [
       ...clusterFiles("format_upgrade", "unfinalized"),
-      "tests/sim/operations/mixed_builds_test.ts",
+      MIXED_BUILDS,
     ]),
     effort: 20,
   },
@@ -108,6 +115,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
     ...clusterFiles("access", "users", "secret_rotation", "inter_node_port", "proxy"),
     ...clusterFiles("bad_clients", "http_fuzz", "bug_report", "prometheus", "client_tokens"),
     ...clusterFiles("cli_login"),
+    ...NIGHTLY_FILES,
   ]),
   schemas: filePart("decoding and encoding with a schema registry", [
     ...clusterFiles("schemas"),
@@ -193,7 +201,10 @@ export const PARTS: Readonly<Record<string, Part>> = {
   "kafka-franz-go": kafkaPart(["franz-go"]),
   "kafka-librdkafka": kafkaPart(["librdkafka"]),
   "kafka-tools": kafkaPart(["configs", "defaults", "workers", "streams", "perf", "zones-6"]),
-  npm: filePart("the npm packages, installed in an empty project", ["tests/npm/packages_test.ts"]),
+  npm: filePart("the npm packages, installed in an empty project", [
+    "tests/npm/library_test.ts",
+    "tests/npm/packages_test.ts",
+  ]),
   workflows: {
     summary: "actionlint on the GitHub workflows",
     phases: () => [oneByOne(taskStep("lint:workflows", "exit code"))],

@@ -57,14 +57,19 @@ export function unitPhase(files: readonly string[], checks: readonly Step[] = []
 }
 
 /** Returns a phase with these simulation files. The longest ones start first. */
-export function simulationPhase(files: readonly string[]): Phase {
+export function simulationPhase(
+  files: readonly string[],
+  environment: Step["environment"] = {},
+): Phase {
   const alone = files.filter((file) => file === LONGEST_SIMULATION || needsOwnIsolate(file));
   const groups = Map.groupBy(
     files.filter((file) => !alone.includes(file)),
     (_, index) => Math.floor(index / SIMULATIONS_PER_GROUP),
   );
   const grouped = groups.values().map((group) => groupStep(`simulations from ${group[0]}`, group));
-  return onAllCpus(...alone.map(fileStep), ...grouped);
+  return onAllCpus(
+    ...[...alone.map(fileStep), ...grouped].map((step) => ({ ...step, environment })),
+  );
 }
 
 /** Returns the step that runs one test file. */
