@@ -148,7 +148,10 @@ export class TransactionLoad {
     caller.close("any");
   }
 
-  /** Runs a consumer with `client.rack`. No follower may report an end below one that a client received earlier. */
+  /**
+   * Runs a consumer with `client.rack`. If a follower reports an end below one that a client received earlier, no
+   * committed message may lie between them. Aborted ones may: a fetch reports the end before those.
+   */
   async #readInZone(random: SeededRandom): Promise<void> {
     const caller = new Caller("rack", this.#deps, random);
     await this.#readAll(random, async (partition, from) => {
@@ -158,7 +161,8 @@ export class TransactionLoad {
       const limits = { maxBytes: random.pick([1, 10_000]), waitMs: random.pick([0, 50]) };
       const { lastStableOffset, to } = await caller.read(partition, from, limits);
       if (to === from && lastStableOffset === from && from < known) {
-        this.#deps.onFailure(`rack was told that ${partition} ends at ${from}, not at ${known}`);
+        const reader = `rack, which was told that the end is ${from},`;
+        this.history.read({ reader, partition, from, to: known, messages: [] });
       }
       return to;
     });
