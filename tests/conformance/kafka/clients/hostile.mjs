@@ -102,9 +102,14 @@ async function platformatic() {
       });
       // An error ends the stream, so the application starts another consumer.
       for (let life = 0;; life++) {
-        // A retry would fetch from the killed node what the new leader has already returned. If that node is back
-        // within 3 s, the stream delivers those messages twice.
-        const consumer = new Consumer({ ...options, groupId: `from-${start}-${life}`, retries: 0 });
+        // The settings of docs/reference/kafka-compatibility.md. After a retry or a metadata refresh, the library
+        // would fetch one partition from two nodes, and deliver both responses.
+        const consumer = new Consumer({
+          ...options,
+          groupId: `from-${start}-${life}`,
+          retries: 0,
+          metadataMaxAge: Infinity,
+        });
         const crash = new Promise((_, reject) => fail = reject);
         crash.catch(() => {});
         try {
