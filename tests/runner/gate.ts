@@ -43,6 +43,7 @@ const SHORT_SIMULATIONS = [
 const NIGHTLY_SIMULATIONS = [
   "storage/log_store_faults_test.ts",
   "tests/sim/lasting/lasting_faults_test.ts",
+  "tests/sim/memory/storage_quota_test.ts",
   "tests/sim/memory/unread_responses_test.ts",
   "tests/sim/operations/mixed_builds_test.ts",
   "tests/sim/operations/moves_test.ts",
@@ -60,7 +61,11 @@ const CLUSTER_FILES = [
   ...clusterFiles("kafka_producers", "http", "queues", "synced", "mirror", "client_certificates"),
 ];
 /** The files of `deno task test:cluster` that the gate omits. The nightly part `protocols` runs them. */
-export const NIGHTLY_FILES: readonly string[] = clusterFiles("shared_cursor", "multi_topic");
+export const NIGHTLY_FILES: readonly string[] = clusterFiles(
+  "shared_cursor",
+  "multi_topic",
+  "client_certificates",
+);
 
 /** Builds the executable, and tests a cluster of it. */
 export const EXECUTABLE_STEPS: readonly Step[] = [
