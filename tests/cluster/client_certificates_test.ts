@@ -5,6 +5,7 @@ import { X509Certificate } from "node:crypto";
 import { type ClientCertificateConfig, Passwords } from "../../server/common/mod.ts";
 import { RealNetwork } from "../../world/real/mod.ts";
 import { startTestNode } from "../helpers/test_node.ts";
+import { testThatNeeds } from "../helpers/world/mod.ts";
 import {
   type Certificates,
   makeCertificates,
@@ -14,6 +15,7 @@ import {
 import { until } from "./load.ts";
 
 type Client = Omit<Certificates, "authority">;
+const test = testThatNeeds("openssl");
 const read = Deno.readTextFileSync;
 const PASSWORD = `Authorization: Basic ${btoa(":sesame")}`;
 
@@ -67,7 +69,7 @@ async function setUp(config: Partial<ClientCertificateConfig> = {}) {
   return Object.assign(stack.move(), { folder, twin, node, network, open, http, issue, trust });
 }
 
-Deno.test("Only a valid certificate logs in, also on a resumed session", async () => {
+test("Only a valid certificate logs in, also on a resumed session", async () => {
   await using site = await setUp();
   const { folder, http, issue, twin } = site, subject = "/O=Shop Ltd/CN=billing";
   const good = await issue(subject);
@@ -116,7 +118,7 @@ Deno.test("Only a valid certificate logs in, also on a resumed session", async (
   }
 });
 
-Deno.test("A required certificate is needed for all but health probes, and has no other principal's name", async () => {
+test("A required certificate is needed for all but health probes, and has no other principal's name", async () => {
   await using site = await setUp({ isRequired: true, field: "cn" });
   const { http, issue, node } = site, line = "GET /v1/topics";
   assert.match(await http(null, { header: PASSWORD }), /certificate is required/);
@@ -129,7 +131,7 @@ Deno.test("A required certificate is needed for all but health probes, and has n
   }
 });
 
-Deno.test("The removal of a CA ends its connections and sessions", async () => {
+test("The removal of a CA ends its connections and sessions", async () => {
   await using site = await setUp();
   const { folder, http, node, trust, twin } = site, session = `${folder}/session`;
   const old = await site.issue("/CN=old"),
@@ -149,7 +151,7 @@ Deno.test("The removal of a CA ends its connections and sessions", async () => {
   assert.match(await http(old), /invalid client certificate/);
 });
 
-Deno.test("A runtime that hides a resumption or an invalid chain lets nobody in", async () => {
+test("A runtime that hides a resumption or an invalid chain lets nobody in", async () => {
   await using site = await setUp();
   const { prototype } = TLSSocket, { isSessionReused } = prototype;
   site.defer(() => void (prototype.isSessionReused = isSessionReused));
@@ -174,7 +176,7 @@ Deno.test("A runtime that hides a resumption or an invalid chain lets nobody in"
   );
 });
 
-Deno.test("namesIn() returns the names as Kafka does", async () => {
+test("namesIn() returns the names as Kafka does", async () => {
   await using site = await setUp();
   const { certificate } = await site.issue(
     "/DC=org/O=Müller, Söhne \\+ Co/CN= a=b/emailAddress=a@b",
@@ -189,7 +191,7 @@ Deno.test("namesIn() returns the names as Kafka does", async () => {
   ]]);
 });
 
-Deno.test("Until the upgrade is finalized, a client with a certificate can use its password", async () => {
+test("Until the upgrade is finalized, a client with a certificate can use its password", async () => {
   await using site = await setUp({ isRequired: true });
   const { metadata } = site.node.inspect(), client = await site.issue("/CN=billing");
   await until("certificates are enabled", () => metadata.users.hasExternalLogins);

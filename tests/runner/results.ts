@@ -36,9 +36,11 @@ const PACKAGES: Readonly<Record<string, string>> = {
   java: "default-jre-headless",
   javac: "default-jdk-headless",
   liburing: "liburing-dev",
+  mkfifo: "coreutils",
   mvn: "maven",
   nginx: "nginx-light",
   node: "nodejs",
+  prlimit: "util-linux",
   script: "bsdutils",
   versitygw: "", // not packaged in Debian
   zstd: "libzstd-dev",
