@@ -9,6 +9,7 @@
 
 import {
   fileStep,
+  filteredStep,
   onAllCpus,
   oneByOne,
   type Phase,
@@ -42,18 +43,24 @@ const SHORT_SIMULATIONS = [
 /** Simulations that are too slow for the gate. `deno task nightly` runs them. */
 const NIGHTLY_SIMULATIONS = [
   "storage/log_store_faults_test.ts",
+  "storage/writing/full_disk_space_test.ts",
   "tests/sim/lasting/lasting_faults_test.ts",
   "tests/sim/memory/storage_quota_test.ts",
+  "tests/sim/memory/tight_memory_test.ts",
   "tests/sim/memory/unread_responses_test.ts",
+  "tests/sim/operations/aged_cluster_test.ts",
   "tests/sim/operations/mixed_builds_test.ts",
   "tests/sim/operations/moves_test.ts",
+  "tests/sim/queues/queue_workers_test.ts",
+  "tests/sim/storage/corruption_test.ts",
 ];
 /** The gate runs each test of the other simulations, but only this share of their seeds. */
 const SIMULATION_EFFORT = 0.25;
-/** The multi-process tests of `deno task test`. */
-const SHORT_FILES = [
-  ...clusterFiles("protocol", "rollover", "crash"),
-  "tests/console/console_test.ts",
+/** The multi-process tests of `deno task test`. Nightly parts run the rest of the filtered files. */
+const SHORT_STEPS = [
+  ...clusterFiles("protocol", "rollover").map(fileStep),
+  filteredStep("tests/cluster/crash_test.ts", /After kill -9 of all three nodes/),
+  filteredStep("tests/console/console_test.ts", /The console (reports|asks)/),
 ];
 /** `deno task test:cluster`: the scenarios of the original Walrus, and then the main ones of this implementation. */
 const CLUSTER_FILES = [
@@ -64,6 +71,7 @@ const CLUSTER_FILES = [
 export const NIGHTLY_FILES: readonly string[] = clusterFiles(
   "shared_cursor",
   "multi_topic",
+  "queues",
   "client_certificates",
 );
 
@@ -87,7 +95,7 @@ export const SUITES = {
   short: (): Phase[] => [
     unitPhase(unitFiles(), [TYPES, EXAMPLES]),
     onAllCpus(...SHORT_SIMULATIONS.map(fileStep)),
-    oneByOne(...SHORT_FILES.map(fileStep)),
+    oneByOne(...SHORT_STEPS),
   ],
   cluster: (): Phase[] => [oneByOne(...CLUSTER_FILES.map(fileStep))],
   sim: (): Phase[] => [simulationPhase(simulationFiles())],
@@ -101,7 +109,9 @@ export const SUITES = {
       { WALRUS_TEST_EFFORT: `${SIMULATION_EFFORT}` },
     ),
     oneByOne(
-      ...CLUSTER_FILES.filter((file) => ![...SHORT_FILES, ...NIGHTLY_FILES].includes(file))
+      ...CLUSTER_FILES.filter((file) =>
+        !NIGHTLY_FILES.includes(file) && !SHORT_STEPS.some((step) => step.file === file)
+      )
         .map(fileStep),
       // Not in `test:cluster`, because it needs the git history and a Kafka client.
       ...clusterFiles("rolling_upgrade").map(fileStep),

@@ -65,7 +65,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
   ...Object.fromEntries(Array.from({ length: BUG_PARTS }, (_, i) => [`bugs-${i + 1}`, bugPart(i)])),
   failover: filePart("kills, pauses, restarts and network partitions of real nodes", [
     ...clusterFiles("restart", "paused_node", "network_partition", "conformance", "membership"),
-    ...clusterFiles("accept_loss", "metrics", "client_kills", "groups"),
+    ...clusterFiles("accept_loss", "metrics", "client_kills", "groups", "crash"),
   ]),
   disks: filePart("power cuts, and full, corrupt, missing or rolled-back disks", [
     ...clusterFiles("power_cut", "full_disk", "corrupt_disk", "missing_disk"),
@@ -122,6 +122,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
     "tests/console/schemas_test.ts",
   ]),
   console: filePart("tasks in the web console, with a real browser", [
+    "tests/console/console_test.ts",
     "tests/console/topics_test.ts",
     "tests/console/consumers_test.ts",
     "tests/console/proxy_test.ts",

@@ -77,6 +77,12 @@ export function fileStep(path: string): Step {
   return { name: path, args: ["test", "-A", "--no-check", path], report: "junit", file: path };
 }
 
+/** Returns the step that runs the tests of one file whose names match. It fails if none does. */
+export function filteredStep(path: string, names: RegExp): Step {
+  const step = fileStep(path);
+  return { ...step, args: [...step.args, `--filter=${names}`] };
+}
+
 /** Returns the step that runs `files` in one isolate. */
 export function groupStep(name: string, files: readonly string[]): Step {
   return { name, args: ["test", "-A", "--no-check", FILE_GROUP, "--", ...files], report: "junit" };

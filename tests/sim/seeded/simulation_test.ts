@@ -18,11 +18,8 @@ const CRASH_STEPS = 6;
 /** The scenarios that have their own tests. */
 const TESTED_SEPARATELY = ["beyondPromise", "lastRelease", "nextBuild"];
 const PROBLEMS_SHOWN_MAX = 5;
-
-/** Like `testSeeds()`, but a low effort doesn't reduce the count. */
-function sufficientSeeds(count: number): number[] {
-  return testSeeds(count / Math.min(1, testEffort()));
-}
+/** A lower effort, such as the gate's, runs too few seeds to reach each case. */
+const CHECKS_COVERAGE = testEffort() >= 1;
 
 /** Runs the seeds in this process, because the JIT warm-up of another one costs more than a seed. */
 async function assertSeedsPass(
@@ -58,13 +55,15 @@ for (const scenario of Object.keys(SCENARIOS) as FaultScenarioName[]) {
 }
 
 Deno.test("Simulated clusters report every data loss when faults exceed their tolerance", async () => {
-  const totals = await assertSeedsPass("beyondPromise", sufficientSeeds(LOSING_SEEDS));
+  const totals = await assertSeedsPass("beyondPromise", testSeeds(LOSING_SEEDS));
+  if (!CHECKS_COVERAGE) return;
   assert.ok(totals.lost! > 0, "something was lost, and reported");
 });
 
 Deno.test("Simulated clusters can be restored to any restore point", async () => {
   const totals = await assertSeedsPass("bucket", testSeeds(1));
-  await assertSeedsPass("briefBucket", sufficientSeeds(RESTORING_SEEDS), totals);
+  await assertSeedsPass("briefBucket", testSeeds(RESTORING_SEEDS), totals);
+  if (!CHECKS_COVERAGE) return;
   for (
     const count of ["restores", "sweptRestorePoints", "sweptTails", "released", "swaps", "lost"]
   ) {
@@ -73,7 +72,8 @@ Deno.test("Simulated clusters can be restored to any restore point", async () =>
 });
 
 Deno.test("Simulated clusters uphold all guarantees through moves, folds, power losses and restores", async () => {
-  const totals = await assertSeedsPass("aging", sufficientSeeds(AGING_SEEDS));
+  const totals = await assertSeedsPass("aging", testSeeds(AGING_SEEDS));
+  if (!CHECKS_COVERAGE) return;
   assert.ok(totals.seedsWithAll! >= AGING_SEEDS / 2, `only ${totals.seedsWithAll} have all four`);
   for (const count of ["reassignments", "erasures", "coldLogsAtPowerCuts", "triggeredCuts"]) {
     assert.ok(totals[count]! > 0, `no ${count}`);

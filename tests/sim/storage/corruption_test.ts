@@ -18,7 +18,7 @@ for (const [end, kind] of RUNS) {
   const what = kind === "flip" ? "flipped bits" : "truncated files";
   Deno.test(`LogStore has no silent data loss from ${what} in a small store (${end})`, async () => {
     const select = (damages: Iterable<Corruption>) =>
-      Iterator.from(damages).take(600 * testEffort());
+      Iterator.from(damages).take(600 * Math.max(1, testEffort()));
     const { whole, cut, unreadable, refused } = await runCorruptionTrials({ end, kind, select });
     if (kind === "cut") return assert(whole > 20 && refused > 20, `${whole}, ${refused}`);
     // Each outcome must occur, or the store lacks an example of some structure. The rarest covers 74 of 15,500 bytes.
