@@ -79,8 +79,7 @@ export function fileStep(path: string): Step {
 
 /** Returns the step that runs the tests of one file whose names match. It fails if none does. */
 export function filteredStep(path: string, names: RegExp): Step {
-  const step = fileStep(path);
-  return { ...step, args: [...step.args, `--filter=${names}`] };
+  return { ...fileStep(path), names };
 }
 
 /** Returns the step that runs `files` in one isolate. */

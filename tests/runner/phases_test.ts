@@ -4,7 +4,7 @@ import { inFolder } from "../helpers/world/mod.ts";
 import type { TestResult } from "./results.ts";
 import { runStep } from "./step.ts";
 import { unitFiles } from "./test_files.ts";
-import { groupStep, unitPhase } from "./phases.ts";
+import { filteredStep, groupStep, unitPhase } from "./phases.ts";
 
 /** Runs test files with these sources as one group. Each file is named after its index. */
 function resultsOf(...sources: string[]): Promise<TestResult[]> {
@@ -28,6 +28,17 @@ Deno.test("unitPhase() runs each unit test file once, and a file that measures m
   assert.ok(files.includes("tests/runner/phases_test.ts"));
   assert.ok(steps.some(({ file }) => file === "cli/garbage_collector_test.ts"));
 });
+
+Deno.test("A filtered step reports only the matching tests, and fails if there are none", () =>
+  inFolder(async (folder) => {
+    const file = `${folder}/0_test.ts`;
+    await Deno.writeTextFile(file, 'for (const name of ["one", "two"]) Deno.test(name, () => {});');
+    const options = { log: `${folder}/log`, signal: new AbortController().signal };
+    const linesOf = async (names: RegExp) =>
+      (await runStep(filteredStep(file, names), options)).map(lineOf);
+    assert.deepEqual(await linesOf(/two/), ["0_test.ts | two | passed"]);
+    assert.deepEqual(await linesOf(/three/), ["0_test.ts | 0_test.ts | failed"]);
+  }));
 
 Deno.test("A group reports the file of each test, and continues after a file fails to load", async () => {
   const results = await resultsOf(

@@ -31,6 +31,8 @@ export interface Step {
   readonly report: "junit" | "json" | "exit code";
   /** The step's only test file. Deno's report has the file that calls `Deno.test()`, which may be a helper. */
   readonly file?: string;
+  /** Selects the tests of a `junit` step. The results omit all others, which Deno reports as skipped. */
+  readonly names?: RegExp;
   /** Variables to add to the inherited environment. */
   readonly environment?: Readonly<Record<string, string>>;
 }
@@ -84,16 +86,22 @@ function resultsOfCancelled(
   return [{ ...running!, detail: cause }, ...notRun];
 }
 
-function argsOf({ args, report }: Step, file: string): readonly string[] {
-  if (report === "junit") return ["test", `--junit-path=${file}`, ...args.slice(1)];
+function argsOf({ args, names, report }: Step, file: string): readonly string[] {
+  const filter = names === undefined ? [] : [`--filter=${names}`];
+  if (report === "junit") return ["test", `--junit-path=${file}`, ...filter, ...args.slice(1)];
   return report === "json" ? [...args, "--results", file] : args;
 }
 
-async function readResults({ file, name, report }: Step, path: string): Promise<TestResult[]> {
+async function readResults(
+  { file, name, names, report }: Step,
+  path: string,
+): Promise<TestResult[]> {
   if (report === "exit code") return [{ file: name, name, status: "passed", detail: "" }];
   const text = await Deno.readTextFile(path);
   if (report === "json") return JSON.parse(text);
-  return parseJunit(text).map((result) => ({ ...result, file: file ?? result.file }));
+  return parseJunit(text).filter((result) =>
+    result.status !== "skipped" || (names?.test(result.name) ?? true)
+  ).map((result) => ({ ...result, file: file ?? result.file }));
 }
 
 /** Resolves to the exit code, or to the signal that terminated the process. */
