@@ -12,6 +12,9 @@ jobs:
   gate:
     uses: ./.github/workflows/ci.yml
 
+  nightly:
+    uses: ./.github/workflows/nightly.yml
+
   build:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
@@ -33,7 +36,7 @@ jobs:
 
   # Only this job has credentials. It runs no dependency of the build.
   publish:
-    needs: [gate, build]
+    needs: [gate, nightly, build]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     environment: release
