@@ -22,6 +22,8 @@ export interface Difference extends Pick<RequestStep, "api" | "version"> {
   readonly request: Body;
   /** The requests of the sequence so far, one per line. */
   readonly history: string;
+  /** Whether the request is EndTxn or InitProducerId, and Kafka had an open transaction before it. */
+  readonly hadOpenTransaction: boolean;
   /** Kafka's whole response. */
   readonly kafkaResponse: string;
 }
@@ -152,7 +154,12 @@ export function* differences(
     kafkaItem: kafka,
     walrusItem: walrus,
   },
-): Generator<Omit<Difference, "api" | "history" | "kafkaResponse" | "request" | "version">> {
+): Generator<
+  Omit<
+    Difference,
+    "api" | "hadOpenTransaction" | "history" | "kafkaResponse" | "request" | "version"
+  >
+> {
   if (kafka instanceof Map && walrus instanceof Map) {
     for (const key of new Set([...kafka.keys(), ...walrus.keys()])) {
       yield* differences(kafka.get(key), walrus.get(key), { ...at, item: `${at.item}/${key}` });

@@ -16,11 +16,15 @@ export interface Intended {
   readonly reason: string;
   readonly matches?: Matcher;
   /** Whether the states diverge although the responses are equal. `summary` is "API version response". */
-  readonly divergesAt?: (summary: string, known: Session["known"]) => boolean;
+  readonly divergesAt?: (
+    summary: string,
+    context: RequestContext & Pick<Session, "known">,
+  ) => boolean;
   /** Whether a sequence can continue, although the responses to a write differ. */
   readonly keepsState?: true;
 }
 
+type RequestContext = Pick<Difference, "hadOpenTransaction" | "request">;
 type Matcher = (difference: Difference) => boolean;
 
 /** Matches the whole of "API field: Kafka's value, Walrus's value". */
@@ -54,6 +58,12 @@ function repeatsPartition(value: Body): boolean {
     each.partition ?? each.partitionIndex ?? each.index ?? []
   );
   return new Set(indexes).size < indexes.length || value.some(repeatsPartition);
+}
+
+/** Whether the request has such an epoch, and names the open transaction. */
+function interruptsWith(epoch: RegExp, { hadOpenTransaction, request }: RequestContext): boolean {
+  return hadOpenTransaction && textOf(request.transactionalId) === '"<id>"' &&
+    epoch.test(textOf(request.producerEpoch));
 }
 
 /** It shifts all later offsets, so `sequence.ts` detects its cause and ends the sequence. */
@@ -336,7 +346,7 @@ export const INTENDED: readonly Intended[] = [
     kafka: "Counts that client as a member",
     walrus: "Neither rebalances for it, nor keeps an empty group open",
     reason: "It has no partitions.",
-    divergesAt: (_, known) => known.has("left before joining"),
+    divergesAt: (_, { known }) => known.has("left before joining"),
   },
   {
     request: "A classic group's leader leaves",
@@ -384,9 +394,13 @@ export const INTENDED: readonly Intended[] = [
     kafka: "Aborts the transaction, and may accept the epoch",
     walrus: "Rejects a higher epoch. The transaction continues",
     reason: "A fenced producer can't disturb its successor.",
-    matches: after(
-      /^(Produce|Add\w+ToTxn|TxnOffsetCommit) .*<id>(?:(?!^EndTxn)[^])*^InitProducerId .*<producerEpoch [+-]1>/m,
+    matches: like(
+      /InitProducerId error: NONE, PRODUCER_FENCED/,
+      (each) => interruptsWith(/\+1>/, each),
     ),
+    // Kafka aborts the transaction even if it then rejects the epoch.
+    divergesAt: (summary, context) =>
+      /^InitProducerId .*PRODUCER_FENCED/.test(summary) && interruptsWith(/[+-]1>/, context),
   },
   {
     request: "EndTxn commits with the epoch before an abort",

@@ -65,6 +65,7 @@ class Sequence {
   readonly unlisted: Difference[] = [];
   hasDiverged = false;
   #history = "";
+  #hadOpenTransaction = false;
   readonly #pair: Pair;
   readonly #clock = new RealClock();
   readonly #prefix = `${crypto.randomUUID().slice(0, 8)}-`;
@@ -79,8 +80,10 @@ class Sequence {
 
   async send(step: RequestStep): Promise<void> {
     const { counts, servers } = this.#pair, { api } = step;
-    const mayEnd = /^(EndTxn|InitProducerId)$/.test(api),
-      skipsMarker = mayEnd && await this.#hasUnusedPartition();
+    const mayEnd = /^(EndTxn|InitProducerId)$/.test(api);
+    const transaction = mayEnd ? await this.#describeTransaction() : null;
+    const skipsMarker = mayEnd && await this.#hasUnusedPartition(transaction);
+    this.#hadOpenTransaction = transaction?.transactionState === "Ongoing";
     const requests = this.#sessions.map((session) => resolve(step.body, session));
     const exchange = {
       step,
@@ -115,13 +118,19 @@ class Sequence {
     counts.set(intended, (counts.get(intended) ?? 0) + 1);
   }
 
-  /** Whether Kafka's open transaction has a partition without a message. */
-  async #hasUnusedPartition(): Promise<boolean> {
-    const [kafka] = this.#pair.servers, name = `${this.#prefix}a`;
-    const described = await kafka.ask("DescribeTransactions", {
+  /** Returns the state of Kafka's transaction. */
+  async #describeTransaction(): Promise<Body> {
+    const { transactionStates } = await this.#pair.servers[0].ask("DescribeTransactions", {
       transactionalIds: [`${this.#prefix}id`],
     });
-    const added = described.transactionStates[0].topics.find(({ topic }: Body) => topic === name);
+    return transactionStates[0];
+  }
+
+  /** Whether Kafka's open transaction has a partition without a message. */
+  async #hasUnusedPartition(transaction: Body): Promise<boolean> {
+    const [kafka] = this.#pair.servers;
+    const name = `${this.#prefix}a`;
+    const added = transaction.topics.find(({ topic }: Body) => topic === name);
     if (added === undefined) return false;
     const { topics } = await kafka.ask("DescribeProducers", {
       topics: [{ name, partitionIndexes: added.partitions }],
@@ -166,10 +175,11 @@ class Sequence {
       const again = responses.with(1, this.#pair.servers[1].ask(api, requests[1], step));
       return await this.#compare({ requests, responses: again, step }, { mayBeStale: false });
     }
+    const context = { request: body, hadOpenTransaction: this.#hadOpenTransaction };
     const summary = `${api} ${version} ${textOf(plain(kafka))}`;
     for (
       const each of INTENDED.filter(({ divergesAt }) =>
-        divergesAt?.(summary, this.#sessions[0]!.known)
+        divergesAt?.(summary, { ...context, known: this.#sessions[0]!.known })
       )
     ) {
       this.#count(each);
@@ -180,7 +190,7 @@ class Sequence {
         ...each,
         api,
         version,
-        request: body,
+        ...context,
         history: this.#history,
         kafkaResponse: summary,
       };
