@@ -41,6 +41,15 @@ export const PLANTED_ZONE_READ_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "if (isFollowed && !this.#zone!.isConfirmed(partition, empty.segment!)) return null;",
     to: "",
   }),
+  followerHidesCommitted: {
+    rule: "a follower reports no last stable offset that hides a committed message",
+    edits: [{
+      file: IDLE,
+      from: "if (!this.#check.isConfirmed || isFollowed) {",
+      to: "if (!this.#check.isConfirmed && !isFollowed) {",
+    }],
+    scenario: "transactions",
+  },
   followerRefusesOffset: foundBy({
     rule: "only the leader reports that an offset is beyond the high watermark",
     filter: "reports neither the end",
