@@ -16,12 +16,8 @@ import {
   RepositoryCopy,
   summarizeFindings,
 } from "./planted/bug_run.ts";
-import {
-  addTotals,
-  replayCommand,
-  runSeedsInParallel,
-  type SeedFailure,
-} from "./seeded/parallel_seeds.ts";
+import { addTotals, runSeedsInParallel, type SeedFailure } from "./seeded/parallel_seeds.ts";
+import { replayCommand } from "./seeded/seed_process.ts";
 import { BUCKET_SCENARIOS } from "./bucket/mod.ts";
 import { CRASH_SCENARIOS } from "./seeded/crash_steps.ts";
 import { SCENARIOS } from "./seeded/scenarios.ts";
@@ -44,6 +40,7 @@ const USAGE = `deno task sim [options]: simulates a cluster for each seed
   --trace            print every event (one worker only)
   --lines N          number of lines to print before a failure (default 40)
   --outside          report steps that violate the specification, but continue (one worker only)
+  --find COUNTERS    print the first seed that reaches each counter; separate several with commas
   --list-bugs        list the planted bugs, with their rules and the tests that detect them
   --bug NAMES|all    search for planted bugs; separate several names with commas
   --bug-seeds N      search up to this seed, with the specification and without it
@@ -77,6 +74,7 @@ if (
 }
 const scenario = (values.scenario ?? null) as ScenarioName | null;
 const [from, to] = seedsOf(values.seed ?? values.seeds);
+if (values.find !== undefined) Deno.exit(await findPins(values.find.split(",")));
 const workers = numberOf("workers", values.workers, { min: 1, max: WORKERS_MAX });
 const lines = numberOf("lines", values.lines, { min: 0, max: Infinity });
 const startMs = performance.now();
@@ -104,6 +102,7 @@ function readOptions() {
         bug: { type: "string" },
         "bug-seeds": { type: "string" },
         workers: { type: "string", default: "1" },
+        find: { type: "string" },
         json: { type: "boolean", default: false },
         help: { type: "boolean", default: false, short: "h" },
       },
@@ -184,6 +183,26 @@ function show(failure: SeedFailure): void {
   console.log(`seed ${failure.seed} failed:`);
   for (const problem of failure.problems.slice(0, PROBLEMS_SHOWN_MAX)) console.log(`  ${problem}`);
   console.log(`  replay: ${replayCommand(failure)}`);
+}
+
+/** Prints a seed for each event, in the form of a test's `pins`. Returns the exit code. */
+async function findPins(events: readonly string[]): Promise<number> {
+  const missing = new Set(events);
+  for (let seed = from; seed <= to && missing.size > 0; seed++) {
+    const result = await simulate({ seed, scenario });
+    if (result.problems.length > 0) {
+      show({ seed, scenario, problems: result.problems });
+      return 1;
+    }
+    const counts: Record<string, number> = {};
+    addTotals(counts, result);
+    for (const event of [...missing].filter((event) => counts[event])) {
+      console.log(`${event}: ${seed},`);
+      missing.delete(event);
+    }
+  }
+  if (missing.size > 0) console.log(`No seed reaches ${[...missing].join(", ")}`);
+  return missing.size > 0 ? 1 : 0;
 }
 
 async function findPlantedBugs(which: string): Promise<number> {

@@ -7,8 +7,17 @@ import { testSeeds } from "../../helpers/world/mod.ts";
 import { type Build, type BuildPair, buildsOf } from "../build.ts";
 import { directedCluster, STEP_MS_MAX } from "../directed_cluster.ts";
 import { type Machine, TOO_OLD } from "../machine.ts";
-import { addTotals, replayCommand } from "../seeded/parallel_seeds.ts";
-import { simulate } from "../seeded/simulation.ts";
+import { assertSeedsPass } from "../seeded/pinned_seeds.ts";
+import { SeedProcess } from "../seeded/seed_process.ts";
+
+/** The events that each scenario must reach, each with a seed that does. */
+const PINS = {
+  lastRelease: { upgrades: 1, rollbacks: 1, transactions: 1, commits: 1 },
+  nextBuild: { upgrades: 1, rollbacks: 1, transactions: 1, commits: 1 },
+} as const;
+
+const process: SeedProcess = new SeedProcess();
+Deno.test.afterAll(() => process[Symbol.asyncDispose]());
 
 /** Starts a cluster of the working tree, with one message in topic `t`, and upgrades each node to the next build. */
 async function upgradedCluster(nodes: number) {
@@ -33,21 +42,13 @@ async function upgradedCluster(nodes: number) {
 
 for (const scenario of ["lastRelease", "nextBuild"] as const) {
   Deno.test(`Simulated clusters of two builds uphold all guarantees: ${scenario}`, async () => {
-    const totals: Record<string, number> = {};
-    for (const seed of testSeeds(2)) {
-      const result = await simulate({ seed, scenario }), { problems } = result;
-      assert.equal(problems[0], undefined, `${problems[0]}\n${replayCommand({ seed, scenario })}`);
-      addTotals(totals, result);
-    }
-    for (const count of ["upgrades", "rollbacks", "transactions", "commits"]) {
-      assert.ok(totals[count]! > 0, `no ${count}`);
-    }
+    await assertSeedsPass(process, { scenario, seeds: testSeeds(2), pins: PINS[scenario] });
   });
 }
 
 Deno.test("A seed replays a cluster of two builds exactly", async () => {
   const options = { seed: 3, scenario: "nextBuild" } as const;
-  assert.equal((await simulate(options)).digest, (await simulate(options)).digest);
+  assert.equal((await process.mustPass(options)).digest, (await process.mustPass(options)).digest);
 });
 
 Deno.test("Another build has its own classes, and recognizes the simulated world's errors", async () => {

@@ -6,7 +6,7 @@
 
 import { copySource, type Edit, PROGRAM_PATHS } from "../../helpers/source_copy.ts";
 import { PLANTED_BUGS, type PlantedBug, SEEDS_MAX } from "./bugs.ts";
-import { V8_FLAGS } from "../seeded/parallel_seeds.ts";
+import { V8_FLAGS } from "../seeded/seed_process.ts";
 
 /** The files and directories that a simulation needs. */
 const COPIED = [...PROGRAM_PATHS, "tools", "tests"];

@@ -10,7 +10,7 @@ import { ENTRIES_PER_SEGMENT, STEP_MS_MAX } from "../directed_cluster.ts";
 import { DiskCorruption } from "../damage/disk_corruption.ts";
 import { SimKafkaClient } from "../clients/kafka_client.ts";
 import { QUEUE, setUp } from "./directed.ts";
-import { simulate } from "../seeded/simulation.ts";
+import { SeedProcess } from "../seeded/seed_process.ts";
 import { SeededRandom } from "../world/mod.ts";
 import { damagedCluster } from "../damage/damaged_cluster.ts";
 
@@ -566,9 +566,9 @@ Deno.test("Members receive each batch once and in order, even if one of them rel
 });
 
 Deno.test("Workers process all messages under node and network faults", async () => {
+  await using process = new SeedProcess();
   for (const seed of [1, 2]) {
-    const { commits = 0, problems } = await simulate({ seed, scenario: "queues" });
-    assert.deepEqual(problems, [], `deno task sim --scenario queues --seed=${seed} --trace`);
+    const { commits = 0 } = await process.mustPass({ seed, scenario: "queues" });
     assert.ok(commits > 20, `${commits} jobs were accepted`);
   }
 });

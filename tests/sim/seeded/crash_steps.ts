@@ -192,6 +192,8 @@ export function shapeOf(name: CrashScenarioName): Shape {
 
 /** Counts steps, and crashes the node that executes the step selected by the seed. */
 export class StepCrasher {
+  /** Coverage counters. */
+  readonly reached = { stepCrashes: 0 };
   readonly #scenario: CrashScenario;
   readonly #deps: StepDeps;
   #isArmed = false;
@@ -231,6 +233,7 @@ export class StepCrasher {
     transcript.add("step", `${this.#steps} ${machine.host} dies at ${label}`);
     if ((this.#steps % 2 === 0) === (seed < 0)) machine.crash();
     else machine.kill();
+    this.reached.stepCrashes++;
     clock.after(DOWN_MS, () => machine.start());
   }
 }

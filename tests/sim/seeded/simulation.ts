@@ -380,7 +380,7 @@ class Simulation {
       alarms: this.#metadata.alarms,
       lost: this.#lost,
       faults: Object.fromEntries(this.#nemesis.counts),
-      reached: { ...this.#upgrader?.reached },
+      reached: { ...this.#upgrader?.reached, ...this.#steps?.reached },
       steps: this.#steps?.steps ?? 0,
       lines: this.#transcript.lines,
     };

@@ -1,42 +1,57 @@
 import assert from "node:assert/strict";
-import { firstTestSeed, testEffort, testSeeds } from "../../helpers/world/mod.ts";
-import { addTotals, replayCommand, runSeedsInParallel } from "./parallel_seeds.ts";
-import { CRASH_SCENARIOS, type CrashScenarioName } from "./crash_steps.ts";
+import { firstTestSeed, testSeeds } from "../../helpers/world/mod.ts";
+import { runSeedsInParallel } from "./parallel_seeds.ts";
+import { assertSeedsPass } from "./pinned_seeds.ts";
 import { type FaultScenarioName, SCENARIOS } from "./scenarios.ts";
-import { type ScenarioName, simulate } from "./simulation.ts";
+import { replayCommand, SeedProcess } from "./seed_process.ts";
+import type { ScenarioName } from "./simulation.ts";
 
-/** Number of seeds with excessive faults that is sufficient to cause data loss. */
-const LOSING_SEEDS = 6;
-/** Number of `briefBucket` seeds that is sufficient to cover each kind of restore. */
-const RESTORING_SEEDS = 10;
-/** Number of `aging` seeds that is sufficient to cover each kind of background work. */
+/** The events that each scenario must reach, each with a seed that does. A failure prints how to find new seeds. */
+const PINS: Readonly<Partial<Record<ScenarioName, Record<string, number>>>> = {
+  absentFiles: { hideFiles: 1 },
+  aging: { coldLogsAtPowerCuts: 1, triggeredCuts: 1, reassignments: 3, erasures: 12 },
+  ambushes: { ambush: 1 },
+  beyondPromise: { lost: 1 },
+  blackouts: { blackout: 2 },
+  briefBucket: {
+    restores: 1,
+    sweptRestorePoints: 1,
+    sweptTails: 1,
+    released: 1,
+    swaps: 1,
+    lost: 1,
+  },
+  briefCompaction: { swaps: 1 },
+  bucket: { restores: 1 },
+  compaction: { swaps: 1 },
+  corruption: { flipBit: 2, cutFile: 2, restoreOldFile: 2 },
+  deletedRecords: { trimmed: 1 },
+  failingSyncs: { "fail sync": 1 },
+  forgottenFences: { "forget fence": 2 },
+  forgottenWrites: { forgetWrites: 1 },
+  fullDisks: { fillDisk: 1 },
+  isolatedWriter: { isolateWriter: 1 },
+  laggingReplicas: { forgetWrites: 1 },
+  lateAppends: { "appends during a sealed read": 5 },
+  recreations: { deleted: 1 },
+  replacements: { loseDisk: 1, replaceNode: 2 },
+  retention: { trimmed: 1 },
+  signs: { firewall: 1 },
+  stalledDisks: { stallDisk: 1 },
+  trims: { trimmed: 1 },
+  unusableDisks: { makeDiskFail: 1 },
+  upgrades: { rollingRestart: 1 },
+};
+/** Minimum number of `aging` seeds, at any effort. Half of them must reach all four kinds of events. */
 const AGING_SEEDS = 12;
-/** Minimum number of steps of a crash-at-every-step scenario. Fewer steps mean that the scenario is broken. */
-const STEPS_MIN = 80;
-/** Number of consecutive steps of such a scenario at which a crash is tried. */
-const CRASH_STEPS = 6;
 /** The scenarios that have their own tests. */
 const TESTED_SEPARATELY = ["beyondPromise", "lastRelease", "nextBuild"];
-const PROBLEMS_SHOWN_MAX = 5;
-/** A lower effort, such as the gate's, runs too few seeds to reach each case. */
-const CHECKS_COVERAGE = testEffort() >= 1;
 
-/** Runs the seeds in this process, because the JIT warm-up of another one costs more than a seed. */
-async function assertSeedsPass(
-  scenario: ScenarioName,
-  seeds: readonly number[],
-  totals: Record<string, number> = {},
-): Promise<Record<string, number>> {
-  for (const seed of seeds) {
-    const result = await simulate({ seed, scenario });
-    const lines = [
-      replayCommand({ seed, scenario }),
-      ...result.problems.slice(0, PROBLEMS_SHOWN_MAX),
-    ];
-    assert.equal(result.problems.length, 0, lines.join("\n"));
-    addTotals(totals, result);
-  }
-  return totals;
+const process: SeedProcess = new SeedProcess();
+Deno.test.afterAll(() => process[Symbol.asyncDispose]());
+
+function assertPasses(scenario: ScenarioName, seeds: readonly number[]) {
+  return assertSeedsPass(process, { scenario, seeds, pins: PINS[scenario] ?? {} });
 }
 
 Deno.test("Simulated clusters uphold all guarantees under faults, and recover from them", async () => {
@@ -50,53 +65,31 @@ Deno.test("Simulated clusters uphold all guarantees under faults, and recover fr
 for (const scenario of Object.keys(SCENARIOS) as FaultScenarioName[]) {
   if (TESTED_SEPARATELY.includes(scenario)) continue;
   Deno.test(`Simulated clusters uphold all guarantees when one kind of fault is frequent: ${scenario}`, async () => {
-    await assertSeedsPass(scenario, testSeeds(1));
+    await assertPasses(scenario, testSeeds(1));
   });
 }
 
 Deno.test("Simulated clusters report every data loss when faults exceed their tolerance", async () => {
-  const totals = await assertSeedsPass("beyondPromise", testSeeds(LOSING_SEEDS));
-  if (!CHECKS_COVERAGE) return;
-  assert.ok(totals.lost! > 0, "something was lost, and reported");
+  await assertPasses("beyondPromise", testSeeds(6));
 });
 
 Deno.test("Simulated clusters can be restored to any restore point", async () => {
-  const totals = await assertSeedsPass("bucket", testSeeds(1));
-  await assertSeedsPass("briefBucket", testSeeds(RESTORING_SEEDS), totals);
-  if (!CHECKS_COVERAGE) return;
-  for (
-    const count of ["restores", "sweptRestorePoints", "sweptTails", "released", "swaps", "lost"]
-  ) {
-    assert.ok(totals[count]! > 0, `no ${count}`);
-  }
+  await assertPasses("bucket", testSeeds(1));
+  await assertPasses("briefBucket", testSeeds(10));
 });
 
 Deno.test("Simulated clusters uphold all guarantees through moves, folds, power losses and restores", async () => {
-  const totals = await assertSeedsPass("aging", testSeeds(AGING_SEEDS));
-  if (!CHECKS_COVERAGE) return;
+  const length = Math.max(AGING_SEEDS, testSeeds(AGING_SEEDS).length);
+  const seeds = Array.from({ length }, (_, index) => firstTestSeed() + index);
+  const totals = await assertPasses("aging", seeds);
   assert.ok(totals.seedsWithAll! >= AGING_SEEDS / 2, `only ${totals.seedsWithAll} have all four`);
-  for (const count of ["reassignments", "erasures", "coldLogsAtPowerCuts", "triggeredCuts"]) {
-    assert.ok(totals[count]! > 0, `no ${count}`);
-  }
 });
 
 Deno.test("Simulated clusters survive consecutive zone outages", async () => {
-  await assertSeedsPass("zoneOutages", testSeeds(4));
+  await assertPasses("zoneOutages", testSeeds(4));
 });
 
 Deno.test("A seed replays a cluster with a bucket and its restores exactly", async () => {
   const options = { seed: 1, scenario: "briefBucket" } as const;
-  assert.equal((await simulate(options)).digest, (await simulate(options)).digest);
+  assert.equal((await process.mustPass(options)).digest, (await process.mustPass(options)).digest);
 });
-
-for (const scenario of Object.keys(CRASH_SCENARIOS) as CrashScenarioName[]) {
-  Deno.test(`Simulated clusters survive a crash at any step: ${scenario}`, async () => {
-    const { steps = 0, problems } = await simulate({ seed: 0, scenario });
-    assert.deepEqual(problems, []);
-    assert.ok(steps >= STEPS_MIN, `only ${steps} steps`);
-    // The seed is the step at which the crash happens.
-    const count = Math.min(steps, Math.ceil(CRASH_STEPS * testEffort()));
-    const from = 1 + (firstTestSeed() - 1) % (steps - count + 1);
-    await assertSeedsPass(scenario, Array.from({ length: count }, (_, index) => from + index));
-  });
-}
