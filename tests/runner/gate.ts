@@ -1,8 +1,9 @@
 /**
  * The suites of the everyday tasks, and the CI gate that `.ci/run` runs. `nightly.ts` has all other tests.
  *
- * The gate must take less than 15 minutes on two cores, and give the same result twice. A test belongs here only if
- * its seeds and counts are fixed, and a stall of the host can't fail it.
+ * The gate may take 25 minutes on two cores, and coverage goes before time: `gate_test.ts` lists what never leaves it.
+ * It must give the same result twice. A test belongs here only if its seeds and counts are fixed, and a stall of the
+ * host can't fail it.
  *
  * @module
  */
@@ -24,10 +25,17 @@ import { clusterFiles, simulationFiles, unitFiles } from "./test_files.ts";
 const TYPES: Step = { name: "types", args: ["check", "--doc"], report: "exit code" };
 const FORMAT: Step = { name: "format", args: ["fmt", "--check"], report: "exit code" };
 const LINT: Step = { name: "lint", args: ["lint"], report: "exit code" };
-/** Runs the examples in comments and documents. */
+/** Runs the examples in comments and documents. The path overrides `test.include` of `deno.json`. */
 const EXAMPLES: Step = {
   name: "examples",
-  args: ["test", "-A", "--no-check", "--doc", "--ignore=**/*_test.ts,**/*_test.tsx,dist,.cache"],
+  args: [
+    "test",
+    "-A",
+    "--no-check",
+    "--doc",
+    "--ignore=**/*_test.ts,**/*_test.tsx,dist,.cache",
+    ".",
+  ],
   report: "junit",
 };
 const README_TESTS = taskStep("test");
@@ -40,26 +48,13 @@ const SHORT_SIMULATIONS = [
   "tests/sim/seeded/replay_test.ts",
   "tests/sim/storage/store_simulation_test.ts",
 ];
-/** Simulations that are too slow for the gate. `deno task nightly` runs them. */
-const NIGHTLY_SIMULATIONS = [
-  "storage/log_store_faults_test.ts",
-  "storage/writing/full_disk_space_test.ts",
-  "tests/sim/lasting/lasting_faults_test.ts",
-  "tests/sim/memory/storage_quota_test.ts",
-  "tests/sim/memory/tight_memory_test.ts",
-  "tests/sim/memory/unread_responses_test.ts",
-  "tests/sim/operations/aged_cluster_test.ts",
-  "tests/sim/operations/mixed_builds_test.ts",
-  "tests/sim/operations/moves_test.ts",
-  "tests/sim/queues/queue_workers_test.ts",
-  "tests/sim/storage/corruption_test.ts",
-];
 /** The gate runs each test of the other simulations, but only this share of their seeds. */
 const SIMULATION_EFFORT = 0.25;
-/** The multi-process tests of `deno task test`. Nightly parts run the rest of the filtered files. */
+const CRASH_FILE = "tests/cluster/crash_test.ts";
+/** The multi-process tests of `deno task test`. The gate runs the other crash tests, and a nightly part the console's. */
 const SHORT_STEPS = [
   ...clusterFiles("protocol", "rollover").map(fileStep),
-  filteredStep("tests/cluster/crash_test.ts", /After kill -9 of all three nodes/),
+  filteredStep(CRASH_FILE, /After kill -9 of all three nodes/),
   filteredStep("tests/console/console_test.ts", /The console (reports|asks)/),
 ];
 /** `deno task test:cluster`: the scenarios of the original Walrus, and then the main ones of this implementation. */
@@ -67,13 +62,6 @@ const CLUSTER_FILES = [
   ...clusterFiles("protocol", "real_logs", "rollover", "crash", "shared_cursor", "multi_topic"),
   ...clusterFiles("kafka_producers", "http", "queues", "synced", "mirror", "client_certificates"),
 ];
-/** The files of `deno task test:cluster` that the gate omits. The nightly part `protocols` runs them. */
-export const NIGHTLY_FILES: readonly string[] = clusterFiles(
-  "shared_cursor",
-  "multi_topic",
-  "queues",
-  "client_certificates",
-);
 
 /** Builds the executable, and tests a cluster of it. */
 export const EXECUTABLE_STEPS: readonly Step[] = [
@@ -103,16 +91,14 @@ export const SUITES = {
     onAllCpus(FORMAT, LINT),
     oneByOne(README_TESTS),
     simulationPhase(
-      simulationFiles().filter((file) =>
-        ![...SHORT_SIMULATIONS, ...NIGHTLY_SIMULATIONS].includes(file)
-      ),
+      simulationFiles().filter((file) => !SHORT_SIMULATIONS.includes(file)),
       { WALRUS_TEST_EFFORT: `${SIMULATION_EFFORT}` },
     ),
     oneByOne(
-      ...CLUSTER_FILES.filter((file) =>
-        !NIGHTLY_FILES.includes(file) && !SHORT_STEPS.some((step) => step.file === file)
-      )
-        .map(fileStep),
+      ...CLUSTER_FILES.filter((file) => !SHORT_STEPS.some((step) => step.file === file)).map(
+        fileStep,
+      ),
+      filteredStep(CRASH_FILE, /restart of one node|The shared cursor/),
       // Not in `test:cluster`, because it needs the git history and a Kafka client.
       ...clusterFiles("rolling_upgrade").map(fileStep),
       taskStep("test:kafka clients kcat confluent-kafka"),

@@ -6,9 +6,11 @@
 
 import { existsSync } from "node:fs";
 import { PLANTED_BUGS } from "../sim/planted/bugs.ts";
-import { EXECUTABLE_STEPS, NIGHTLY_FILES } from "./gate.ts";
+import { CRASH_SCENARIOS } from "../sim/seeded/crash_steps.ts";
+import { EXECUTABLE_STEPS } from "./gate.ts";
 import {
   fileStep,
+  filteredStep,
   onAllCpus,
   oneByOne,
   type Phase,
@@ -38,6 +40,7 @@ const ONLY_DENO = `${ROOT}.cache/only-deno`;
 const BUG_PARTS = 2;
 /** The simulations that other parts than `seeds` run, with a higher effort. */
 const LASTING_FAULTS = "tests/sim/lasting/lasting_faults_test.ts";
+const CRASH_STEPS = "tests/sim/seeded/crash_steps_test.ts";
 const MIXED_BUILDS = "tests/sim/operations/mixed_builds_test.ts";
 
 /** All parts, by name. */
@@ -51,10 +54,16 @@ export const PARTS: Readonly<Record<string, Part>> = {
     summary: "the simulations, with new and more seeds",
     phases: () => [
       simulationPhase(
-        simulationFiles().filter((file) => ![LASTING_FAULTS, MIXED_BUILDS].includes(file)),
+        simulationFiles().filter((file) =>
+          ![LASTING_FAULTS, CRASH_STEPS, MIXED_BUILDS].includes(file)
+        ),
       ),
     ],
     effort: 3,
+  },
+  "crash-steps": {
+    summary: "a kill and a power loss at every step of the simulated crash scenarios",
+    phases: () => [onAllCpus(...Object.keys(CRASH_SCENARIOS).map(allCrashesStep))],
   },
   lasting: {
     ...filePart("about 150 simulations of network and disk faults that never end", [
@@ -65,7 +74,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
   ...Object.fromEntries(Array.from({ length: BUG_PARTS }, (_, i) => [`bugs-${i + 1}`, bugPart(i)])),
   failover: filePart("kills, pauses, restarts and network partitions of real nodes", [
     ...clusterFiles("restart", "paused_node", "network_partition", "conformance", "membership"),
-    ...clusterFiles("accept_loss", "metrics", "client_kills", "groups", "crash"),
+    ...clusterFiles("accept_loss", "metrics", "client_kills", "groups"),
   ]),
   disks: filePart("power cuts, and full, corrupt, missing or rolled-back disks", [
     ...clusterFiles("power_cut", "full_disk", "corrupt_disk", "missing_disk"),
@@ -115,7 +124,6 @@ export const PARTS: Readonly<Record<string, Part>> = {
     ...clusterFiles("access", "users", "secret_rotation", "inter_node_port", "proxy"),
     ...clusterFiles("bad_clients", "http_fuzz", "bug_report", "prometheus", "client_tokens"),
     ...clusterFiles("cli_login"),
-    ...NIGHTLY_FILES,
   ]),
   schemas: filePart("decoding and encoding with a schema registry", [
     ...clusterFiles("schemas"),
@@ -247,6 +255,11 @@ function kafkaPart(suites: readonly string[]): Part {
 function modelPart(what: string, folders: readonly string[]): Part {
   const steps = folders.map((folder) => taskStep(`spec --jobs=2 ${folder}`, "exit code"));
   return { summary: `TLC on the models of ${what}`, phases: () => [oneByOne(...steps)] };
+}
+
+function allCrashesStep(scenario: string): Step {
+  const step = filteredStep(CRASH_STEPS, new RegExp(`every step: ${scenario}$`));
+  return { ...step, name: `all crashes of ${scenario}`, args: [...step.args, "--", "all"] };
 }
 
 /** Each part has two shards, which run concurrently. */
