@@ -51,7 +51,7 @@ function acceptCommand(deps: ShellDeps): Command {
   return shellCommand(deps, {
     name: "accept",
     summary: "Give up those messages. This can't be undone.",
-    note: "Shows the loss, and prompts for confirmation if standard input is a terminal.\n" +
+    note: "Shows the loss, and prompts for confirmation. Without a terminal, it requires --yes.\n" +
       "Consumers then skip the lost offsets. All other messages are retained.",
     examples: ["damage accept", "damage accept logs --yes"],
   }).argument("[topic]", "only this topic")
@@ -69,6 +69,11 @@ function acceptCommand(deps: ShellDeps): Command {
       // A list is limited, and a rewrite may find more damage.
       for (; lost.length > 0; lost = await awaitLost()) {
         deps.output.out(`${lost.flatMap(linesOf).join("\n")}\n`);
+        if (!yes && deps.confirm === null) {
+          throw new FailureError(
+            "Nothing was changed. To give this up permanently, repeat the command with --yes.",
+          );
+        }
         const question = "Give this up permanently?";
         await requireConfirmation(deps, {
           question,

@@ -254,6 +254,9 @@ Deno.test("The runbook for lost messages gives up one message that is corrupt on
         return /^1 .*offset 7 \(between .*damage accept/s.test(await run("walrus cli check"));
       });
 
+      // Without a terminal or --yes, it only shows the loss. The runbook then lists it again.
+      assert.match(await run("walrus cli damage accept"), /^1 bits.* has lost offset 7 /);
+
       const runbook = new URL("../../docs/operating/runbooks/lost-messages.md", import.meta.url);
       for (const { kind, text } of blocksOf(await Deno.readTextFile(runbook))) {
         if (kind === "run") {
