@@ -33,6 +33,7 @@ import {
 } from "./writing/mod.ts";
 import {
   CATALOG_LOG_ID,
+  CHECKPOINT_NAMES,
   dataFileNumber,
   type DataFiles,
   type DataRecords,
@@ -40,6 +41,7 @@ import {
   type ExtentLocation,
   FIRST_USER_LOG_ID,
   FrameIndexes,
+  isLostSector,
   type LogImage,
   type LogPoint,
   newLogImage,
@@ -258,6 +260,19 @@ export class WalStore implements LogStore {
     await this.#deps.disk.read([read]);
     return read.got;
   };
+
+  async isDiskUnreadable(): Promise<boolean> {
+    let hasFailed = false;
+    for (const name of CHECKPOINT_NAMES) {
+      try {
+        if (await this.#deps.disk.readSmall(name, { isUncached: true }) !== null) return false;
+      } catch (error) {
+        if (!isLostSector(error)) throw error;
+        hasFailed = true;
+      }
+    }
+    return hasFailed;
+  }
 
   get(name: string): Log | undefined {
     return this.#logs.get(name);

@@ -154,8 +154,8 @@ export interface Disk {
   reload(files: readonly DiskFile[]): Promise<void>;
   /** Performs all `reads` and sets `got` in each. Any number of calls may be in flight. */
   read(reads: readonly DiskRead[]): Promise<void>;
-  /** The content of a small file, or `null` if it doesn't exist. */
-  readSmall(name: string): Promise<Uint8Array | null>;
+  /** The content of a small file, or `null` if it doesn't exist. `isUncached` first evicts it from the page cache. */
+  readSmall(name: string, options?: { isUncached: boolean }): Promise<Uint8Array | null>;
   /** Replaces a small file atomically and durably (temporary file, sync, rename, sync of the directory). */
   writeSmall(name: string, bytes: Uint8Array): Promise<void>;
   close(): Promise<void>;

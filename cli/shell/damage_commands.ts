@@ -11,6 +11,8 @@ import {
   offsetsText,
   placeText,
   rangeText,
+  readErrorsText,
+  UNREADABLE_ADVICE,
 } from "../../server/features/salvage/loss_text.ts";
 import type { Damage } from "../../server/protocols/http/api.ts";
 import { printableText } from "../../world/mod.ts";
@@ -93,10 +95,15 @@ async function lostSegments(
 ): Promise<Segment[]> {
   for (let progressMs = performance.now(); !signal.aborted; await pause(POLL_MS, signal)) {
     const { segments } = await client.http<Damage>("GET /v1/damage");
-    const { busy = [], lost = [] } = Object.groupBy(
+    const { busy = [], lost = [], unreadable = [] } = Object.groupBy(
       segments.filter((each) => each.topic === (topic ?? each.topic)),
-      ({ state }) => state === "lost" ? "lost" : "busy",
+      ({ state }) => state === "lost" || state === "unreadable" ? state : "busy",
     );
+    if (unreadable.length > 0 && busy.length + lost.length === 0) {
+      throw new FailureError(
+        ["Unreadable data is not given up.", ...unreadable.flatMap(linesOf)].join("\n"),
+      );
+    }
     if (busy.some(({ problem }) => problem === null)) progressMs = performance.now();
     else if (busy.length === 0 || lost.length > 0) return lost;
     else if (performance.now() - progressMs >= FAILING_MS_MAX) {
@@ -110,6 +117,13 @@ async function lostSegments(
 
 function linesOf(segment: Segment): string[] {
   const { effects, hidden, lost, problem, state } = segment;
+  if (state === "unreadable") {
+    return [
+      printableText(`${placeText(segment)} is unreadable: ${problem}`),
+      `  ${UNREADABLE_ADVICE}`,
+    ];
+  }
+  const readErrors = readErrorsText(segment);
   const summary = state === "examining" ? "is being examined" : `has lost ${lossText(segment)}`;
   return [
     `${placeText(segment)} ${summary}${state === "salvaging" ? ", and is being rewritten" : ""}`,
@@ -117,6 +131,9 @@ function linesOf(segment: Segment): string[] {
     ...hidden.map((range) =>
       `  unknown outcome: the messages of producer ${range.producerId} at ${offsetsText(range)}`
     ),
+    ...readErrors === null
+      ? []
+      : [`  ${readErrors}. If reads succeed again before you accept, nothing is lost.`],
     ...effects.map((text) => `  - ${text}`),
     ...problem === null ? [] : [`  The last attempt failed: ${problem}`],
   ].map((line) => printableText(line));

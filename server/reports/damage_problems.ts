@@ -4,7 +4,12 @@
  * @module
  */
 
-import { lossText, placeText } from "../features/salvage/loss_text.ts";
+import {
+  lossText,
+  placeText,
+  readErrorsText,
+  UNREADABLE_ADVICE,
+} from "../features/salvage/loss_text.ts";
 import type { ReportedDamage } from "../features/salvage/mod.ts";
 import type { NodeStatus } from "./node_status.ts";
 import { type ClusterProblem, NAMED_MAX } from "./problem.ts";
@@ -36,13 +41,22 @@ export function damageProblems(statuses: readonly NodeStatus[]): ClusterProblem[
 
 function problemOf(damage: ReportedDamage): ClusterProblem {
   const { problem, state } = damage, place = placeText(damage);
+  if (state === "unreadable") {
+    return {
+      severity: "error",
+      text: `${place} is unreadable: ${problem}`,
+      advice: UNREADABLE_ADVICE,
+    };
+  }
   if (state === "lost") {
+    const readErrors = readErrorsText(damage);
     return {
       severity: "error",
       text: `${place}: no intact copy is left of ${lossText(damage)}, so ` +
         (damage.topic.startsWith("$")
           ? "groups and transactions may be blocked"
-          : "consumers stop there"),
+          : "consumers stop there") +
+        (readErrors === null ? "" : `. ${readErrors}`),
       advice: "To review the loss and continue without it, run: walrus cli damage accept",
     };
   }

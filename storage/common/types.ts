@@ -213,6 +213,8 @@ export interface CorruptBytes {
   readonly next: { readonly position: number; readonly offset: number };
   /** Everything after the first frame's header. Empty if the bytes are gone, or belong to another log. */
   readonly bytes: Uint8Array;
+  /** Whether a block of the range has failed with an I/O error in this read. */
+  readonly isUnreadable: boolean;
   /** What that header claims: the CRC-32C of the first `bodyBytes` bytes, continued from `seed`, is `checksum`. */
   readonly frame: { readonly bodyBytes: number; readonly seed: number; readonly checksum: number };
 }
@@ -293,6 +295,11 @@ export interface LogStore {
 
   /** The file reader for `readFrames()` on the store's own thread. */
   readonly readFile: ReadFile;
+  /**
+   * Whether the disk fails to read in general, and not only in some sectors. Reads the checkpoints past the page cache.
+   * Data files don't qualify, because their unwritten ranges read without any I/O.
+   */
+  isDiskUnreadable(): Promise<boolean>;
   get(name: string): Log | undefined;
   /**
    * Creates a log synchronously. It is durable after its first append or `sync`.

@@ -366,9 +366,16 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
     }
   }
 
-  async readSmall(name: string): Promise<Uint8Array | null> {
+  async readSmall(
+    name: string,
+    { isUncached } = { isUncached: false },
+  ): Promise<Uint8Array | null> {
     checkName(name);
     try {
+      if (isUncached) {
+        const fd = await openDescriptor(this.#path(name), fs.constants.O_RDONLY);
+        await dropPageCache([fd]).finally(() => closeDescriptor(fd));
+      }
       return await readFile(this.#path(name));
     } catch (error) {
       if (isMissing(error)) return null;

@@ -173,18 +173,27 @@ export class LogReader {
         throw new OutOfRangeError(`Log ${log.name} has no corrupt range at position ${position}.`);
       }
       const { fileOffset, first } = range, extent = log.extents[log.extentAt(position)];
-      if (extent === undefined) return { ...NO_CONTENT, first, next: range.next };
+      if (extent === undefined) {
+        return { ...NO_CONTENT, first, next: range.next, isUnreadable: false };
+      }
       const location = fileOffset - extent.start, { key } = this.#store;
-      const cursor = this.#cursor(log, { extent, point: { ...first, location }, moreBytes: 0 });
+      const disk = new SalvageReader(this.#store.disk);
+      const cursor = this.#cursor(log, {
+        disk,
+        extent,
+        point: { ...first, location },
+        moreBytes: 0,
+      });
       const next = await cursor.skipCorruptRange();
       this.#checkStale(log, extent, null);
+      const isUnreadable = disk.firstUnreadableOffset < extent.start + cursor.location;
       const all = cursor.loaded(location, cursor.location);
-      if (all.length <= FRAME_HEADER_BYTES) return { ...NO_CONTENT, first, next };
+      if (all.length <= FRAME_HEADER_BYTES) return { ...NO_CONTENT, first, next, isUnreadable };
       const frame = claimsOfHeader(all, key), bytes = all.subarray(FRAME_HEADER_BYTES);
       // ⛔ A rejected frame with a valid checksum is stale: the disk has lost the write that replaced it.
       const isStale = frame.bodyBytes <= bytes.length &&
         key.crc(bytes, 0, frame.bodyBytes, frame.seed) === frame.checksum;
-      return { ...isStale ? NO_CONTENT : { bytes, frame }, first, next };
+      return { ...isStale ? NO_CONTENT : { bytes, frame }, first, next, isUnreadable };
     });
   }
 
@@ -375,7 +384,8 @@ export class LogReader {
 
   #cursor(
     log: LogState,
-    { extent, point, moreBytes, window }: {
+    { disk, extent, point, moreBytes, window }: {
+      disk?: SalvageReader;
       extent: Extent;
       point: (LogPoint & { location: number }) | null;
       moreBytes: number;
@@ -386,7 +396,7 @@ export class LogReader {
     // Once a log is known to be damaged, an unreadable sector must not fail the reads of its neighbors.
     const source = log.damaged.length === 0
       ? this.#store
-      : { key: this.#store.key, disk: new SalvageReader(this.#store.disk) };
+      : { key: this.#store.key, disk: disk ?? new SalvageReader(this.#store.disk) };
     return new ExtentCursor(extent, source, {
       logId: log.id,
       validEnd: log.extentEnd(log.extents.indexOf(extent)),

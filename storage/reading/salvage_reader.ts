@@ -13,6 +13,8 @@ const UNREADABLE_BYTE = 0xff;
 
 /** Wraps a disk and skips blocks that contain an unreadable sector. The kernel reads whole blocks. */
 export class SalvageReader implements Pick<Disk, "read"> {
+  /** The file offset of the first block that was unreadable, or Infinity. */
+  firstUnreadableOffset = Infinity;
   readonly #disk: Pick<Disk, "read">;
 
   constructor(disk: Pick<Disk, "read">) {
@@ -31,6 +33,7 @@ export class SalvageReader implements Pick<Disk, "read"> {
     const middle = Math.floor((fileOffset + length / 2) / BLOCK_BYTES) * BLOCK_BYTES;
     const split = middle > fileOffset ? middle : middle + BLOCK_BYTES;
     if (split >= fileOffset + length) {
+      this.firstUnreadableOffset = Math.min(this.firstUnreadableOffset, fileOffset);
       read.got = Math.min(length, file.sizeBytes - fileOffset);
       buffer.fill(UNREADABLE_BYTE, bufferOffset, bufferOffset + read.got);
       return;

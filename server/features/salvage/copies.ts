@@ -23,6 +23,7 @@ import {
 import {
   binary,
   defineService,
+  fallbackOnOlderNode,
   type LocalEndpoint,
   type LocalEndpoints,
   rpc,
@@ -44,10 +45,14 @@ export type ReplicaCondition = "complete" | "short" | "corrupt" | "missing";
 /** The field of a control record that locates the producer table or the queue state. */
 export type StateKind = "tableAt" | "queuesAt";
 
+/** What a node fails to read with I/O errors: some sectors of a replica, or its whole disk. */
+type ReadFault = "none" | "sectors" | "disk";
+
 type ReplicaRequest = SegmentTarget & SealedEnd;
 
 const COPIES_RPC = defineService("salvage", {
   condition: rpc<ReplicaRequest, ReplicaCondition>(),
+  readFault: rpc<SegmentTarget, ReadFault>({ timeoutMs: COMPLETE_TIMEOUT_MS }),
   /** Fails if the last control record is unreadable. */
   hasState: rpc<ReplicaRequest & { kind: StateKind }, boolean>(),
   read: rpc<ReplicaRequest & { position: number }, IntactRecords>({
@@ -80,6 +85,14 @@ export class Copies {
           ? "short"
           : "complete";
       },
+      readFault: async (target): Promise<ReadFault> => {
+        if (await store.isDiskUnreadable()) return "disk";
+        const log = store.get(logNameOf(target));
+        for (const { firstPosition } of log?.damage ?? []) {
+          if ((await log!.readCorrupt(firstPosition)).isUnreadable) return "sectors";
+        }
+        return "none";
+      },
       hasState: (request) => hasState(store.get(logNameOf(request)), request),
       read: (request) => {
         // ⛔ While a repair replaces the replica, its records are in the replacement.
@@ -106,6 +119,20 @@ export class Copies {
   conditionsOf(sealed: Sealed): Promise<ReplicaCondition[]> {
     const call = (node: number) => this.#call(node, this.endpoints.condition, requestOf(sealed));
     return Promise.all(this.holdersOf(sealed.segment).map(call));
+  }
+
+  /** Returns the holders, grouped by what they fail to read now. Rejects if one doesn't respond. */
+  async readFaultsOf({ partition, segment }: Sealed): Promise<Record<ReadFault, number[]>> {
+    const nodes: Record<ReadFault, number[]> = { none: [], sectors: [], disk: [] };
+    for (const node of this.holdersOf(segment)) {
+      const fault = await this.#call(
+        node,
+        this.endpoints.readFault,
+        targetOf(partition.name, segment),
+      ).catch(fallbackOnOlderNode("none"));
+      nodes[fault].push(node);
+    }
+    return nodes;
   }
 
   /** Whether the segment contains this kind of state. True if no copy can tell. */

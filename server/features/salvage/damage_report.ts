@@ -32,6 +32,8 @@ export interface Loss {
   readonly manifest: { firstOffset: number; endOffset: number } | null;
   /** The offsets in which a producer's transactional messages are hidden, because their outcome is lost. */
   readonly hidden: { producerId: string; firstOffset: number; endOffset: number }[];
+  /** The nodes whose replica has sectors that fail with read errors. Absent in reports from 0.2.0. */
+  readonly unreadableOn?: number[];
   /** What can follow from the acceptance, as sentences. */
   readonly effects: string[];
 }
@@ -41,8 +43,11 @@ export interface DamagedSegment extends Loss {
   readonly topic: string;
   readonly partition: number;
   readonly segment: number;
-  /** `examining`: the loss is not known yet. `lost`: an operator must accept it. `salvaging`: it is being rewritten. */
-  readonly state: "examining" | "lost" | "salvaging";
+  /**
+   * `examining`: the loss is not known yet. `unreadable`: a replica's whole disk fails to read, so nothing counts as lost.
+   * `lost`: an operator must accept it. `salvaging`: it is being rewritten.
+   */
+  readonly state: "examining" | "unreadable" | "lost" | "salvaging";
   /** The error of the last attempt, which is retried. */
   readonly problem: string | null;
 }
@@ -63,6 +68,7 @@ export const UNKNOWN_LOSS: Loss = {
 export interface LossContext {
   readonly hasQueues: boolean;
   readonly hasBucket: boolean;
+  readonly unreadableOn: number[];
 }
 
 /** Describes the result of a pass over a segment. */
@@ -103,6 +109,7 @@ export function lossOf(sealed: Sealed, rebuilt: Rebuilt, context: LossContext): 
     isUnverified,
     manifest: null,
     hidden: hidden.slice(0, RANGES_MAX),
+    unreadableOn: context.unreadableOn,
     effects: [...effectsOf(sealed, rebuilt, context), ...isUnverified ? [UNVERIFIED] : []],
   };
 }

@@ -46,6 +46,21 @@ export function lossText(
   return parts.join(" and ") || (isUnverified ? "its object in the bucket" : "nothing");
 }
 
+/** What an operator can do about a segment in the state `unreadable`. */
+export const UNREADABLE_ADVICE =
+  "Repair or reattach the disk: the segment is served again when reads succeed. " +
+  "If the disk is permanently lost, see docs/operating/runbooks/replace-node.md";
+
+/** Describes the bad sectors behind a loss. Returns `null` if there are none. */
+export function readErrorsText(
+  { unreadableOn = [] }: { unreadableOn?: number[] | undefined },
+): string | null {
+  if (unreadableOn.length === 0) return null;
+  return `The data is unreadable: its sectors fail with read errors (EIO) on node ${
+    unreadableOn.join(" and ")
+  }`;
+}
+
 /** Names a damaged segment: `orders, partition 0, segment 3`. */
 export function placeText({ partition, segment, topic }: DamagedSegment): string {
   return `${topic}, partition ${partition}, segment ${segment}`;

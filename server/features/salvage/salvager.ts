@@ -1,9 +1,10 @@
 /**
- * Handles the sealed segments that repair can't complete. Rules D1 to D3 are defined in docs/internals/salvage.md.
+ * Handles the sealed segments that repair can't complete. Its rules are defined in docs/internals/salvage.md.
  *
  * ```text
  * suspect ─► examining ─► lost ─(an operator accepts)─► salvaging ─► replaced in metadata
- *                └─(the copies together have every record)─┘
+ *                ├─(the copies together have every record)─┘
+ *                └─► unreadable, until the disk reads again
  * ```
  *
  * Nothing here is persisted. After a restart, the log store and metadata show the same damage again.
@@ -49,6 +50,8 @@ const PASS_MS = 1000;
 const BACKOFF = { stepMs: PASS_MS, doublingsMax: 6 };
 /** Time after which a segment is examined again, in milliseconds. It doubles. A disk or an object may have come back. */
 const EXAMINE_EVERY_MS = { min: 30_000, max: 3_600_000 };
+/** Interval at which a disk that fails all reads is tried again, in milliseconds. */
+const UNREADABLE_EVERY_MS = 3000;
 /** Maximum number of segments in a node's status. */
 const REPORTED_MAX = 100;
 const SALVAGE = { name: "salvaging a damaged segment", format: 2 };
@@ -62,10 +65,20 @@ interface Suspect {
   /** `null` as long as repair may still succeed. */
   state: DamagedSegment["state"] | null;
   loss: Loss;
+  /** In the state `unreadable`, the nodes whose disk fails. */
+  failingNodes: number[];
   examinedMs: number;
   examinations: number;
   /** See {@link Salvager.producersOf}. */
   producers: Uint8Array | null;
+}
+
+/** The result of reading all copies of a segment. */
+interface Examined {
+  readonly sealed: Sealed;
+  readonly rebuilt: Rebuilt;
+  /** See {@link Loss.unreadableOn}. */
+  readonly unreadableOn: number[];
 }
 
 /** Examines, reports and rewrites the damaged segments that this node is responsible for, one at a time. */
@@ -106,10 +119,12 @@ export class Salvager {
 
   /** The damaged segments. Those that wait for an operator come first. */
   get report(): DamagedSegment[] {
-    const all = [...this.#suspects].flatMap(([name, { loss, state, target }]) => {
+    const all = [...this.#suspects].flatMap(([name, { failingNodes, loss, state, target }]) => {
       if (state === null || this.#deps.metadata.state.isGone(target)) return [];
       const { index: partition, topic } = parsePartitionName(target.partition);
-      const problem = this.#job.failureOf(name)?.error.message ?? null;
+      const problem = state === "unreadable"
+        ? `the whole disk of node ${failingNodes.join(" and ")} fails with read errors (EIO)`
+        : this.#job.failureOf(name)?.error.message ?? null;
       return [{ topic, partition, segment: target.segment, state, problem, ...loss }];
     });
     return all.sort((a, b) => Number(b.state === "lost") - Number(a.state === "lost")).slice(
@@ -162,6 +177,7 @@ export class Salvager {
         target,
         state: null,
         examinations: 0,
+        failingNodes: [],
         loss: UNKNOWN_LOSS,
         examinedMs: -Infinity,
         producers: null,
@@ -201,21 +217,23 @@ export class Salvager {
     if ((holders[0] ?? nodeId) !== nodeId || !holders.every(isLive)) return dismiss(suspect);
     const conditions = await this.#copies.conditionsOf(sealed);
     if (conditions.includes("complete")) return dismiss(suspect);
-    const everyMs = Math.min(
+    const everyMs = suspect.state === "unreadable" ? UNREADABLE_EVERY_MS : Math.min(
       EXAMINE_EVERY_MS.min * 2 ** (suspect.examinations - 1),
       EXAMINE_EVERY_MS.max,
     );
     if (suspect.state !== "salvaging" && clock.nowMs() - suspect.examinedMs >= everyMs) {
       const isOnlyInBucket = holders.length === 0 && sealed.segment.stored !== null;
       if (!isOnlyInBucket) suspect.state ??= "examining";
-      const rebuilt = await this.#rebuild(sealed);
+      const examined = await this.#examine(suspect, sealed);
+      if (examined === null) return;
+      const { rebuilt } = examined;
       const isPermitted = rebuilt.log.isPrefix && await this.#lacksOnlyUnsynced(sealed);
       suspect.examinedMs = clock.nowMs();
       suspect.examinations++;
       if (isOnlyInBucket && rebuilt.log.isComplete && !rebuilt.isObjectDamaged) {
         return void (suspect.state = null);
       }
-      this.#recordLoss(suspect, { sealed, rebuilt, isPermitted });
+      this.#recordLoss(suspect, { ...examined, isPermitted });
     }
     if (suspect.state !== "salvaging") return;
     this.rewriting = sealed.partition.name;
@@ -273,6 +291,33 @@ export class Salvager {
       : null;
   }
 
+  /** Reads all copies, and writes them to `log`. ⛔ D7. Returns `null` if a disk fails before or after that. */
+  async #examine(suspect: Suspect, sealed: Sealed, log?: NewLog): Promise<Examined | null> {
+    const before = await this.#copies.readFaultsOf(sealed);
+    if (before.disk.length > 0) return this.#becomeUnreadable(suspect, before.disk);
+    if (suspect.state === "unreadable") {
+      Object.assign(suspect, { state: "examining", examinedMs: -Infinity });
+    }
+    const rebuilt = await this.#rebuild(sealed, log);
+    const after = await this.#copies.readFaultsOf(sealed);
+    if (after.disk.length > 0) return this.#becomeUnreadable(suspect, after.disk);
+    return { sealed, rebuilt, unreadableOn: after.sectors };
+  }
+
+  /** Withdraws the reported loss and its acceptance. */
+  #becomeUnreadable(suspect: Suspect, failingNodes: number[]): null {
+    const { clock, logger } = this.#deps;
+    if (suspect.state !== "unreadable") {
+      logger.log("error", "a segment is unreadable, because a disk fails all reads", {
+        ...suspect.target,
+        nodes: failingNodes.join(),
+      });
+    }
+    dismiss(suspect);
+    Object.assign(suspect, { state: "unreadable", failingNodes, examinedMs: clock.nowMs() });
+    return null;
+  }
+
   #rebuild(sealed: Sealed, log?: NewLog): Promise<Rebuilt> {
     const pause = async () => {
       this.#job.progressed();
@@ -289,17 +334,14 @@ export class Salvager {
   /** ⛔ D2. A loss that differs from the recorded one needs a new acceptance. */
   #recordLoss(
     suspect: Suspect,
-    { isPermitted = false, rebuilt, sealed }: {
-      sealed: Sealed;
-      rebuilt: Rebuilt;
-      isPermitted?: boolean;
-    },
+    { isPermitted = false, rebuilt, sealed, ...findings }: Examined & { isPermitted?: boolean },
   ): void {
     const { backup, metadata } = this.#deps, { partition, segment } = sealed;
     const hasQueues = metadata.state.queues.of(partition.topic.name).size > 0;
-    const loss = lossOf(sealed, rebuilt, { hasQueues, hasBucket: backup !== null });
-    if (suspect.state !== null && loss.id === suspect.loss.id) return;
+    const loss = lossOf(sealed, rebuilt, { ...findings, hasQueues, hasBucket: backup !== null });
+    const isKnown = suspect.state !== null && loss.id === suspect.loss.id;
     suspect.loss = loss;
+    if (isKnown) return;
     suspect.state =
       isPermitted || (rebuilt.log.isComplete && rebuilt.hidden.length === 0 && !loss.isUnverified)
         ? "salvaging"
@@ -353,8 +395,11 @@ export class Salvager {
       others,
       copiesNeeded: majorityOf(others.length + 1),
     });
-    const acceptedId = suspect.loss.id, rebuilt = await this.#rebuild(sealed, log);
-    this.#recordLoss(suspect, { sealed, rebuilt });
+    const acceptedId = suspect.loss.id;
+    const examined = await this.#examine(suspect, sealed, log);
+    if (examined === null) return;
+    const { rebuilt } = examined;
+    this.#recordLoss(suspect, examined);
     if (suspect.state !== "salvaging") return;
     assert(
       rebuilt.log.isComplete || suspect.loss.id === acceptedId,

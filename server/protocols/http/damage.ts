@@ -19,9 +19,13 @@ export const Damage = z.object({
     partition: count,
     segment: count,
     node: count.describe("The node that examines and rewrites the segment"),
-    state: z.enum(["examining", "lost", "salvaging"]).describe("`lost` waits for an acceptance"),
+    state: z.enum(["examining", "unreadable", "lost", "salvaging"]).describe(
+      "`lost` waits for an acceptance. `unreadable` waits for a disk that fails all reads",
+    ),
     problem: z.string().nullable().describe("The error of the last attempt, which is retried"),
-    id: z.string().describe("Identifies exactly this loss. Empty while the segment is examined"),
+    id: z.string().describe(
+      "Identifies exactly this loss. Empty while the segment is examined or unreadable",
+    ),
     lostOffsetCount: count,
     lostControlCount: count.describe("Lost records with producer, queue or cursor state"),
     lost: z.array(z.object({
@@ -37,6 +41,9 @@ export const Damage = z.object({
     ),
     hidden: z.array(z.object({ producerId: z.string(), ...offsets }))
       .describe("The first 50 transactions whose outcome is lost. They will count as aborted"),
+    unreadableOn: z.array(count).exactOptional().describe(
+      "The nodes whose replica has sectors that fail with read errors",
+    ),
     effects: z.array(z.string()).describe("What can follow from the acceptance"),
   })).describe("At most 100 per node"),
 }).openapi("Damage");

@@ -223,16 +223,16 @@ Deno.test("Compaction and key lookups continue after a loss, and a lookup says t
   cluster.finish();
 });
 
-Deno.test("A read error that persists fails check, and costs nothing if the disk reads again at the acceptance", async () => {
+Deno.test("A read error that persists fails check, and costs nothing if the disk reads again", async () => {
   const cluster = await damagedCluster("sector"), { drive } = cluster.machines[0]!;
   await cluster.write(4);
   await cluster.restart();
   drive.fail({ op: "read", code: "Io", times: Infinity });
   assert.equal((await cluster.consume()).isAtEnd, false);
   await cluster.wait(5000);
-  assert.match(await cluster.check(), /no intact copy is left of offsets 0 to 3/);
+  assert.match(await cluster.check(), /segment 1 is unreadable: .*read errors/);
   drive.clearFaults();
-  await cluster.accept();
+  await cluster.wait(10_000);
   await expectHealthy(cluster, { count: 4 });
   cluster.finish();
 });

@@ -259,6 +259,7 @@ export class SimDisk implements Disk {
       for (let step = 0; step <= this.#drive.extraReadSteps; step++) await this.#pass();
       for (const read of reads) {
         this.#maybeFail("read", read.file.name);
+        if (this.#drive.hasBadSector(read)) throw simError("read", "Io", read.file.name);
         const into = read.buffer.subarray(read.bufferOffset, read.bufferOffset + read.length);
         read.got = (read.file as SimFile).inode.read(read.fileOffset, into);
       }

@@ -10,7 +10,7 @@
 
 import { assert } from "../../../world/assert.ts";
 import type { Clock } from "../../../world/clock.ts";
-import { type Disk, DiskError } from "../../../world/disk.ts";
+import { type Disk, DiskError, type DiskRange } from "../../../world/disk.ts";
 import type { Random } from "../../../world/random.ts";
 import { type DiskFault, type FaultyOp, SimDisk, simError } from "./sim_disk.ts";
 import { type CrashMode, SimInode } from "./sim_disk_inode.ts";
@@ -66,6 +66,8 @@ export class SimDrive {
   #durableNames = new Map<string, SimInode>();
   #pendingNames: { name: string; inode: SimInode | null }[] = [];
   #faults: (Required<Omit<DiskFault, "file">> & { file: string | undefined })[] = [];
+  /** Ranges whose reads fail with an I/O error. */
+  badSectors: { file: string; fileOffset: number; length: number }[] = [];
   #mounted: SimDisk | null = null;
   /** Writes that the drive has accepted, but that are not in its cache yet. */
   readonly #inFlight = new Set<InFlightWrite>();
@@ -124,6 +126,14 @@ export class SimDrive {
   fail(fault: DiskFault): void {
     const { op, code, after = 0, times = 1, file, step = 0 } = fault;
     this.#faults.push({ op, code, after, times, file, step });
+  }
+
+  /** Whether a range overlaps one of {@link badSectors}. */
+  hasBadSector({ file, fileOffset, length }: DiskRange): boolean {
+    return this.badSectors.some((bad) =>
+      bad.file === file.name && bad.fileOffset < fileOffset + length &&
+      fileOffset < bad.fileOffset + bad.length
+    );
   }
 
   /** Cancels all pending faults. Returns their number. */
