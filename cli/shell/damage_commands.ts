@@ -101,7 +101,8 @@ async function lostSegments(
     );
     if (unreadable.length > 0 && busy.length + lost.length === 0) {
       throw new FailureError(
-        ["Unreadable data is not given up.", ...unreadable.flatMap(linesOf)].join("\n"),
+        `Refused to give up ${placeText(unreadable[0]!)}, which is only unreadable: ` +
+          `${unreadable[0]!.problem}. ${UNREADABLE_ADVICE}`,
       );
     }
     if (busy.some(({ problem }) => problem === null)) progressMs = performance.now();
@@ -116,7 +117,7 @@ async function lostSegments(
 }
 
 function linesOf(segment: Segment): string[] {
-  const { effects, hidden, lost, problem, state } = segment;
+  const { effects, groups = [], hidden, lost, problem, state } = segment;
   if (state === "unreadable") {
     return [
       printableText(`${placeText(segment)} is unreadable: ${problem}`),
@@ -134,6 +135,9 @@ function linesOf(segment: Segment): string[] {
     ...readErrors === null
       ? []
       : [`  ${readErrors}. If reads succeed again before you accept, nothing is lost.`],
+    ...groups.length === 0 ? [] : [
+      `  groups that may lose a commit, as far as their names are legible: ${groups.join(", ")}`,
+    ],
     ...effects.map((text) => `  - ${text}`),
     ...problem === null ? [] : [`  The last attempt failed: ${problem}`],
   ].map((line) => printableText(line));

@@ -79,7 +79,10 @@ export function visibleStatus(authorizer: Authorizer, status: NodeStatus): NodeS
     visibleDamage = damage.filter((row) => canDescribe(authorizer, row));
   return {
     ...status,
-    damage: visibleDamage,
+    damage: visibleDamage.map(({ groups = [], ...row }) => ({
+      ...row,
+      groups: groups.filter((group) => canDescribe(authorizer, { group })),
+    })),
     mirrors: (status.mirrors ?? []).map((mirror) =>
       authorizer.may("alter", "cluster", "") ? mirror : withoutDetails(mirror)
     ),

@@ -47,7 +47,12 @@ export function createFeatures(
   const transactions = transactionsFeature(context, groups);
   const queues = queuesFeature(context);
   const backup = backupFeature(context, bucket);
-  const salvage = salvageFeature({ ...context, backup: backup.forSalvage });
+  const salvage = salvageFeature({
+    ...context,
+    backup: backup.forSalvage,
+    offsetRewriter: groups.rewriter,
+    queues: queues.leader,
+  });
   const compaction = compactionFeature(context, {
     isSalvaging: salvage.isSalvaging,
     queues: queues.leader,

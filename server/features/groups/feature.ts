@@ -8,7 +8,12 @@ import { GuardedClock } from "../../common/mod.ts";
 import type { Feature, NodeContext } from "../contract/mod.ts";
 import { GroupCoordinator } from "./coordinator.ts";
 import { GroupCalls, serveGroups } from "./group_calls.ts";
-import { CommittedOffsets, INTERNAL_OFFSETS_TOPIC, offsetsTopicSettingsOf } from "./offsets/mod.ts";
+import {
+  CommittedOffsets,
+  INTERNAL_OFFSETS_TOPIC,
+  OffsetRewriter,
+  offsetsTopicSettingsOf,
+} from "./offsets/mod.ts";
 import { SpillHealth } from "./spill/mod.ts";
 import { LagProbe } from "./offsets/lag_probe.ts";
 
@@ -43,6 +48,7 @@ type GroupsNeeds = Pick<
 export interface GroupsFeature extends Feature<GroupFeatureCalls> {
   /** Creates the offsets topic, unless it exists. */
   readonly ensureOffsetsTopic: () => Promise<void>;
+  readonly rewriter: OffsetRewriter;
   readonly members: GroupCalls["members"];
   readonly importOffsets: GroupCalls["importOffsets"];
   readonly mirrorOffsets: GroupCalls["mirrorOffsets"];
@@ -88,6 +94,12 @@ export function groupsFeature(context: GroupsNeeds): GroupsFeature {
     },
     stop: () => groups.stop(),
     ensureOffsetsTopic,
+    rewriter: new OffsetRewriter({
+      clock,
+      committedOffsets,
+      log: groups.log,
+      writer: groups.writer,
+    }),
     members: (group) => calls.members(group),
     importOffsets: (group, offsets) => calls.importOffsets(group, offsets),
     mirrorOffsets: (group, commits) => calls.mirrorOffsets(group, commits),

@@ -213,6 +213,11 @@ export class LeaderQueues {
     await partition.carryLists(lastSegment);
   }
 
+  /** Called by a salvage. See {@link PartitionQueues.saveLoaded}. */
+  async saveLoaded(name: string): Promise<void> {
+    await this.#partitions.get(name)?.saveLoaded();
+  }
+
   /** Called by compaction. See {@link PartitionQueues.liveBytes}. Returns `null` if the topic has no queues. */
   liveBytesOf(name: string): number | null {
     return this.#hasQueues(name) ? this.#partitionOf(name)?.liveBytes() ?? Infinity : null;

@@ -392,6 +392,11 @@ export class PartitionQueues {
     throw new OutcomeUnknownError(`timed out persisting the queue state of ${this.name}`);
   }
 
+  /** Commits the state to the open segment, if it is loaded. Throws like {@link commit}. */
+  async saveLoaded(): Promise<void> {
+    if (this.#states !== null) await this.commit();
+  }
+
   /** Persists leases before the segment closes. Otherwise every restart would redeliver in-flight messages. */
   handOver(): void {
     const changed = [...this.#states?.values() ?? []].filter((state) => state.persistLeases());

@@ -8,6 +8,7 @@ import { sha256Of } from "../../../world/mod.ts";
 import { type FoldedRange, isCompacted, isInternal } from "../../metadata/mod.ts";
 import { logNameOf, targetOf } from "../../replication/mod.ts";
 import type { Sealed } from "./copies.ts";
+import type { OffsetsOutcome } from "./held_state.ts";
 import type { LostRange } from "./patched_log.ts";
 import type { Rebuilt } from "./rebuild.ts";
 
@@ -34,6 +35,8 @@ export interface Loss {
   readonly hidden: { producerId: string; firstOffset: number; endOffset: number }[];
   /** The nodes whose replica has sectors that fail with read errors. Absent in reports from 0.2.0. */
   readonly unreadableOn?: number[];
+  /** Groups that may lose a commit. The list may be incomplete. Absent in reports from 0.2.0. */
+  readonly groups?: string[];
   /** What can follow from the acceptance, as sentences. */
   readonly effects: string[];
 }
@@ -68,6 +71,7 @@ export const UNKNOWN_LOSS: Loss = {
 export interface LossContext {
   readonly hasQueues: boolean;
   readonly hasBucket: boolean;
+  readonly offsets: OffsetsOutcome | null;
   readonly unreadableOn: number[];
 }
 
@@ -109,6 +113,7 @@ export function lossOf(sealed: Sealed, rebuilt: Rebuilt, context: LossContext): 
     isUnverified,
     manifest: null,
     hidden: hidden.slice(0, RANGES_MAX),
+    groups: context.offsets?.groups ?? [],
     unreadableOn: context.unreadableOn,
     effects: [...effectsOf(sealed, rebuilt, context), ...isUnverified ? [UNVERIFIED] : []],
   };
@@ -133,13 +138,22 @@ function effectsOf(
   { hidden, log, table }: Rebuilt,
   context: LossContext,
 ): string[] {
-  const isOffsets = log.lost.length > 0 && isInternal(partition.name),
-    hasLostState = log.lostControlCount > 0;
-  const hasLostMessages = log.lost.length > 0 && !isOffsets;
+  const entries = context.offsets?.entries;
+  const isOffsets = entries !== undefined && entries !== "rewritten";
+  const hasLostState = log.lostControlCount > 0;
+  const hasLostMessages = log.lost.length > 0 && !isInternal(partition.name);
   const hasTransactions = table.describe(0).some(({ producerId }) =>
     table.transactionOf(producerId) !== null
   );
   const effects: [applies: boolean, text: string][] = [
+    [
+      entries === "rewritten",
+      "No group or transactional id is affected: the coordinator has written their state again.",
+    ],
+    [
+      entries === "unsupported",
+      "The coordinator may still hold these offsets, but its release can't write them again. Record them before you accept.",
+    ],
     [isOffsets, "A group may return to an earlier committed offset, and read messages again."],
     [
       isOffsets,

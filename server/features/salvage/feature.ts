@@ -12,6 +12,7 @@ import { binary, defineService, rpc, serve } from "../../rpc/mod.ts";
 import type { Feature, NodeContext } from "../contract/mod.ts";
 import { Copies } from "./copies.ts";
 import type { DamagedSegment } from "./damage_report.ts";
+import { HeldState, type HeldStateDeps } from "./held_state.ts";
 import { Salvager, type SalvagerDeps } from "./salvager.ts";
 
 const SALVAGE_RPC = defineService("salvage", {
@@ -34,9 +35,13 @@ export interface SalvageFeature
 }
 
 /** Creates the node's salvager. It has no timer while no segment is suspect. */
-export function salvageFeature(deps: SalvagerDeps & Pick<NodeContext, "raft">): SalvageFeature {
+export function salvageFeature(
+  deps: SalvagerDeps & HeldStateDeps & Pick<NodeContext, "raft">,
+): SalvageFeature {
   const { backup, clock, metadata, nodeId, peers, raft } = deps;
-  const copies = new Copies(deps), salvager = new Salvager(deps, copies);
+  const copies = new Copies(deps);
+  const heldState = new HeldState(deps, copies);
+  const salvager = new Salvager(deps, { copies, heldState });
   const accept = (id: string) => salvager.accept(id),
     producers = (target: SegmentTarget) => salvager.producersOf(target);
   // Until then, the node replays old metadata, in which a deleted replica seems to be missing.
@@ -50,7 +55,7 @@ export function salvageFeature(deps: SalvagerDeps & Pick<NodeContext, "raft">): 
         throw new RejectedError(`the loss ${id} is no longer current: list the damage again`);
       },
     },
-    endpoints: [copies.endpoints, serve(SALVAGE_RPC, { accept, producers })],
+    endpoints: [copies.endpoints, heldState.endpoints, serve(SALVAGE_RPC, { accept, producers })],
     metrics: [defineMetrics({
       walrus_damaged_segments: gauge(
         "Segments without a complete copy, reported by one node each. Capped at 100. See `walrus cli damage`.",

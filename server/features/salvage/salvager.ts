@@ -41,6 +41,7 @@ import {
   manifestLossOf,
   UNKNOWN_LOSS,
 } from "./damage_report.ts";
+import type { HeldState, OffsetsOutcome } from "./held_state.ts";
 import { lossText } from "./loss_text.ts";
 import { rebuildSegment, type Rebuilt } from "./rebuild.ts";
 
@@ -79,6 +80,7 @@ interface Examined {
   readonly rebuilt: Rebuilt;
   /** See {@link Loss.unreadableOn}. */
   readonly unreadableOn: number[];
+  readonly offsets: OffsetsOutcome | null;
 }
 
 /** Examines, reports and rewrites the damaged segments that this node is responsible for, one at a time. */
@@ -87,6 +89,7 @@ export class Salvager {
   rewriting: string | null = null;
   readonly #deps: SalvagerDeps;
   readonly #copies: Copies;
+  readonly #heldState: HeldState;
   readonly #job: BackgroundJob;
   /** By log name. */
   readonly #suspects: Map<string, Suspect> = new Map();
@@ -95,9 +98,10 @@ export class Salvager {
   #isRunning = false;
   #isRequested = false;
 
-  constructor(deps: SalvagerDeps, copies: Copies) {
+  constructor(deps: SalvagerDeps, { copies, heldState }: { copies: Copies; heldState: HeldState }) {
     this.#deps = deps;
     this.#copies = copies;
+    this.#heldState = heldState;
     this.#job = deps.jobs.register({
       name: "salvage",
       impact: "a damaged segment can't be examined or rewritten, so its consumers stay blocked",
@@ -301,7 +305,9 @@ export class Salvager {
     const rebuilt = await this.#rebuild(sealed, log);
     const after = await this.#copies.readFaultsOf(sealed);
     if (after.disk.length > 0) return this.#becomeUnreadable(suspect, after.disk);
-    return { sealed, rebuilt, unreadableOn: after.sectors };
+    // ⛔ D8. This doesn't wait for the acceptance, because the leader may restart before it.
+    const offsets = await this.#heldState.save(sealed, rebuilt.log);
+    return { sealed, rebuilt, offsets, unreadableOn: after.sectors };
   }
 
   /** Withdraws the reported loss and its acceptance. */

@@ -44,6 +44,9 @@ export const Damage = z.object({
     unreadableOn: z.array(count).exactOptional().describe(
       "The nodes whose replica has sectors that fail with read errors",
     ),
+    groups: z.array(z.string()).exactOptional().describe(
+      "Up to 500 groups that may lose a commit. Others may be affected too",
+    ),
     effects: z.array(z.string()).describe("What can follow from the acceptance"),
   })).describe("At most 100 per node"),
 }).openapi("Damage");

@@ -132,6 +132,12 @@ export class SegmentOwner {
     }
   }
 
+  /** Syncs the owner's replica, whatever the topic's `fsync` setting is. @throws {NotLeaderError} */
+  sync(): Promise<void> {
+    const { routes, topic } = this.#deps;
+    return this.serve(() => routes.segments.leaderSegment(topic)!.writer.log.sync());
+  }
+
   /** The location of the next record. `index` is relative to the segment's base offset. Use within {@link serve}. */
   get next(): { segment: number; baseOffset: number; index: number } {
     const { baseOffset, number, writer } = this.#deps.routes.segments.leaderSegment(

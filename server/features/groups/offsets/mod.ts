@@ -7,6 +7,7 @@
  */
 
 export * from "./offset_record.ts";
+export * from "./offset_rewriter.ts";
 export * from "./offset_table.ts";
 export * from "./offset_writer.ts";
 export * from "./committed_offsets.ts";

@@ -35,12 +35,14 @@
  * @module
  */
 
-import { ByteReader, ByteWriter } from "../../../../world/mod.ts";
+import { ByteReader, ByteWriter, getU32 } from "../../../../world/mod.ts";
 import { APPEND_BYTES_MAX } from "../../../common/mod.ts";
 import type { Message } from "../../../records/mod.ts";
 import type { PartitionInfo } from "../../../metadata/mod.ts";
 
 const KIND = { groupId: 0, transactionalId: 1, transactionChange: 2 } as const;
+/** Maximum length of a name that {@link findOffsetKeys} recognizes, in bytes. */
+const FOUND_NAME_BYTES_MAX = 300;
 const HAS_COMMIT_METADATA = 1;
 const IS_FROM_TRANSACTION = 2;
 const IS_MIRRORED = 4;
@@ -84,6 +86,11 @@ export type OffsetRecord =
   | { readonly kind: "id"; readonly name: string; readonly state: Uint8Array | null }
   | { readonly kind: "change"; readonly name: string; readonly change: Uint8Array | null };
 
+/** Identifies an entry of the offset table. */
+export type TableKey =
+  | OffsetRecordKey & { readonly kind: "offset" }
+  | { readonly kind: "id"; readonly name: string };
+
 /** Encodes the key of a committed offset or a group. */
 export function encodeOffsetKey({ groupId, partition }: OffsetRecordKey): Uint8Array {
   return new ByteWriter().u8(KIND.groupId).u32(partition.topicEpoch).string(partition.name)
@@ -117,6 +124,26 @@ export function encodeIdKey(name: string): Uint8Array {
 /** Encodes the key of a change to an id's open transaction. */
 export function encodeChangeKey(name: string, index: number): Uint8Array {
   return new ByteWriter().u8(KIND.transactionChange).string(name).u32(index).view;
+}
+
+/** Yields whatever looks like the key of a committed offset in corrupt bytes. Use the result only for reports. */
+export function* findOffsetKeys(bytes: Uint8Array): Generator<OffsetRecordKey> {
+  const decoder = new TextDecoder();
+  const nameAt = (at: number) => {
+    const length = at + 4 <= bytes.length ? getU32(bytes, at) : 0;
+    const end = at + 4 + length;
+    if (length === 0 || length > FOUND_NAME_BYTES_MAX || end > bytes.length) return null;
+    return { text: decoder.decode(bytes.subarray(at + 4, end)), end };
+  };
+  for (let at = 0; at < bytes.length; at++) {
+    const partition = bytes[at] === KIND.groupId ? nameAt(at + 5) : null;
+    const group = partition && nameAt(partition.end);
+    if (partition === null || group === null) continue;
+    yield {
+      groupId: group.text,
+      partition: { name: partition.text, topicEpoch: getU32(bytes, at + 1) },
+    };
+  }
 }
 
 /** Decodes a record. The `state` or `change` of the result is a view into `value`. @throws {MalformedError} */

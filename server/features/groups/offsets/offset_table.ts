@@ -9,7 +9,7 @@ import { crc32cByTables } from "../../../../storage/mod.ts";
 import { MEMORY_SCRATCH } from "../../../../world/mod.ts";
 import { poolBytes } from "../../../common/mod.ts";
 import { StateShares } from "../../../quotas/mod.ts";
-import type { OffsetRecord, PartitionIdentity } from "./offset_record.ts";
+import type { OffsetRecord, PartitionIdentity, TableKey } from "./offset_record.ts";
 import type { StoredOffset } from "./stored_group.ts";
 import { StoredGroups, type StoredGroupsDeps } from "./stored_groups.ts";
 import { StoredIds } from "./stored_ids.ts";
@@ -79,7 +79,7 @@ export class OffsetTable {
   }
 
   /** Whether the table has a value for the record's key. */
-  has(entry: OffsetRecord): boolean {
+  has(entry: OffsetRecord | TableKey): boolean {
     if (entry.kind === "offset") return this.offsetOf(entry.partition, entry.groupId) !== undefined;
     return entry.kind === "id" && this.transactionalIds.get(entry.name) !== undefined;
   }

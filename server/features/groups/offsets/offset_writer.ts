@@ -24,6 +24,7 @@ import {
   type OffsetCommit,
   type OffsetRecord,
   type OffsetRecordKey,
+  type TableKey,
 } from "./offset_record.ts";
 import type { OffsetTable } from "./offset_table.ts";
 import type { StoredOffset } from "./stored_group.ts";
@@ -159,6 +160,15 @@ export class OffsetWriter {
       records.some((each) =>
         each.kind === "offset" && each.groupId === groupId && !each.commitMetadata?.isMirrored
       )
+    );
+  }
+
+  /** Whether the log has accepted a record for this key that the table lacks. */
+  isInFlight(key: TableKey): boolean {
+    return this.#unapplied.some((append) =>
+      key.kind === "offset"
+        ? append.stored.has(idOf(key))
+        : append.records.some((each) => each.kind !== "offset" && each.name === key.name)
     );
   }
 
@@ -308,6 +318,14 @@ export class OffsetAppend {
       commitMetadata,
     } as const;
     this.#add(entry, { key: encodeOffsetKey(entry), value: encodeOffsetValue(entry, owner) });
+  }
+
+  /** Adds a stored offset again. It retains its `storedAt`, so that it supersedes no pending transactional offset. */
+  repeat(stored: StoredOffset, owner: string): void {
+    this.#add({ ...stored, kind: "offset", owner }, {
+      key: encodeOffsetKey(stored),
+      value: encodeOffsetValue(stored, owner),
+    });
   }
 
   /** Adds a transactional offset, unless a later commit has superseded it. */

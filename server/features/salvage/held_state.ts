@@ -1,0 +1,168 @@
+/**
+ * Saves the state that a partition's leader still holds in memory from a lost range: the coordinator's table, or the state
+ * of queues. Rule D8 is defined in docs/internals/salvage.md.
+ *
+ * @module
+ */
+
+import { UnavailableError } from "../../common/mod.ts";
+import { isHole, type SegmentInfo } from "../../metadata/mod.ts";
+import { segmentsIn } from "../../partitions/mod.ts";
+import { MessageReader } from "../../records/mod.ts";
+import {
+  defineService,
+  fallbackOnOlderNode,
+  type LocalEndpoints,
+  rpc,
+  serve,
+} from "../../rpc/mod.ts";
+import type { NodeContext } from "../contract/mod.ts";
+import { callCoordinator, coordinatorRpc } from "../groups/coordinator_calls.ts";
+import {
+  APPEND_BATCH_MESSAGES,
+  decodeOffsetRecord,
+  INTERNAL_OFFSETS_TOPIC,
+  type OffsetRewriter,
+  type TableKey,
+} from "../groups/offsets/mod.ts";
+import { affectedGroupsOf } from "./affected_groups.ts";
+import type { Copies, CopiesDeps, Sealed } from "./copies.ts";
+import { PatchedLog } from "./patched_log.ts";
+
+const HELD_STATE_RPC = defineService("salvage", {
+  holdsEntries: rpc<number, boolean>(),
+  /** Returns false if no node holds the entries. */
+  rewriteEntries: coordinatorRpc<[end: number], boolean>({ isIdempotent: true }),
+  rewriteTombstones: coordinatorRpc<[keys: TableKey[]], void>({ isIdempotent: true }),
+  /** Takes the partition. Returns false if the callee doesn't lead it. */
+  saveQueues: rpc<string, boolean>(),
+});
+
+/** What has become of the entries in a lost range of the offsets topic. */
+export interface OffsetsOutcome {
+  /** `unsupported`: the coordinator runs a release that can't write them again. */
+  readonly entries: "rewritten" | "lost" | "unsupported";
+  /** See {@link affectedGroupsOf}. */
+  readonly groups: string[];
+}
+
+/** Dependencies of {@link HeldState}. */
+export type HeldStateDeps = CopiesDeps & Pick<NodeContext, "clock" | "isUsable" | "routes"> & {
+  readonly offsetRewriter: OffsetRewriter;
+  readonly queues: { saveLoaded(partition: string): Promise<void> };
+};
+
+/** Asks leaders to write their state again, and serves these requests. The salvager calls it. */
+export class HeldState {
+  readonly endpoints: LocalEndpoints<typeof HELD_STATE_RPC>;
+  readonly #deps: HeldStateDeps;
+  readonly #copies: Copies;
+
+  constructor(deps: HeldStateDeps, copies: Copies) {
+    const { offsetRewriter, queues, segments } = deps;
+    this.#deps = deps;
+    this.#copies = copies;
+    this.endpoints = serve(HELD_STATE_RPC, {
+      holdsEntries: (end) => offsetRewriter.holds(end),
+      rewriteEntries: ([_segment, end]) => this.#handleRewriteEntries(end),
+      rewriteTombstones: ([_segment, keys]) => offsetRewriter.rewriteTombstones(keys),
+      saveQueues: async (partition) => {
+        const led = segments.leaderSegment(partition);
+        if (led === undefined) return false;
+        await queues.saveLoaded(partition);
+        await led.writer.log.sync();
+        return true;
+      },
+    });
+  }
+
+  /** Resolves when the state is durable. Returns `null` unless `log` has lost records of the offsets topic. */
+  async save(sealed: Sealed, log: PatchedLog): Promise<OffsetsOutcome | null> {
+    const { partition, segment } = sealed;
+    if (log.lostControlCount > 0 && partition.queuesSegment === segment.number) {
+      await this.#saveQueues(partition.name);
+    }
+    const end = log.lost.at(-1)?.endOffset;
+    if (partition.name !== INTERNAL_OFFSETS_TOPIC || end === undefined) return null;
+    const isHeld = await callCoordinator(this.#deps.routes, this.endpoints.rewriteEntries, [end])
+      .catch(fallbackOnOlderNode(null));
+    if (!isHeld) {
+      return {
+        entries: isHeld === null ? "unsupported" : "lost",
+        groups: await affectedGroupsOf(this.#deps, sealed),
+      };
+    }
+    // The table doesn't remember deletions. A lost tombstone matters only if an older record of its key survives.
+    for (const entry of partition.segments.filter(({ baseOffset }) => baseOffset < end)) {
+      for (const earlier of await segmentsIn(this.#deps, { partition, entry })) {
+        if (!isHole(earlier)) await this.#rewriteTombstones({ partition, segment: earlier });
+      }
+    }
+    return { entries: "rewritten", groups: [] };
+  }
+
+  /** A coordinator that can't load the table hands over to a node that has loaded it before the damage. */
+  async #handleRewriteEntries(end: number): Promise<boolean> {
+    const { isUsable, metadata: { state }, nodeId, offsetRewriter, peers, segments } = this.#deps;
+    if (offsetRewriter.holds(end)) {
+      await offsetRewriter.rewriteEntries(end);
+      return true;
+    }
+    for (const node of [...state.nodes.keys()]) {
+      if (node === nodeId || !isUsable(node) || state.draining.has(node)) continue;
+      const isHeld = await HELD_STATE_RPC.holdsEntries.call(peers, node, end).catch(
+        fallbackOnOlderNode(false),
+      );
+      if (!isHeld) continue;
+      await segments.leaderSegment(INTERNAL_OFFSETS_TOPIC)?.seal(node);
+      throw new UnavailableError(
+        `the coordinator is moving to node ${node}, which still holds the offsets`,
+      );
+    }
+    return false;
+  }
+
+  async #saveQueues(partition: string): Promise<void> {
+    const { nodeId, peers, routes } = this.#deps;
+    const { handler, method } = this.endpoints.saveQueues;
+    const attempt = async ({ leader }: SegmentInfo, timeoutMs: number) => {
+      const isDone = leader === nodeId
+        ? await handler(partition)
+        : await method.call(peers, leader, partition, { timeoutMs }).catch(
+          fallbackOnOlderNode(true),
+        );
+      return isDone ? {} : null;
+    };
+    await routes.callLeader(partition, attempt, { isRead: true });
+  }
+
+  /** Sends the keys of a segment's intact records to the coordinator, which deletes those that it doesn't have. */
+  async #rewriteTombstones(sealed: Sealed): Promise<void> {
+    const { clock, crc32c, routes } = this.#deps;
+    const log = new PatchedLog(sealed.segment, { ...this.#copies.open(sealed), crc32c });
+    const keys = new Map<string, TableKey>();
+    const flush = async () => {
+      await callCoordinator(routes, this.endpoints.rewriteTombstones, [[...keys.values()]]);
+      keys.clear();
+    };
+    for await (const { bytes } of log.chunks()) {
+      await clock.scheduler.forEach(keysWithValueIn(bytes), (key) => {
+        keys.set(JSON.stringify(key), key);
+        if (keys.size === APPEND_BATCH_MESSAGES) return flush();
+      });
+    }
+    await flush();
+  }
+}
+
+function* keysWithValueIn(bytes: Uint8Array): Generator<TableKey> {
+  const reader = new MessageReader({ bytes, firstOffset: 0 });
+  while (reader.next()) {
+    const record = decodeOffsetRecord(reader.message());
+    if (record.kind === "offset" && record.offset !== null) {
+      yield { kind: "offset", groupId: record.groupId, partition: record.partition };
+    } else if (record.kind === "id" && record.state !== null) {
+      yield { kind: "id", name: record.name };
+    }
+  }
+}
