@@ -41,7 +41,7 @@ export function damageProblems(statuses: readonly NodeStatus[]): ClusterProblem[
 
 function problemOf(damage: ReportedDamage): ClusterProblem {
   const { problem, state } = damage, place = placeText(damage);
-  if (state === "unreadable") {
+  if (damage.isUnreadable) {
     return {
       severity: "error",
       text: `${place} is unreadable: ${problem}`,

@@ -46,11 +46,10 @@ export interface DamagedSegment extends Loss {
   readonly topic: string;
   readonly partition: number;
   readonly segment: number;
-  /**
-   * `examining`: the loss is not known yet. `unreadable`: a replica's whole disk fails to read, so nothing counts as lost.
-   * `lost`: an operator must accept it. `salvaging`: it is being rewritten.
-   */
-  readonly state: "examining" | "unreadable" | "lost" | "salvaging";
+  /** `examining`: the loss is not known yet. `lost`: an operator must accept it. `salvaging`: it is being rewritten. */
+  readonly state: "examining" | "lost" | "salvaging";
+  /** Whether the examination waits for a disk that fails all reads. It is not a state, because 0.2.0 reads this report. */
+  readonly isUnreadable?: boolean;
   /** The error of the last attempt, which is retried. */
   readonly problem: string | null;
 }

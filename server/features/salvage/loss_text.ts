@@ -62,6 +62,8 @@ export function readErrorsText(
 }
 
 /** Names a damaged segment: `orders, partition 0, segment 3`. */
-export function placeText({ partition, segment, topic }: DamagedSegment): string {
+export function placeText(
+  { partition, segment, topic }: Pick<DamagedSegment, "partition" | "segment" | "topic">,
+): string {
   return `${topic}, partition ${partition}, segment ${segment}`;
 }

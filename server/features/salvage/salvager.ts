@@ -64,7 +64,7 @@ export type SalvagerDeps = CompactionNeeds & CopiesDeps & Pick<NodeContext, "isR
 interface Suspect {
   readonly target: SegmentTarget;
   /** `null` as long as repair may still succeed. */
-  state: DamagedSegment["state"] | null;
+  state: DamagedSegment["state"] | "unreadable" | null;
   loss: Loss;
   /** In the state `unreadable`, the nodes whose disk fails. */
   failingNodes: number[];
@@ -126,10 +126,19 @@ export class Salvager {
     const all = [...this.#suspects].flatMap(([name, { failingNodes, loss, state, target }]) => {
       if (state === null || this.#deps.metadata.state.isGone(target)) return [];
       const { index: partition, topic } = parsePartitionName(target.partition);
-      const problem = state === "unreadable"
+      const isUnreadable = state === "unreadable";
+      const problem = isUnreadable
         ? `the whole disk of node ${failingNodes.join(" and ")} fails with read errors (EIO)`
         : this.#job.failureOf(name)?.error.message ?? null;
-      return [{ topic, partition, segment: target.segment, state, problem, ...loss }];
+      return [{
+        topic,
+        partition,
+        segment: target.segment,
+        state: isUnreadable ? "examining" : state,
+        isUnreadable,
+        problem,
+        ...loss,
+      }];
     });
     return all.sort((a, b) => Number(b.state === "lost") - Number(a.state === "lost")).slice(
       0,

@@ -6,6 +6,7 @@
 
 import { z } from "@hono/zod-openapi";
 import { RejectedError } from "../../common/mod.ts";
+import type { ReportedDamage } from "../../features/salvage/mod.ts";
 import { damageOf } from "../../reports/mod.ts";
 import { jsonOf, noContent, type Route, route } from "./routes.ts";
 import { count, only } from "./schemas.ts";
@@ -52,12 +53,16 @@ export const Damage = z.object({
 }).openapi("Damage");
 export type Damage = z.infer<typeof Damage>;
 
+function segmentOf({ isUnreadable, ...damage }: ReportedDamage): Damage["segments"][number] {
+  return isUnreadable ? { ...damage, state: "unreadable" } : damage;
+}
+
 /** The damage routes. */
 export const DAMAGE_ROUTES: readonly Route[] = [
   route("GET /v1/damage", {
     summary: "List segments without a complete copy",
     response: jsonOf(Damage, "The segments, and what each has lost"),
-  }, async ({ broker }) => ({ segments: damageOf(await broker.allStatuses()) })),
+  }, async ({ broker }) => ({ segments: damageOf(await broker.allStatuses()).map(segmentOf) })),
 
   route("POST /v1/damage/accept", {
     summary: "Accept the loss of a damaged range",
