@@ -225,12 +225,10 @@ Deno.test("A second loss doesn't lift the fence of a transactional id", async ()
 });
 
 Deno.test("A queue's acknowledgements survive the loss of its state while the leader holds it", async () => {
-  const cluster = await damagedCluster("queue", "", ONE_SEGMENT);
-  await cluster.write(5);
-  await cluster.restart();
-  assert.deepEqual(await cluster.take("a"), [0, 1, 2, 3, 4]);
-  await cluster.say("a", "accept", 0, 5);
-  await cluster.write(1);
+  const cluster = await damagedCluster("queue", "", { maxSegmentEntries: 5 });
+  await cluster.write(6);
+  assert.deepEqual(await cluster.take("a"), [0, 1, 2, 3, 4, 5]);
+  await cluster.say("a", "accept", 0, 6);
   await wipeOpenSegment(cluster, "t");
   assert.equal((await cluster.scrub()).length, 1);
   await cluster.accept();
