@@ -136,7 +136,8 @@ export class DurableRaftLog {
   ): Promise<{ log: DurableRaftLog; state: RestoredState | null }> {
     const log = store.get(RAFT_LOG_NAME) ?? store.create(RAFT_LOG_NAME, { durability: "each" });
     // Check `damage`, not `certain`: a torn tail also makes a log uncertain, and any power loss during a write leaves
-    // one. That tail was never acknowledged. Dropping it lets a group continue after all of its members lost power.
+    // one. ⛔ That tail was never acknowledged, provided that the store's `needsProvenEnd` selects this log. Dropping it
+    // lets a group continue after all of its members lost power.
     if (log.damage.length > 0) throw corruptLogError();
     const durable = new DurableRaftLog(log, options);
     try {

@@ -7,8 +7,9 @@
 import { RAFT_LOG_NAME } from "../raft/mod.ts";
 import { DEFAULT_LIMITS, type LogStore, openLogStore, type StorageLimits } from "../storage/mod.ts";
 import type { Logger, World } from "../world/mod.ts";
+import { isCounterLogName } from "./cluster/rollback_detection/mod.ts";
 import { FSYNC_POLICY, type NodeConfig, poolBytes } from "./common/mod.ts";
-import { isFenceLogName, powerLossLogName } from "./replication/mod.ts";
+import { isFenceLogName, markerLogNames } from "./replication/mod.ts";
 
 const MIB = 1024 * 1024;
 
@@ -22,6 +23,14 @@ function reserveOf({ bounds }: NodeConfig, urgentLogs: ReadonlySet<string>) {
   const mayUseReserve = (name: string) => name === RAFT_LOG_NAME || isFenceLogName(name);
   const urgent = { bytes: 1.5 * bytes, logs: urgentLogs };
   return { reserve: { ...rest, bytes, mayUseReserve, urgent } };
+}
+
+/**
+ * ⛔ A node relies on these logs after any crash. If it missed the loss of their last records, it could vote twice, elect
+ * a leader that lacks committed entries, or accept a fenced writer.
+ */
+function needsProvenEnd(name: string): boolean {
+  return name === RAFT_LOG_NAME || isFenceLogName(name) || isCounterLogName(name);
 }
 
 /**
@@ -69,7 +78,8 @@ export async function openNodeStore(
       },
       mustExist: isMember,
       ...reserveOf(config, urgent),
-      powerLossMarker: powerLossLogName,
+      markers: markerLogNames,
+      needsProvenEnd,
       ...(bootId !== undefined && { bootId }),
     },
   );

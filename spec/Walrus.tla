@@ -40,6 +40,10 @@ CONSTANTS
 
 Rule(name) == name \notin Broken
 
+\* A model may set this to TRUE. Each crash is then a power loss of a busy node, which can't prove where its logs ended.
+\* A disk that loses data shows no other sign, so at most a minority may do so.
+EndsAreUnproven == FALSE
+
 VARIABLES
   \* Metadata is a single ordered log, which nodes apply with a delay. Raft guarantees the order and is not modeled.
   meta,           \* the sequence of committed commands that had an effect
@@ -511,7 +515,7 @@ ResponsesNeeded == IF Rule("RecoveryQuorum") THEN RecoveryQuorumSize ELSE Recove
 HasQuorum(n) == Cardinality(CertainResponders(n)) >= ResponsesNeeded
 
 \* The last resort: too many replicas are uncertain for R - W + 1 certain responses. In that case all replicas must
-\* respond, and the seal reports possible data loss.
+\* respond, and the seal reports possible data loss, unless their ends are merely unproven.
 IsLastResort(n) ==
   LET uncertain == Responders(n) \ CertainResponders(n) IN
   /\ Responders(n) = Replicas(recovery[n].seg)
@@ -545,7 +549,7 @@ Decide(n) ==
           responses |-> IF aborts < MaxAborts THEN @.responses ELSE NoResponses,
           responders |-> Responders(n),
           holders |-> {r \in Responders(n) : Len(recovery[n].responses[r].records) >= Len(target)},
-          mayHaveLost |-> Rule("LossIsReported") /\ ~HasQuorum(n)]]
+          mayHaveLost |-> Rule("LossIsReported") /\ ~HasQuorum(n) /\ ~EndsAreUnproven]]
   /\ UNCHANGED <<metadataVars, diskVars, up, barrier, lease, writer, networkVars, historyVars>>
 
 \* Step 4: a replica that responded receives part of its missing tail and makes it durable. It reports when it has the
@@ -642,7 +646,7 @@ Crash(n) ==
        /\ log' = [log EXCEPT ![n] = [s \in Segments |-> First(@[s], retained[s])]]
        /\ durable' = [durable EXCEPT ![n] = retained]
   /\ fence' = [fence EXCEPT ![n] = [s \in Segments |-> IF @[s] = "written" THEN "none" ELSE @[s]]]
-  /\ uncertainUpTo' = IF AckBeforeSync /\ Rule("UncleanStopIsUncertain")
+  /\ uncertainUpTo' = IF (AckBeforeSync \/ EndsAreUnproven) /\ Rule("UncleanStopIsUncertain")
                       THEN [uncertainUpTo EXCEPT ![n] = AllSegments] ELSE uncertainUpTo
   /\ UNCHANGED <<metadataVars, streamed, committed, acked, delivered, pendingGet, getTimeouts, appended, opened,
                  wipes, aborts>>

@@ -12,6 +12,7 @@ import {
   CheckpointWriter,
   Chunk,
   ChunkPool,
+  CommitRecorder,
   CycleLayout,
   Eraser,
   ExtentPlacer,
@@ -83,6 +84,7 @@ interface WalStoreOptions
   crc: Crc32c;
   durability: FsyncPolicy;
   bootId: string;
+  needsProvenEnd: (name: string) => boolean;
   recovered: Recovered;
   /** Space occupied by the cold logs that recovery found. */
   coldRanges: readonly ExtentLocation[];
@@ -106,6 +108,8 @@ export class WalStore implements LogStore {
   readonly #commit: GroupCommit;
   readonly #checkpointWriter: CheckpointWriter;
   readonly #checkpoints: CheckpointManager;
+  readonly #recorder: CommitRecorder;
+  readonly #needsProvenEnd: (name: string) => boolean;
   readonly #reserve: Reserve;
   readonly #eraser: Eraser;
   readonly #cold: ColdLogs;
@@ -120,6 +124,7 @@ export class WalStore implements LogStore {
     const { image } = recovered;
     const { salt, storeId } = image;
     this.#identity = { storeId, salt, bootId, durability };
+    this.#needsProvenEnd = options.needsProvenEnd;
     this.#isNew = checkpoint === null;
     this.#foundCheckpointBytes = checkpoint?.bytes.length ?? 0;
     this.recovery = recovered.report;
@@ -176,22 +181,32 @@ export class WalStore implements LogStore {
     const layout = new CycleLayout(deps, journal, placer);
     // The mover runs concurrently with the commit cycle, so it needs its own placer.
     const mover = new RecordMover(deps, journal, new ExtentPlacer(deps, allocator));
+    this.#checkpointWriter = new CheckpointWriter(deps, {
+      cold,
+      reserve: this.#reserve,
+      throwIfFailed: () => this.#throwIfFailed(),
+      sequence: image.sequence,
+    });
+    const recorder = new CommitRecorder(deps, {
+      journal: log,
+      checkpointWriter: this.#checkpointWriter,
+      requestCycle: () => {
+        if (!this.#isClosed) this.#commit.requestCycle();
+      },
+    });
+    this.#recorder = recorder;
     const checkpoints = new CheckpointManager(deps, {
       checkpoint,
       journal,
       layout,
       reserve: this.#reserve,
       heldExtents: recovered.heldExtents,
-      checkpointWriter: this.#checkpointWriter = new CheckpointWriter(deps, {
-        cold,
-        reserve: this.#reserve,
-        throwIfFailed: () => this.#throwIfFailed(),
-        sequence: image.sequence,
-      }),
+      checkpointWriter: this.#checkpointWriter,
+      recorder,
       describe: () => this.#describe(),
     });
     this.#checkpoints = checkpoints;
-    this.#commit = new GroupCommit(deps, { checkpoints, journal, layout, mover });
+    this.#commit = new GroupCommit(deps, { checkpoints, journal, layout, mover, recorder });
     checkpoints.commit = this.#commit;
     this.#eraser = new Eraser(deps, {
       checkpoints,
@@ -460,6 +475,7 @@ export class WalStore implements LogStore {
       await this.#checkpoints.start();
       await this.#reserve.begin(this.#foundCheckpointBytes);
     } catch (error) {
+      await this.#recorder.close();
       await this.#cold.close();
       throw error;
     }
@@ -488,6 +504,7 @@ export class WalStore implements LogStore {
     const { durability } = this.#identity;
     const isCriticalLog = this.#reserve.accessFor(image.name, false) === "critical";
     const log = new WalLog(image, { durability, files, isCriticalLog, store: this });
+    log.needsProvenEnd = this.#needsProvenEnd(image.name);
     this.#logs.set(image.name, log);
     if (isCriticalLog) this.#reserve.criticalLogs.add(log);
     this.#cold.add(log);
@@ -624,6 +641,7 @@ export class WalStore implements LogStore {
       // If records remain only in the journal, the shutdown is not clean, because the next start must replay them.
       if (this.#commit.journaled.bytes === 0) await this.#markClean();
     } finally {
+      await this.#recorder.close();
       await this.reader.close();
       await this.#cold.close();
       await this.#deps.files.close();

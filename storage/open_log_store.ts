@@ -11,6 +11,7 @@ import {
   type FsyncPolicy,
   type LogStore,
   MissingFileError,
+  type RecoveryReport,
   UnstableDiskError,
 } from "./common/mod.ts";
 import {
@@ -56,11 +57,15 @@ export interface LogStoreOptions {
   /** The host's boot id; see `Log.certain`. Default: unknown. */
   bootId?: string;
   /**
-   * Returns the name of an empty marker log, which is created after a possible power loss (`powerMayHaveFailed`). The
-   * argument is the previous process's durability. Only one recovery reports the power loss, so the marker carries it
-   * across restarts. The caller deletes the marker once it has determined which data is missing.
+   * Returns the names of empty marker logs to create. Only one recovery reports a power loss or unproven ends, so the
+   * markers carry that across restarts. The caller deletes them once it has determined which data may be missing.
    */
-  powerLossMarker?: (durability: FsyncPolicy) => string;
+  markers?: (report: RecoveryReport) => string[];
+  /**
+   * Selects the logs whose end must be proven even after a power loss in a busy store. Their synced appends also wait
+   * for a sync of the commit record. Default: none.
+   */
+  needsProvenEnd?: (name: string) => boolean;
   /** Fail instead of creating a new store if the files are missing, because their disk may not be mounted yet. */
   mustExist?: boolean;
   /** Disk space to reserve for use when the disk is full. Default: none. */
@@ -99,14 +104,13 @@ export async function openLogStore(
       },
     });
     const { image, report } = recovered;
-    if (report.powerMayHaveFailed && options.powerLossMarker !== undefined) {
-      addEmptyLog(image, options.powerLossMarker(report.durability));
-    }
+    for (const name of options.markers?.(report) ?? []) addEmptyLog(image, name);
     const store = new WalStore({
       ...deps,
       durability,
       files,
       recovered,
+      needsProvenEnd: options.needsProvenEnd ?? (() => false),
       reserve: options.reserve ?? null,
       coldRanges: checkpoint.cold.ranges(),
       checkpoint: withoutCleanFlag(checkpoint, recovered, { crc, bootId }),
@@ -164,7 +168,8 @@ function emptyCheckpoint(
   { crc, disk }: { crc: Crc32c; disk: Disk },
 ): FoundCheckpoint {
   const cold = new FoundColdLogs(disk, { crc, image });
-  return { image, cold, isFallback: false, damaged: [], file: null };
+  const lastCommit = { record: null, isIntact: false, checkpointSequence: 0 };
+  return { image, cold, lastCommit, isFallback: false, damaged: [], file: null };
 }
 
 /**

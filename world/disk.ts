@@ -139,6 +139,13 @@ export interface Disk {
    */
   write(writes: readonly DiskWrite[]): Promise<void>;
   /**
+   * Copies a few blocks to the page cache, which costs less than a commit. They survive a process crash, and are durable
+   * after the next sync. The file must get no other kind of write.
+   *
+   * @throws {DiskError} `op: "write"`.
+   */
+  writeCached(write: DiskWrite): Promise<void>;
+  /**
    * Syncs files sequentially, concurrently with commits and reads. Covers all writes that completed before the call.
    *
    * @throws {DiskError} `op: "sync"`: fatal.

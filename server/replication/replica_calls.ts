@@ -26,6 +26,7 @@ import {
   errorCodeOf,
   type FailureTimeouts,
   READ_BYTES_MAX,
+  RejectedError,
   RemoteCorruptionError,
   REQUEST_TIMEOUT_MS,
 } from "../common/mod.ts";
@@ -124,6 +125,8 @@ export const REPLICA_RPC = defineService("replicas", {
   replicate: rpc({ request: RAW, response: binary(list(extent)) }),
   probe: rpc({ request: binary(segmentTarget), response: binary(extent) }),
   fence: rpc({ request: binary(segmentTarget), response: binary(fenceResponse) }),
+  /** See `Replicas.isOnlyUnproven`. Releases before 0.3 reject it. */
+  isOnlyUnproven: rpc({ request: binary(segmentTarget), response: binary(bool) }),
   /** Makes the node copy its missing records, up to `end`, from node `from`. */
   completeReplica: rpc<ForLog<{ from: number; end: number }>, void>(LONG_TIMEOUT),
   /** Makes the node copy the next slice of a sealed segment. */
@@ -148,6 +151,7 @@ export function serveReplicas(segments: Segments, clock: Clock): Endpoints {
     replicate: (body, { nodeId }) => handleReplicate(replicas, nodeId, body),
     probe: (target, { nodeId }) => replicas.probe(nodeId, target),
     fence: (target) => replicas.fence(target),
+    isOnlyUnproven: (target) => replicas.isOnlyUnproven(target),
     completeReplica: ({ target, ...source }) => replicas.complete(target, source),
     copySlice: ({ target, ...slice }) => replicas.copySlice(target, slice),
     copyRecords: async ({ target, position, end, chunk }) => {
@@ -320,6 +324,15 @@ export function recoveryLink(
       node === nodeId
         ? own.fence(target)
         : REPLICA_RPC.fence.call(peers, node, target, fenceOptions),
+    isOnlyUnproven: async (node, target) => {
+      if (node === nodeId) return own.isOnlyUnproven(target);
+      try {
+        return await REPLICA_RPC.isOnlyUnproven.call(peers, node, target, fenceOptions);
+      } catch (error) {
+        if (error instanceof RejectedError) return false;
+        throw error;
+      }
+    },
     complete: (node, target, source) =>
       node === nodeId
         ? own.complete(target, source)

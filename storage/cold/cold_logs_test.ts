@@ -415,7 +415,7 @@ Deno.test("A store refuses to open, and changes nothing, if a cold record's corr
     await assert.rejects(bench.open(), /corrupt in both cold-00000001-a and cold-00000001-b/);
     assert.deepEqual(content(), before);
   };
-  drive.kill();
+  drive.crash("lost");
   drive.flipBit(a!, 17, 3);
   drive.fail({ op: "read", code: "Io", file: b!, times: 1000 });
   await mustRefuse();

@@ -225,6 +225,11 @@ export interface RecoveryReport {
   clean: boolean;
   /** Whether the shutdown was unclean and the host may also have stopped, so that unsynced records may be lost. */
   powerMayHaveFailed: boolean;
+  /**
+   * Whether recovery knows where the synced records ended, so that it has reported every loss of them. False after a
+   * power loss in a busy store, and after a crash without a valid commit record.
+   */
+  areEndsProven: boolean;
   /** The default durability of the previous process, which may differ from the current one. */
   durability: FsyncPolicy;
   logs: number;

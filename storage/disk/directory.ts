@@ -286,7 +286,15 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
     }
   }
 
-  async write(writes: readonly DiskWrite[]): Promise<void> {
+  write(writes: readonly DiskWrite[]): Promise<void> {
+    return this.#writeAllOnMainThread(writes);
+  }
+
+  writeCached(write: DiskWrite): Promise<void> {
+    return this.#writeAllOnMainThread([write]);
+  }
+
+  async #writeAllOnMainThread(writes: readonly DiskWrite[]): Promise<void> {
     this.assertWritable();
     const opening = this.descriptors.acquire(writes, []);
     if (opening !== undefined) await opening;

@@ -191,18 +191,18 @@ export class NativeDisk extends DirectoryDisk implements Disk {
     const opening = this.descriptors.acquire(writes, []);
     if (opening !== undefined) await opening;
     try {
-      await this.#writeCached(writes.filter(({ file }) => !committingFiles.has(file)));
+      await this.#writeThreaded(writes.filter(({ file }) => !committingFiles.has(file)));
       const deferredWrites = writes.filter(({ file }) => committingFiles.has(file));
       if (deferredWrites.length === 0) return;
       await lastCommit.catch(() => {}); // the commit's caller handles a failure
-      await this.#writeCached(deferredWrites);
+      await this.#writeThreaded(deferredWrites);
     } finally {
       markWritten(writes);
       release(writes, []);
     }
   }
 
-  async #writeCached(writes: readonly DiskWrite[]): Promise<void> {
+  async #writeThreaded(writes: readonly DiskWrite[]): Promise<void> {
     if (writes.length === 0) return;
     const writer = this.#writer ??= this.#openWriter();
     if (writer === null) {

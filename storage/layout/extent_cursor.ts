@@ -182,14 +182,6 @@ export class ExtentCursor {
     }
   }
 
-  /** Returns whether any of the next `bytes` bytes is nonzero. */
-  async hasMoreWithin(bytes: number): Promise<boolean> {
-    if (this.#loadedBytesAhead() < Math.min(bytes, this.endLocation - this.location)) {
-      await this.#load(bytes);
-    }
-    return this.loaded(this.location, this.location + bytes).some((byte) => byte !== 0);
-  }
-
   #payloadBytes(): number {
     const { bodyBytes, count, hasBatches } = this.header;
     return hasBatches

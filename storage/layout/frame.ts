@@ -48,6 +48,9 @@ export const FRAME_ALIGN_BYTES = 8;
 /** Number of zero bytes after the last frame of a write. No frame starts with them, because an epoch is never 0. */
 export const TERMINATOR_BYTES = 16;
 
+/** Location of the journal epoch in a frame header. */
+export const FRAME_EPOCH_AT = 12;
+
 const LENGTH_AT = 4;
 const LENGTH_MASK = 0x3fffffff;
 const BATCHES_BIT = 0x40000000;
@@ -110,7 +113,7 @@ export function sealFrame(
   assert(header.bodyBytes <= LENGTH_MASK, "a frame must be smaller than 1 GiB");
   view.setUint32(at + LENGTH_AT, wrapU32(word), true);
   view.setUint32(at + 8, asU32(header.logId), true);
-  view.setUint32(at + 12, asU32(header.journalEpoch), true);
+  view.setUint32(at + FRAME_EPOCH_AT, asU32(header.journalEpoch), true);
   view.setUint32(at + 16, asU32(header.generation), true);
   view.setUint32(at + 20, asU32(header.count), true);
   view.setUint32(at + 24, asU32(header.entryCount), true);
@@ -139,7 +142,7 @@ export function decodeFrameHeader(view: DataView, at: number, into: FrameHeader)
   into.isContinued = word >= CONTINUED_BIT;
   into.hasBatches = (word & BATCHES_BIT) !== 0;
   into.logId = view.getUint32(at + 8, true);
-  into.journalEpoch = view.getUint32(at + 12, true);
+  into.journalEpoch = view.getUint32(at + FRAME_EPOCH_AT, true);
   into.generation = view.getUint32(at + 16, true);
   into.count = view.getUint32(at + 20, true);
   into.entryCount = view.getUint32(at + 24, true);

@@ -8,6 +8,7 @@ import { payloadBytesOf } from "../common/mod.ts";
 import {
   decodeFrameHeader,
   FRAME_ALIGN_BYTES,
+  FRAME_EPOCH_AT,
   FRAME_HEADER_BYTES,
   type FrameBuffer,
   frameEnd,
@@ -25,8 +26,8 @@ interface FrameOwner {
 }
 
 /**
- * The result of validating a location. `frame`: a valid frame of the extent. `empty`: zeroes, which mark the end of the
- * frames. `bad`: anything else. `short`: more bytes are needed to decide.
+ * The result of validating a location. `frame`: a valid frame of the extent. `empty`: zeroes, as after the last
+ * frame. `bad`: anything else. `short`: more bytes are needed to decide.
  */
 export type FrameVerdict = "frame" | "empty" | "bad" | "short";
 
@@ -62,13 +63,14 @@ export class FrameScanner {
 
   /** Returns the index of the first valid frame at or after `at` that starts beyond `position`, or -1. */
   findAfter(at: number, position: number): number {
-    const { bytes } = this.#buffer;
+    const { bytes, view } = this.#buffer;
     const first = Math.ceil(at / FRAME_ALIGN_BYTES) * FRAME_ALIGN_BYTES;
     for (
       let location = first;
       location + FRAME_HEADER_BYTES <= bytes.length;
       location += FRAME_ALIGN_BYTES
     ) {
+      if (view.getUint32(location + FRAME_EPOCH_AT, true) !== this.#owner.journalEpoch) continue;
       if (this.validate(location, bytes.length - location) !== "frame") continue;
       if (this.header.firstPosition > position) return location;
     }

@@ -1,8 +1,5 @@
 /**
- * A failing disk can lose an entire sector or file system block, which then reads as zeroes. Zeroes also mark the end
- * of the frames. The two cases are ambiguous only if the next frame would start on a sector boundary; anywhere else,
- * the end of the previous frame would also be lost. On a sector boundary, recovery therefore reads further before it
- * treats zeroes as the end.
+ * The units in which a failing disk loses data.
  *
  * @module
  */
@@ -11,13 +8,8 @@ import { DiskError } from "../../world/mod.ts";
 
 /** The smallest unit that a disk can lose. */
 export const SECTOR_BYTES = 512;
-/** The largest lost unit that recovery detects: one file system block. */
+/** A file system block. If one of its sectors is unreadable, a read of any part fails. */
 export const BLOCK_BYTES = 4096;
-/**
- * Number of bytes to read where a lost sector could start. If all are zero, the frames end there. After a lost sector,
- * this range would contain the remainder of the lost frame or later frames.
- */
-export const LOOK_AHEAD_BYTES: number = 2 * BLOCK_BYTES;
 
 /** Returns whether a read failed with a media error. Adjacent data may still be readable. */
 export function isLostSector(error: unknown): error is DiskError {

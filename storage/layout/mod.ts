@@ -1,7 +1,7 @@
 /**
  * The on-disk format: data files with extents, frames (`frame.ts`), the catalog (`catalog_record.ts`), checkpoints
- * (`checkpoint.ts`) and the cold list (`cold_record.ts`). This module locates, encodes and decodes data, and contains
- * no policy. Uses `common/`.
+ * (`checkpoint.ts`), the commit record (`commit_record.ts`) and the cold list (`cold_record.ts`). This module locates,
+ * encodes and decodes data, and contains no policy. Uses `common/`.
  *
  * @module
  */
@@ -9,6 +9,7 @@
 export * from "./catalog_record.ts";
 export * from "./checkpoint.ts";
 export * from "./cold_record.ts";
+export * from "./commit_record.ts";
 export * from "./data_files.ts";
 export * from "./data_records.ts";
 export * from "./extent.ts";

@@ -65,7 +65,7 @@ async function storeWith(makeEntry: (own: { salt: number; journalEpoch: number }
   );
   const { salt, journalEpoch } = images.sort((x, y) => y.sequence - x.sequence)[0]!;
   await a.append(batchOf(makeEntry({ salt, journalEpoch })));
-  drive.kill();
+  drive.crash("lost"); // The commit record must not cover the entry.
   return { drive, salt, journalEpoch };
 }
 

@@ -17,6 +17,7 @@ import {
   CATALOG_LOG_ID,
   CatalogReplay,
   CHECKPOINT_NAMES,
+  type CommittedEnd,
   DATA_RECORD_BYTES,
   dataFileName,
   dataFileNumber,
@@ -30,7 +31,7 @@ import {
   isLostSector,
   isSectorStart,
   type LogImage,
-  LOOK_AHEAD_BYTES,
+  type LogPoint,
   newLogImage,
   readDataRecord,
   type StorageLimits,
@@ -50,9 +51,9 @@ import {
 import { FoundColdLogs } from "../cold/mod.ts";
 import { reconcileExtents } from "./reconcile_extents.ts";
 import { findMissing } from "./missing_files.ts";
-import { findContinuation } from "./journal_continuation.ts";
+import { committedEndsOf, type LastCommit, readLastCommit } from "./last_commit.ts";
 import { toCorruptRange } from "../writing/mod.ts";
-import { type RecoveryDeps, type TailFinding, TailScan } from "./tail_scan.ts";
+import { type FileLocation, type RecoveryDeps, TailScan } from "./tail_scan.ts";
 import type { UnsyncedFrameRange } from "./unsynced_frames.ts";
 
 /** Dependencies and options of recovery. */
@@ -98,7 +99,8 @@ export interface FoundCheckpoint {
   /** Includes the cold logs, but not their extents. */
   image: StoreImage;
   cold: FoundColdLogs;
-  /** Whether the other checkpoint is missing or corrupt. */
+  lastCommit: LastCommit;
+  /** Whether the other checkpoint is missing or corrupt, or has reverted to an older one. */
   isFallback: boolean;
   /** Names of the checkpoint files that are corrupt or unexpectedly missing. */
   damaged: string[];
@@ -143,7 +145,10 @@ export async function readCheckpoint(
     if (newest.image.sequence > 1) damaged.push(...missing);
     const cold = new FoundColdLogs(disk, { crc, image: newest.image });
     if (newest.image.coldList !== undefined) await cold.addTo(newest.image.logs);
-    return { ...newest, cold, isFallback: found.length < CHECKPOINT_NAMES.length, damaged };
+    const lastCommit = await readLastCommit(disk, { crc, image: newest.image });
+    const isFallback = found.length < CHECKPOINT_NAMES.length ||
+      newest.image.sequence < lastCommit.checkpointSequence;
+    return { ...newest, cold, lastCommit, isFallback, damaged };
   }
   if (failure !== null) throw failure;
   await rejectForeign(disk, damaged);
@@ -175,12 +180,13 @@ export async function recover(
   world: RecoveryWorld,
 ): Promise<Recovered> {
   const startMs = world.clock.nowMs();
-  const { cold, isFallback } = checkpoint;
+  const { cold, isFallback, lastCommit } = checkpoint;
   if (!world.isReadOnly) cold.assertRecoverable();
   const clean = checkpoint.image.isClean && !isFallback;
   const report: RecoveryReport = {
     clean,
     powerMayHaveFailed: !clean && !isSameBoot(checkpoint.image, world.bootId),
+    areEndsProven: clean || areEndsProven(checkpoint, world.bootId),
     durability: checkpoint.image.durability,
     logs: 0,
     bytes: 0,
@@ -193,7 +199,11 @@ export async function recover(
   for (const log of checkpoint.image.logs) dropTrimmedCorruptRanges(log);
   const olderExtents = takeOlderJournal(checkpoint.image);
   const key = { crc: world.crc, salt: checkpoint.image.salt };
-  const recovery = new Recovery(checkpoint.image, { ...world, cold, files, key }, report);
+  const recovery = new Recovery(
+    checkpoint.image,
+    { ...world, cold, files, key, lastCommit },
+    report,
+  );
   // ⛔ After a fallback, the older checkpoint's earlier journal extents were already freed and may have been reused.
   if (!isFallback) recovery.heldExtents.push(...olderExtents);
   if (report.clean) recovery.requireFilesOf(checkpoint.image.logs);
@@ -206,7 +216,7 @@ export async function recover(
   return { image, journaled, unsyncedFrames, heldExtents, catalogCorruption, missing, report };
 }
 
-type RecoveryContext = RecoveryWorld & RecoveryDeps & { cold: FoundColdLogs };
+type RecoveryContext = RecoveryWorld & RecoveryDeps & Pick<FoundCheckpoint, "cold" | "lastCommit">;
 
 class Recovery {
   readonly #image: StoreImage;
@@ -244,6 +254,10 @@ class Recovery {
       storeId: this.#image.storeId,
       owners: [...logs, { extents: this.heldExtents }, { extents: cold }],
     });
+    // The journal is retained only from the checkpoint before the newest one.
+    if (this.#image.sequence < this.#world.lastCommit.checkpointSequence - 1) {
+      this.missing.push(`${CHECKPOINT_NAMES.join(" and ")} are older than the other files`);
+    }
     if (this.missing.length > 0 && !this.#world.isReadOnly) {
       throw new MissingFileError(this.missing);
     }
@@ -254,14 +268,21 @@ class Recovery {
     const { frameBytesTarget } = this.#world.limits;
     const replay = new CatalogReplay(this.#image, { joinedBytesMax: frameBytesTarget });
     const catalog = replay.get(CATALOG_LOG_ID) ?? newLogImage(CATALOG_LOG_ID, "catalog", null);
-    const scan = new TailScan(catalog, this.#world);
-    const finding = await scan.run((body, journalEpoch) => {
+    const scan = new TailScan(catalog, this.#world, { isEndProven: this.#report.areEndsProven });
+    let torn = await scan.run((body, journalEpoch) => {
       // Records after a gap cannot be applied. The gap is reported below.
       if (catalog.damage.length === 0) applyRecords(replay, body, journalEpoch);
     });
     // Check for missing files first, because they make the journal appear torn or corrupt.
     this.requireFilesOf([catalog]);
     this.#recordScan(scan);
+    const { record } = this.#world.lastCommit;
+    const end = catalog.knownEnd.position;
+    if (record !== null && end < record.journalSyncedPosition) {
+      recordLostExtentTail(catalog, { position: record.journalSyncedPosition, offset: 0 });
+    } else if (record !== null && this.#hasLostWrites(catalog, record.journalWrittenPosition)) {
+      torn ??= endLocationOf(catalog);
+    }
     const [damage] = catalog.damage;
     if (damage !== undefined) {
       const { first, fileOffset } = damage;
@@ -277,48 +298,47 @@ class Recovery {
     const image = replay.finish();
     const logs = image.logs.filter(({ id }) => id !== CATALOG_LOG_ID);
     reconcileExtents(logs, [...catalog.extents, ...scan.truncatedExtents]);
-    if (damage === undefined) await this.#verifyJournalEnd(image, finding);
-    if (this.catalogCorruption === null) this.#recordTorn(catalog, finding);
-    this.#catalogIsTorn = finding.torn !== null || damage !== undefined;
+    if (this.catalogCorruption === null) this.#recordTorn(catalog, torn);
+    this.#catalogIsTorn = torn !== null || damage !== undefined;
     this.journaled = replay.journaled;
     return image;
   }
 
-  /** Verifies that a torn journal has no continuation. A corrupt link to the next extent also looks like a torn end. */
-  async #verifyJournalEnd(image: StoreImage, finding: TailFinding): Promise<void> {
-    const location = finding.torn ?? finding.lostFrom;
-    if (location === null) return;
-    const world = { ...this.#world, coldRanges: this.#world.cold.ranges() };
-    const { isContinued, position } = await findContinuation(image, world);
-    if (isContinued === "unsynced") finding.torn ??= location;
-    if (isContinued !== "synced") return;
-    const { file, fileOffset } = location;
-    if (!this.#world.isReadOnly) throw new CorruptJournalError(position, file, fileOffset);
-    this.catalogCorruption = {
-      firstPosition: position,
-      endPosition: position + 1,
-      file,
-      fileOffset,
-    };
+  /** Returns whether a log ends before a written position, although no power loss explains that. */
+  #hasLostWrites(log: LogImage, writtenPosition: number): boolean {
+    return !this.#report.powerMayHaveFailed && log.knownEnd.position < writtenPosition;
   }
 
   /** Scans the logs' tails. Most logs end where the checkpoint says, which one small batched read per log confirms. */
   async #scanTails(logs: readonly LogImage[]): Promise<void> {
-    const pending: LogImage[] = [];
-    const candidates = logs.filter((log) => this.#mayHaveGrown(log));
+    const ends = committedEndsOf(logs, this.#world.lastCommit.record);
+    const pending = logs.filter(({ id }) => ends.has(id));
+    const candidates = logs.filter((log) => !ends.has(log.id) && this.#mayHaveGrown(log));
     for (let from = 0; from < candidates.length; from += PROBES_PER_BATCH) {
       pending.push(...await this.#probe(candidates.slice(from, from + PROBES_PER_BATCH)));
     }
     const work = async () => {
       for (let log = pending.pop(); log !== undefined; log = pending.pop()) {
-        const scan = new TailScan(log, this.#world);
-        const finding = await scan.run(() => {});
-        const isFullyJournaled = this.#journalHasAllFrom(log.knownEnd.position, log);
-        if (!isFullyJournaled) this.#recordTorn(log, finding);
-        this.#recordScan(scan);
+        await this.#scanTail(log, ends.get(log.id));
       }
     };
     await Promise.all(Array.from({ length: SCAN_CONCURRENCY }, work));
+  }
+
+  async #scanTail(log: LogImage, committed: CommittedEnd | undefined): Promise<void> {
+    const committedPosition = committed?.end.position ?? 0;
+    const isJournaledFrom = (start: number) =>
+      this.#journalHasAll(log, { start, endMin: committedPosition });
+    const scan = new TailScan(log, this.#world, {
+      isEndProven: this.#report.areEndsProven,
+      synced: committed?.isSynced ? committed : undefined,
+      isJournaledFrom,
+    });
+    const torn = await scan.run(() => {});
+    this.#recordScan(scan);
+    if (isJournaledFrom(log.knownEnd.position)) return;
+    this.#recordTorn(log, torn);
+    if (this.#hasLostWrites(log, committedPosition)) this.#recordMissingTail(log);
   }
 
   /**
@@ -351,7 +371,8 @@ class Recovery {
     const rest = last.sizeBytes - location;
     if (file === null || rest < FRAME_HEADER_BYTES) return null;
     const fileOffset = last.start + location;
-    const length = isSectorStart(fileOffset) ? Math.min(LOOK_AHEAD_BYTES, rest) : TERMINATOR_BYTES;
+    if (!this.#report.areEndsProven && isSectorStart(fileOffset)) return null;
+    const length = TERMINATOR_BYTES;
     const buffer = new Uint8Array(length);
     return { file, fileOffset, buffer, bufferOffset: 0, length, got: 0 };
   }
@@ -363,22 +384,22 @@ class Recovery {
   }
 
   /**
-   * Returns whether the journal contains all of a log's records from `start` on. If so, a torn frame there was only a
-   * copy that was being moved to the log's extents at the time of the crash.
+   * Returns whether the journal contains all of a log's records from `start` on, up to at least `endMin`. If so, a
+   * bad frame there was only a copy.
    */
-  #journalHasAllFrom(start: number, { id }: LogImage): boolean {
+  #journalHasAll({ id }: LogImage, { start, endMin }: { start: number; endMin: number }): boolean {
     let end = start;
     for (const { position, count } of this.journaled.get(id) ?? []) {
       if (position > end) return false;
       end = Math.max(end, position + count);
     }
-    return end > start;
+    return end > start && end >= endMin;
   }
 
-  #recordTorn(log: LogImage, finding: TailFinding): void {
-    if (finding.torn === null) return;
+  #recordTorn(log: LogImage, torn: FileLocation | null): void {
+    if (torn === null) return;
     log.isUncertain = true;
-    this.#report.torn.push({ log: log.name, position: log.knownEnd.position, ...finding.torn });
+    this.#report.torn.push({ log: log.name, position: log.knownEnd.position, ...torn });
   }
 
   /**
@@ -419,11 +440,8 @@ class Recovery {
 
   /** Reports a torn tail for a log whose lost frames read as zeroes, so that its scan found a normal end. */
   #recordMissingTail(log: LogImage): void {
-    const last = log.extents.at(-1);
-    if (last === undefined || this.#report.torn.some((torn) => torn.log === log.name)) return;
-    const file = dataFileName(last.fileNumber);
-    const torn = { file, fileOffset: last.start + last.usedBytes };
-    this.#recordTorn(log, { torn, lostFrom: null });
+    if (this.#report.torn.some((torn) => torn.log === log.name)) return;
+    this.#recordTorn(log, endLocationOf(log));
   }
 
   /** Removes a log from the torn list after its tail was reclassified as corrupt. */
@@ -453,8 +471,26 @@ function isSameBoot(image: StoreImage, bootId: string): boolean {
   return image.bootId !== "" && image.bootId === bootId;
 }
 
-/** Marks the range from the log's known end to this record as corrupt. */
-function recordLostExtentTail(log: LogImage, { position, offset }: DataRecords): void {
+/** Returns whether the commit record covers every acknowledged sync. */
+function areEndsProven({ image, lastCommit }: FoundCheckpoint, bootId: string): boolean {
+  // A store without a journal accepts no appends.
+  if (!image.logs.some(({ id }) => id === CATALOG_LOG_ID)) return true;
+  const { isIntact, record } = lastCommit;
+  return isIntact && record !== null && (!record.mayLag || isSameBoot(image, bootId));
+}
+
+/** Returns the location after a log's last frame, or `null` if it has no extent. */
+function endLocationOf({ extents }: LogImage): FileLocation | null {
+  const last = extents.at(-1);
+  if (last === undefined) return null;
+  return { file: dataFileName(last.fileNumber), fileOffset: last.start + last.usedBytes };
+}
+
+/** Marks the range from the log's known end to this point as corrupt. */
+function recordLostExtentTail(
+  log: LogImage,
+  { position, offset }: Omit<LogPoint, "payload">,
+): void {
   const last = log.extents.at(-1);
   const next = { position, offset, payload: log.knownEnd.payload };
   log.damage.push({

@@ -1,14 +1,15 @@
 /**
  * Finds the end of a log. Scans its frames from the known end through all later extents, and classifies bad frames.
  *
- * ⛔ A bad frame is *torn* if no later frame shows that it had been synced. It was then never acknowledged as durable,
- * and the log is truncated there. If it had been synced, it is *corrupt*. Nothing is truncated then: the range is
- * recorded as corrupt, and the log continues after it.
+ * ⛔ A bad or absent frame is *corrupt* if the commit record or a later frame shows that it had been synced. Nothing is
+ * truncated then: the range is recorded as corrupt, and the log continues after it. Any other bad frame is *torn*, and
+ * the log is truncated there.
  *
  * @module
  */
 
 import {
+  type CommittedEnd,
   copyPoint,
   cursorOver,
   dataFileName,
@@ -19,7 +20,6 @@ import {
   isSectorStart,
   type LogImage,
   type LogPoint,
-  LOOK_AHEAD_BYTES,
   type StorageLimits,
 } from "../layout/mod.ts";
 import { UnsyncedFrames } from "./unsynced_frames.ts";
@@ -30,26 +30,26 @@ export interface RecoveryDeps extends FrameSource {
   readonly limits: StorageLimits;
 }
 
-/** The result of a tail scan. */
-export interface TailFinding {
-  /** Location at which the log was truncated, or `null` if it ended normally. */
-  torn: FileLocation | null;
-  /** Set if the log ends in zeroes that may be a lost sector (`storage/layout/lost_sector.ts`). */
-  lostFrom: FileLocation | null;
+/** What the commit record and the journal say about a log. */
+interface ExpectedEnd {
+  /** See `RecoveryReport.areEndsProven`. */
+  isEndProven: boolean;
+  /** The end of the last synced write to the log's extents. */
+  synced?: CommittedEnd | undefined;
+  /** Whether the journal has all of the log's records from a position on. Its frames there are only copies. */
+  isJournaledFrom?: (position: number) => boolean;
 }
 
 /** A location in a data file. */
-interface FileLocation {
+export interface FileLocation {
   file: string;
   fileOffset: number;
 }
 
-/** The first valid frame after a bad one, and the highest synced position that any later frame records. */
-interface LaterFrame {
-  extentIndex: number;
+/** The end of a corrupt range: a location in its extent, and the point at which the log continues. */
+interface Continuation {
   location: number;
   first: LogPoint;
-  syncedPosition: number;
 }
 
 /** The state in which the scan of an extent stopped. */
@@ -58,7 +58,6 @@ interface ExtentStop {
   /** Whether the scan stopped at bytes that are neither a valid frame nor zeroes. */
   hasInvalidBytes: boolean;
   cursor: ExtentCursor;
-  lostFrom: FileLocation | null;
 }
 
 /** The start of a multi-frame append whose last frame has not been found yet. */
@@ -84,51 +83,55 @@ export class TailScan {
   readonly truncatedExtents: ExtentImage[] = [];
   readonly #log: LogImage;
   readonly #store: RecoveryDeps;
+  readonly #expected: ExpectedEnd;
   readonly #at: LogPoint = { position: 0, offset: 0, payload: 0 };
   #openBatch: OpenBatch | null = null;
 
-  constructor(log: LogImage, store: RecoveryDeps) {
+  constructor(log: LogImage, store: RecoveryDeps, expected: ExpectedEnd) {
+    this.#expected = expected;
     this.unsyncedFrames = new UnsyncedFrames(log.id);
     this.#log = log;
     this.#store = store;
   }
 
-  async run(onFrame: OnFrame): Promise<TailFinding> {
+  /** Returns the location at which the log was truncated, or `null` if it ended normally. */
+  async run(onFrame: OnFrame): Promise<FileLocation | null> {
     const { extents, knownEnd } = this.#log;
     copyPoint(this.#at, knownEnd);
     let index = extents.length - 1;
     while (index > 0 && extents[index]!.first.position > knownEnd.position) index--;
     let location = extents[index]?.usedBytes ?? 0;
-    let torn: TailFinding["torn"] = null;
-    let lostFrom: TailFinding["lostFrom"] = null;
+    let torn: FileLocation | null = null;
     while (index >= 0 && index < extents.length) {
       const stop = await this.#scanExtent(index, { location, onFrame });
       if (stop.isCleanEnd) {
         index++;
         location = 0;
-        lostFrom = stop.lostFrom;
         continue;
       }
-      const later = await this.#findAfter(index, stop.cursor);
-      if (later !== null && later.syncedPosition > this.#at.position) {
-        this.#openBatch = null; // Never truncate an acknowledged append, even if it is partly corrupt.
-        this.#recordCorruptRange(index, { location: stop.cursor.location, next: later.first });
-        copyPoint(this.#at, later.first);
-        ({ extentIndex: index, location } = later);
-        continue;
+      if (this.#expected.isJournaledFrom?.(this.#at.position)) {
+        this.#truncateAfter(index);
+        break;
       }
       const extent = extents[index]!;
-      if (stop.hasInvalidBytes || later !== null) {
+      const nextFrame = await stop.cursor.findAfter();
+      const evidence = await this.#findEvidence(index, nextFrame);
+      if (evidence === "synced") {
+        const next = nextFrame ?? this.#endOfFrames(index);
+        this.#skipCorruptRange(extent, { location: stop.cursor.location, next });
+        location = next.location;
+        continue;
+      }
+      if (stop.hasInvalidBytes || evidence === "written") {
         const fileOffset = extent.start + stop.cursor.location;
         torn = { file: dataFileName(extent.fileNumber), fileOffset };
       }
-      lostFrom = stop.lostFrom;
       this.#truncateAfter(index);
       break;
     }
     this.#truncateOpenBatch();
     copyPoint(knownEnd, this.#at);
-    return { torn, lostFrom };
+    return torn;
   }
 
   /** Truncates a multi-frame append whose last frame is missing. It was never acknowledged. */
@@ -159,17 +162,15 @@ export class TailScan {
     for (;;) {
       const next = this.#log.extents[index + 1];
       if (next !== undefined && next.first.position === cursor.at.position) {
-        return { isCleanEnd: true, hasInvalidBytes: false, cursor, lostFrom: null };
+        return { isCleanEnd: true, hasInvalidBytes: false, cursor };
       }
       const verdict = cursor.tryValidate() ?? await this.#validate(cursor);
       if (verdict !== "frame") {
-        const isEnd = verdict === "empty" && next === undefined;
-        const fileOffset = image.start + cursor.location;
-        const isAmbiguous = isEnd && isSectorStart(fileOffset);
-        // Zeroes mark the end, unless they are a lost sector.
-        const isCleanEnd = isEnd && !(isAmbiguous && await cursor.hasMoreWithin(LOOK_AHEAD_BYTES));
-        const lostFrom = isAmbiguous ? { file: dataFileName(image.fileNumber), fileOffset } : null;
-        return { isCleanEnd, hasInvalidBytes: verdict === "bad", cursor, lostFrom };
+        // A lost range that starts inside a sector would also have damaged the previous frame.
+        const mayHideFrames = this.#isBeforeSyncedEnd ||
+          (!this.#expected.isEndProven && isSectorStart(image.start + cursor.location));
+        const isCleanEnd = verdict === "empty" && next === undefined && !mayHideFrames;
+        return { isCleanEnd, hasInvalidBytes: verdict === "bad", cursor };
       }
       const { header, at } = cursor;
       if (!header.isContinued) this.#openBatch = null;
@@ -187,51 +188,62 @@ export class TailScan {
     }
   }
 
-  /** Finds the first valid frame after a bad one, in the same extent or a later one. */
-  async #findAfter(index: number, cursor: ExtentCursor): Promise<LaterFrame | null> {
-    let later: LaterFrame | null = null;
-    const add = (extentIndex: number, found: Omit<LaterFrame, "extentIndex"> | null) => {
-      if (found === null) return;
-      later ??= { extentIndex, ...found };
-      later.syncedPosition = Math.max(later.syncedPosition, found.syncedPosition);
-    };
-    add(index, await cursor.findAfter());
-    for (let next = index + 1; next < this.#log.extents.length; next++) {
-      add(next, await this.#firstIn(next));
-    }
-    return later;
+  get #isBeforeSyncedEnd(): boolean {
+    return this.#at.position < (this.#expected.synced?.end.position ?? 0);
   }
 
-  /** Finds the first valid frame in an extent. */
-  async #firstIn(index: number): Promise<Omit<LaterFrame, "extentIndex"> | null> {
-    const image = this.#log.extents[index]!;
+  /** Returns what the commit record and later frames show about a bad frame. `nextFrame` is in the same extent. */
+  async #findEvidence(
+    index: number,
+    nextFrame: { syncedPosition: number } | null,
+  ): Promise<"synced" | "written" | "none"> {
+    if (this.#isBeforeSyncedEnd) return "synced";
+    let syncedPosition = nextFrame?.syncedPosition ?? -1;
+    for (const extent of this.#log.extents.slice(index + 1)) {
+      if (syncedPosition > this.#at.position) break;
+      syncedPosition = Math.max(syncedPosition, await this.#syncedPositionIn(extent));
+    }
+    if (syncedPosition > this.#at.position) return "synced";
+    return syncedPosition < 0 ? "none" : "written";
+  }
+
+  /** Returns the highest synced position that an extent's frames record, or -1 if it has no valid frame. */
+  async #syncedPositionIn(image: ExtentImage): Promise<number> {
     const cursor = this.#cursor(image, 0);
     copyPoint(cursor.at, image.first);
-    if (await cursor.validate() !== "frame") return await cursor.findAfter();
-    const { firstPosition, unsyncedPositions } = cursor.header;
-    const found = {
-      location: 0,
-      first: { ...image.first },
-      syncedPosition: firstPosition - unsyncedPositions,
-    };
-    const later = await cursor.findAfter();
-    if (later !== null) {
-      found.syncedPosition = Math.max(found.syncedPosition, later.syncedPosition);
-    }
-    return found;
+    const isValid = await cursor.validate() === "frame";
+    const first = isValid ? cursor.header.firstPosition - cursor.header.unsyncedPositions : -1;
+    return Math.max(first, (await cursor.findAfter())?.syncedPosition ?? -1);
   }
 
-  #recordCorruptRange(
-    index: number,
-    { location, next }: { location: number; next: LogPoint },
+  /** Returns where the synced frames of an extent ended, from the commit record or from the next extent. */
+  #endOfFrames(index: number): Continuation {
+    const { synced } = this.#expected;
+    const { closed, generation, sizeBytes } = this.#log.extents[index]!;
+    if (synced?.generation === generation && this.#isBeforeSyncedEnd) {
+      return { location: synced.usedBytes, first: synced.end };
+    }
+    return { location: closed?.usedBytes ?? sizeBytes, first: this.#log.extents[index + 1]!.first };
+  }
+
+  /** Records a corrupt range, and continues after it. */
+  #skipCorruptRange(
+    extent: ExtentImage,
+    { location, next }: { location: number; next: Continuation },
   ): void {
-    if (next.position <= this.#log.start.position) return; // The range was trimmed.
-    const extent = this.#log.extents[index]!;
+    const first = { ...this.#at };
+    this.#openBatch = null; // Never truncate an acknowledged append, even if it is partly corrupt.
+    extent.usedBytes = next.location;
+    copyPoint(this.#at, next.first);
+    if (next.first.position <= this.#log.start.position) return; // The range was trimmed.
+    // ⛔ If the range had a control record, an earlier one must not pass for the log's last.
+    const hasControl = next.first.position - first.position > next.first.offset - first.offset;
+    if (hasControl) extent.lastControl = first.position;
     this.#log.damage.push({
       fileNumber: extent.fileNumber,
       fileOffset: extent.start + location,
-      first: { ...this.#at },
-      next: { ...next },
+      first,
+      next: { ...next.first },
     });
     this.#log.isUncertain = true;
   }

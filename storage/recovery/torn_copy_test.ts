@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { silentLogger } from "../../world/mod.ts";
 import type { SimDrive } from "../../tests/sim/world/mod.ts";
 import { RECORD_HEADER_BYTES } from "../common/mod.ts";
-import { FRAME_HEADER_BYTES } from "../layout/mod.ts";
+import { COMMIT_RECORD_NAMES, FRAME_HEADER_BYTES } from "../layout/mod.ts";
 import { batchOf, type LogStore, openLogStore } from "../mod.ts";
 import { newDrive, open, simulatedStore } from "../../tests/helpers/storage/mod.ts";
 import { TINY_LIMITS } from "../../tests/helpers/storage/tiny_limits.ts";
@@ -58,7 +58,10 @@ Deno.test("Recovery keeps logs with small appends certain, even if a power loss 
   assert(tornJournals < 30, `${tornJournals} of 60 journals were torn`);
 });
 
-/** Creates a killed store. Entry n of its log `log` is filled with the byte n + 1. */
+/**
+ * Creates a killed store without commit records, as releases before 0.3 leave it.
+ * Entry n of its log `log` is filled with the byte n + 1.
+ */
 async function storeOf(lengths: readonly number[]): Promise<SimDrive> {
   const drive = newDrive();
   const store = await open(drive);
@@ -67,6 +70,7 @@ async function storeOf(lengths: readonly number[]): Promise<SimDrive> {
     await log.append(batchOf(new Uint8Array(length).fill(index + 1)));
   }
   drive.kill();
+  for (const name of COMMIT_RECORD_NAMES) drive.loseFile(name);
   return drive;
 }
 

@@ -31,6 +31,13 @@ async function storeOf(lengths: readonly number[]): Promise<SimDrive> {
   return drive;
 }
 
+/** Like {@link storeOf}, but a power loss has removed the commit record of the last entry. It needs three entries. */
+async function unprovenStoreOf(lengths: readonly number[]): Promise<SimDrive> {
+  const drive = await storeOf(lengths);
+  drive.crash("lost");
+  return drive;
+}
+
 /** Verifies the store, after killing the process that had it open. */
 async function verify(drive: SimDrive): Promise<VerifyReport> {
   drive.kill();
@@ -86,8 +93,8 @@ function indexOf(bytes: Uint8Array, needle: Uint8Array, from: number): number {
   return -1;
 }
 
-Deno.test("Recovery treats a corrupt last journal frame as torn, and marks every log as uncertain", async () => {
-  const drive = await storeOf([SMALL, SMALL, SMALL]);
+Deno.test("Recovery treats an unproven, corrupt last journal frame as torn, and marks every log as uncertain", async () => {
+  const drive = await unprovenStoreOf([SMALL, SMALL, SMALL]);
   corrupt(drive, 2);
   const store = await open(drive);
   const log = store.get("log")!;
@@ -100,20 +107,20 @@ Deno.test("Recovery treats a corrupt last journal frame as torn, and marks every
 });
 
 Deno.test("Recovery reports a lost sector in the last journal frame, although it looks like an unfinished write", async () => {
-  const length = 2 * SECTOR_BYTES, drive = await storeOf([SMALL, length]);
+  const length = 2 * SECTOR_BYTES, drive = await unprovenStoreOf([SMALL, SMALL, length]);
   for (const name of drive.names()) {
-    const bytes = drive.copyFile(name), at = indexOf(bytes, new Uint8Array(length).fill(2), 0);
+    const bytes = drive.copyFile(name), at = indexOf(bytes, new Uint8Array(length).fill(3), 0);
     if (at < 0) continue;
     const sector = Math.floor((at + length - 1) / SECTOR_BYTES) * SECTOR_BYTES;
     drive.putFile(name, bytes.fill(0, sector, sector + SECTOR_BYTES));
   }
   const store = await open(drive), { certain, endPosition } = store.get("log")!;
   assert.deepEqual(store.recovery.torn.map(({ log }) => log), ["catalog"]);
-  assert.deepEqual([endPosition, certain], [1, false]);
+  assert.deepEqual([endPosition, certain], [2, false]);
 });
 
 Deno.test("Recovery detects a torn journal again until a checkpoint marks its logs as uncertain", async () => {
-  const drive = await storeOf([SMALL, SMALL, SMALL]);
+  const drive = await unprovenStoreOf([SMALL, SMALL, SMALL]);
   corrupt(drive, 2);
   drive.capacityBytes = drive.usedBytes;
   const found: unknown[] = [];
@@ -166,8 +173,8 @@ Deno.test("Recovery detects a frame after a torn write again until a checkpoint 
   assert.equal((await open(drive)).get("log")!.certain, false, "still uncertain");
 });
 
-Deno.test("Recovery fails on a corrupt journal frame if a later frame shows that it was synced", async () => {
-  for (const n of [0, 1]) {
+Deno.test("Recovery fails on a corrupt journal frame if it is known to be synced", async () => {
+  for (const n of [0, 1, 2]) {
     const drive = await storeOf([SMALL, SMALL, SMALL]);
     corrupt(drive, n);
     await assert.rejects(open(drive), (error) => {
@@ -270,13 +277,13 @@ Deno.test("Log.read() skips a corrupt frame before the requested record", async 
 });
 
 Deno.test("Recovery truncates a log's corrupt last frame if nothing shows that it was synced", async () => {
-  const drive = await storeOf([LARGE, LARGE]);
-  corrupt(drive, 1);
+  const drive = await unprovenStoreOf([LARGE, LARGE, LARGE]);
+  corrupt(drive, 2);
   const store = await open(drive);
   const log = store.get("log")!;
-  assert.equal(log.endPosition, 1);
+  assert.equal(log.endPosition, 2);
   assert.equal(log.certain, false);
-  assert.deepEqual(store.recovery.torn.map(({ log, position }) => [log, position]), [["log", 1]]);
+  assert.deepEqual(store.recovery.torn.map(({ log, position }) => [log, position]), [["log", 2]]);
   assert.equal(store.get("other")!.certain, true, "another log's tail does not matter");
 });
 
@@ -296,7 +303,7 @@ Deno.test("LogStore never truncates records that the checkpoint covers, even if 
   }
 });
 
-Deno.test("Recovery does not truncate a log at a lost sector where a frame starts, except at the last frame", async () => {
+Deno.test("Recovery does not truncate a log at a lost sector where a frame starts", async () => {
   const frameBytes = 5 * SECTOR_BYTES;
   const length = frameBytes - FRAME_HEADER_BYTES - RECORD_HEADER_BYTES;
   assert(length > LARGE);

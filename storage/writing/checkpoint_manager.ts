@@ -8,6 +8,7 @@ import { emptyExtent } from "./frame_allocator.ts";
 import { assert, DIRECT_BLOCK_BYTES, hasSlowAssertions } from "../../world/mod.ts";
 import { DiskFullError } from "../common/mod.ts";
 import type { CheckpointContent, CheckpointWriter } from "./checkpoint_writer.ts";
+import type { CommitRecorder } from "./commit_recorder.ts";
 import type { Cycle, CycleLayout } from "./cycle.ts";
 import { isNoSpace } from "./extent_placer.ts";
 import {
@@ -43,6 +44,7 @@ export interface CheckpointManagerOptions {
   journal: Journal;
   layout: CycleLayout;
   checkpointWriter: CheckpointWriter;
+  recorder: CommitRecorder;
   reserve: Reserve;
   /** The checkpoint that recovery used. Set to `null` once it is known to be durable. */
   checkpoint: { name: string; bytes: Uint8Array } | null;
@@ -89,7 +91,7 @@ export class CheckpointManager {
   readonly #heldExtents: Extent[] = [];
   #active: ActiveCheckpoint | null = null;
   /** The commit counters at the start of the last checkpoint. `#journalBytes` is also updated when one is skipped. */
-  #frameBytes = 0;
+  #writtenBytes = 0;
   #journalBytes = 0;
   /** Whether old records are being moved for a skipped checkpoint. See {@link #checkOverdue}. */
   #isOverdue = false;
@@ -220,13 +222,18 @@ export class CheckpointManager {
     this.#isOverdue &&= journaled.hasOld;
   }
 
+  /** Includes the commit records, because only a checkpoint shrinks them. */
+  get #totalWrittenBytes(): number {
+    return this.commit.frameBytes + this.#options.recorder.writtenBytes;
+  }
+
   #isDue(): boolean {
     const { checkpointWriter } = this.#options;
     const { limits } = this.#store;
     const intervalBytes = Math.max(limits.checkpointEveryBytes, checkpointWriter.lengthBytes * 16);
     return !checkpointWriter.isWriting && (
       this.#isRequested ||
-      this.commit.frameBytes - this.#frameBytes > intervalBytes ||
+      this.#totalWrittenBytes - this.#writtenBytes > intervalBytes ||
       this.commit.journalBytes - this.#journalBytes > this.#journalBytesMax()
     );
   }
@@ -402,6 +409,7 @@ export class CheckpointManager {
       if (isNoSpace(error)) this.#dropJournal();
       throw error;
     }
+    await this.#options.recorder.startEpoch();
     await checkpointWriter.write(() => this.#image(start));
     this.#freeHeldExtents();
     if (cycle !== null && cycle.releases.length > 0) this.freeReleased(cycle);
@@ -546,6 +554,7 @@ export class CheckpointManager {
       this.#checkpointTail = active.tail;
       this.#dropBefore(olderTail);
       [this.#olderStart, this.#newerStart] = [this.#newerStart, active.start];
+      this.#options.recorder.dropBefore(this.olderSerial);
     } catch (error) {
       if (this.#active !== active) return;
       this.#writeFailure = error;
@@ -574,7 +583,7 @@ export class CheckpointManager {
   }
 
   #resetCheckpointCounters(): void {
-    this.#frameBytes = this.commit.frameBytes;
+    this.#writtenBytes = this.#totalWrittenBytes;
     this.#journalBytes = this.commit.journalBytes;
   }
 

@@ -42,7 +42,6 @@ export class CheckpointWriter {
   readonly #cold: ColdStorage;
   readonly #reserve: CheckpointWriterOptions["reserve"];
   readonly #throwIfFailed: () => void;
-  /** Sequence number of the newest checkpoint. */
   #sequence: number;
   #lastBytes = 0;
   /** The journal epoch in each checkpoint file that this process has written, and the name of the last one. */
@@ -63,6 +62,10 @@ export class CheckpointWriter {
     this.#sequence = sequence;
   }
 
+  /** Sequence number of the newest checkpoint. */
+  get sequence(): number {
+    return this.#sequence;
+  }
   /** Size of the newest checkpoint, in bytes. */
   get lengthBytes(): number {
     return this.#lastBytes;

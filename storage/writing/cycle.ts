@@ -58,6 +58,8 @@ export class Cycle {
   pendingBytes = 0;
   /** Whether any of its logs requires a sync before acknowledgement. */
   isAnySynced = false;
+  /** Whether any of its logs also requires a sync of the commit record. */
+  needsProvenEnd = false;
   /** Whether the cycle meets its logs' durability modes. Its appends can no longer be rejected. */
   isDurable = false;
   /** Whether {@link rejectAll} was called. */
@@ -92,6 +94,7 @@ export class Cycle {
     if (!log.isDirty) {
       log.dirtyIndex = this.dirty.push(log) - 1;
       this.isAnySynced ||= log.durability === "each";
+      this.needsProvenEnd ||= log.needsProvenEnd;
     }
     this.staging.add(log, batch, payloadBytes);
   }
@@ -210,6 +213,7 @@ export class Cycle {
     emptyList(this.#watchers);
     if (this.movingToExtents.size > 0) this.movingToExtents.clear();
     this.mustSync = false;
+    this.needsProvenEnd = false;
     this.hasNewExtents = this.hasRejectedRecords = false;
     this.moveBytes = this.pendingBytes = 0;
     this.isAnySynced = this.isDurable = this.isRejected = false;

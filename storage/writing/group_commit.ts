@@ -1,6 +1,6 @@
 /**
- * Group commit. One cycle is in flight at a time. It writes the frames of all logs in one disk call, syncs, and then
- * acknowledges the appends. Appends that arrive in the meantime go to the next cycle.
+ * Group commit. One cycle is in flight at a time. It writes the frames of all logs in one disk call, syncs, writes the
+ * commit record, and then acknowledges the appends. Appends that arrive in the meantime go to the next cycle.
  *
  * @module
  */
@@ -8,6 +8,7 @@
 import { assert, nextTurn, type Timer } from "../../world/mod.ts";
 import type { CheckpointManager } from "./checkpoint_manager.ts";
 import { CommitDelay } from "./commit_delay.ts";
+import type { CommitRecorder } from "./commit_recorder.ts";
 import { Cycle, type CycleLayout } from "./cycle.ts";
 import { isNoSpace } from "./extent_placer.ts";
 import type { DataFile } from "../layout/mod.ts";
@@ -49,6 +50,7 @@ export class GroupCommit {
   readonly #store: StoreDeps;
   readonly #layout: CycleLayout;
   readonly #mover: RecordMover;
+  readonly #recorder: CommitRecorder;
   readonly #delay: CommitDelay;
   readonly #checkpoints: CheckpointManager;
   /** The journal's own log. */
@@ -77,7 +79,8 @@ export class GroupCommit {
   onStalled: ((resumed: Promise<void>) => void) | null = null;
   /** Detects a cycle that the disk does not complete. `null` while the store is idle. */
   #stallTimer: Timer | null = null;
-  #cycles = 0;
+  /** Number of cycles and commit records that have started. It stands still during a stall. */
+  #steps = 0;
   #drainWaiters: (() => void)[] = [];
   #idleWaiters: (() => void)[] = [];
   #cycleWaiters: (() => void)[] = [];
@@ -88,17 +91,19 @@ export class GroupCommit {
 
   constructor(
     store: StoreDeps,
-    { checkpoints, journal, layout, mover }: {
+    { checkpoints, journal, layout, mover, recorder }: {
       checkpoints: CheckpointManager;
       journal: Journal;
       layout: CycleLayout;
       mover: RecordMover;
+      recorder: CommitRecorder;
     },
   ) {
     this.#store = store;
     this.#checkpoints = checkpoints;
     this.#layout = layout;
     this.#mover = mover;
+    this.#recorder = recorder;
     this.#delay = new CommitDelay(store.clock, store.limits);
     this.journaled = store.journaled;
     this.#journal = journal.log;
@@ -149,6 +154,12 @@ export class GroupCommit {
     void this.#run();
   }
 
+  /** Forces a cycle, even on an idle store. */
+  requestCycle(): void {
+    this.#filling.done().catch(() => {});
+    this.schedule();
+  }
+
   /** Resolves when everything accepted so far is synced. */
   sync(): Promise<void> {
     if (this.failure !== null) return Promise.reject(this.failure);
@@ -188,8 +199,7 @@ export class GroupCommit {
     assert(this.#betweenCyclesTask === null, "at most one task waits for the end of a cycle");
     return new Promise((resolve, reject) => {
       this.#betweenCyclesTask = { run: () => Promise.try(work).then(resolve, reject), reject };
-      this.#filling.done().catch(() => {}); // Forces a cycle even on an idle store.
-      this.schedule();
+      this.requestCycle();
     });
   }
 
@@ -334,7 +344,7 @@ export class GroupCommit {
 
   async #runCycle(cycle: Cycle): Promise<void> {
     this.#inFlight = cycle;
-    this.#cycles++;
+    this.#steps++;
     if (this.#stallTimer === null) this.#watchStall(null);
     this.movedBytes = 0;
     this.wasOutOfSpace = false;
@@ -349,6 +359,8 @@ export class GroupCommit {
       const committed = this.#commit(cycle);
       this.#maybeMove(cycle);
       if (committed !== undefined) await committed;
+      if (this.#hasWritten) this.#measureCommit(cycle);
+      if (this.#hasWritten || this.#recorder.isSyncDue) await this.#writeCommitRecord(cycle);
       this.#finishCommit(cycle);
     } catch (error) {
       // Fail immediately, because the move in progress may take a long time on a failing disk.
@@ -366,12 +378,12 @@ export class GroupCommit {
     this.#wake(this.#cycleWaiters);
   }
 
-  #watchStall(previousCycleCount: number | null): void {
+  #watchStall(previousSteps: number | null): void {
     this.#stallTimer = this.#store.clock.after(this.#store.limits.stallMs, () => {
       this.#stallTimer = null;
       if (this.#inFlight === null) return;
-      if (this.#cycles === previousCycleCount) this.onStalled?.(this.inFlightDone());
-      else this.#watchStall(this.#cycles);
+      if (this.#steps === previousSteps) this.onStalled?.(this.inFlightDone());
+      else this.#watchStall(this.#steps);
     });
   }
 
@@ -450,15 +462,28 @@ export class GroupCommit {
     return this.#store.disk.commit(writes, this.#filesToSync.map((file) => file.disk!));
   }
 
-  #finishCommit(cycle: Cycle): void {
-    if (this.#hasWritten) {
-      const startMs = this.#startMs, endMs = this.#store.clock.nowMs();
-      const bytes = cycle.pendingBytes + this.#filling.pendingBytes;
-      this.latency.add(endMs - startMs);
-      if (cycle.isAnySynced) this.#delay.recordCommit({ bytes, startMs, endMs });
-      this.counts.commits++;
-      this.counts.syncs += this.#filesToSync.length;
+  #measureCommit(cycle: Cycle): void {
+    const startMs = this.#startMs;
+    const endMs = this.#store.clock.nowMs();
+    const bytes = cycle.pendingBytes + this.#filling.pendingBytes;
+    this.latency.add(endMs - startMs);
+    if (cycle.isAnySynced) this.#delay.recordCommit({ bytes, startMs, endMs });
+    this.counts.commits++;
+    this.counts.syncs += this.#filesToSync.length;
+  }
+
+  #writeCommitRecord({ mustSync, needsProvenEnd }: Cycle): Promise<void> {
+    this.#steps++;
+    this.#hasWritten = true;
+    const { serial } = this.#checkpoints;
+    for (const { log } of this.#layout.placements) {
+      this.#recorder.add(log, { isSynced: mustSync || log.durability === "each", serial });
     }
+    if (this.#filesToSync.length === 0) return this.#recorder.write("written");
+    return this.#recorder.write(needsProvenEnd ? "proven" : "synced");
+  }
+
+  #finishCommit(cycle: Cycle): void {
     for (const file of this.#layout.list.touched) file.recordWrite();
     for (const file of this.#filesToSync) file.isDirty = false;
     this.#applyCommit(cycle);

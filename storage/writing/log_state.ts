@@ -66,6 +66,8 @@ export class LogState {
   isUncertain: boolean;
   readonly id: number;
   readonly durability: FsyncPolicy;
+  /** See `LogStoreOptions.needsProvenEnd`. */
+  needsProvenEnd = false;
   start: Readonly<LogPoint>;
   readonly name: string;
   readonly ownDurability: FsyncPolicy | null;

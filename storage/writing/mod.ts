@@ -10,6 +10,7 @@ export * from "./checkpoint_manager.ts";
 export * from "./checkpoint_mark.ts";
 export * from "./checkpoint_writer.ts";
 export * from "./cold_storage.ts";
+export * from "./commit_recorder.ts";
 export * from "./cycle.ts";
 export * from "./write_list.ts";
 export * from "./eraser.ts";

@@ -342,6 +342,9 @@ export class ProcessDisk implements Disk {
     this.#onChange("write");
     return this.#gate.guard(this.#base.write(writes));
   }
+  writeCached(write: DiskWrite): Promise<void> {
+    return this.#gate.guard(this.#base.writeCached(write));
+  }
   sync(files: readonly DiskFile[]): Promise<void> {
     return this.#gate.guard(this.#base.sync(files));
   }

@@ -46,6 +46,11 @@ const PEER_COUNTERS = list(
 /** Peer counters, by incarnation. */
 export type PeerCounters = Map<string, PeerCounter>;
 
+/** Whether the name is that of a rollback counter log. */
+export function isCounterLogName(name: string): boolean {
+  return name.startsWith(LOG_PREFIX);
+}
+
 /** Owns the `marks/` logs. `RollbackDetector` calls it, with at most one write in flight. */
 export class RollbackCounterLog {
   /**
@@ -89,7 +94,7 @@ export class RollbackCounterLog {
     store: LogStore,
     { recordsMax = RECORDS_MAX } = {},
   ): Promise<RollbackCounterLog> {
-    const logs = store.list().filter(({ name }) => name.startsWith(LOG_PREFIX))
+    const logs = store.list().filter(({ name }) => isCounterLogName(name))
       .sort((a, b) => firstCounterOf(a) - firstCounterOf(b));
     const peerCounters: PeerCounters = new Map();
     for (const log of logs) {

@@ -11,10 +11,12 @@
  * | 4, n | partition name: length and UTF-8 |
  * | 4 | segment number |
  * | 1 | 0 fenced; 1 uncertain (the replica may have lost records that it acknowledged) |
+ * | 0 or 1 | 1 if the replica is uncertain only because its end is unproven; releases before 0.3 ignore it |
  *
  * An empty log named `doubt/synced` or `doubt/unsynced` is the power loss marker. It is part of the first index that
  * the log store writes after a possible power loss. ⛔ Only the first start after a power loss can detect it. Without
  * the marker, a crash before the uncertain segments are recorded would make the next start trust incomplete logs.
+ * `doubt/unproven` does the same for a recovery that could not prove where the logs ended.
  *
  * @module
  */
@@ -36,6 +38,7 @@ import {
   type ReadResult,
   RecordBatchBuilder,
   RecordReader,
+  type RecoveryReport,
 } from "../../../storage/mod.ts";
 import { type Metadata, type MetadataState, openSegmentOf } from "../../metadata/mod.ts";
 import { logNameOf, type SegmentTarget } from "../segment/mod.ts";
@@ -43,6 +46,7 @@ import { logNameOf, type SegmentTarget } from "../segment/mod.ts";
 const LOG_PREFIX = "fences/";
 const POWER_LOSS_PREFIX = "doubt/";
 const UNSYNCED = `${POWER_LOSS_PREFIX}unsynced`;
+const UNPROVEN = `${POWER_LOSS_PREFIX}unproven`;
 /** Initial buffer size for one append of fences. */
 const FENCES_BYTES = 512;
 /** Read size for loading the fences. */
@@ -56,6 +60,19 @@ export function powerLossLogName(durability: FsyncPolicy): string {
   return durability === "each" ? `${POWER_LOSS_PREFIX}synced` : UNSYNCED;
 }
 
+/** Returns the names of the markers that persist the result of a log store's recovery. */
+export function markerLogNames(report: RecoveryReport): string[] {
+  const names = report.areEndsProven ? [] : [UNPROVEN];
+  if (report.powerMayHaveFailed) names.push(powerLossLogName(report.durability));
+  return names;
+}
+
+/** A segment whose local replica is uncertain. */
+export interface UncertainSegment extends SegmentTarget {
+  /** Set if nothing indicates a loss, and the replica merely can't prove where it ended. */
+  isOnlyUnproven?: true;
+}
+
 /** Whether the name is that of a fence log. */
 export function isFenceLogName(name: string): boolean {
   return name.startsWith(LOG_PREFIX);
@@ -65,6 +82,8 @@ export function isFenceLogName(name: string): boolean {
 export class Fences {
   /** Whether there was a possible power loss, and the uncertain segments aren't recorded yet. Cleared by `renew()`. */
   hasUnclearedPowerLoss: boolean;
+  /** The same for a recovery that could not prove where the logs ended. */
+  hasUnprovenEnds: boolean;
   /**
    * Whether topics with the default durability synced each append before the power loss. ⛔ Don't use the current
    * setting instead, because the operator may have changed it in response to that power loss.
@@ -76,7 +95,7 @@ export class Fences {
   #log: Log;
   /** Keyed by log name. A segment is added as soon as its fence is requested. */
   readonly #fenced: Map<string, SegmentTarget> = new Map();
-  readonly #uncertain: Map<string, SegmentTarget> = new Map();
+  readonly #uncertain: Map<string, UncertainSegment> = new Map();
   /** Fenced segments whose fence is durable. */
   readonly #durable: Set<string> = new Set();
   readonly #writing: Map<string, Promise<void>> = new Map();
@@ -89,7 +108,8 @@ export class Fences {
     this.#store = store;
     this.#log = log;
     const powerLosses = powerLossLogsOf(store).map(({ name }) => name);
-    this.hasUnclearedPowerLoss = powerLosses.length > 0;
+    this.hasUnclearedPowerLoss = powerLosses.some((name) => name !== UNPROVEN);
+    this.hasUnprovenEnds = powerLosses.includes(UNPROVEN);
     this.wasSynced = !powerLosses.includes(UNSYNCED);
   }
 
@@ -127,12 +147,19 @@ export class Fences {
       while (records.next()) {
         const reader = new ByteReader(records.payload());
         const target = { partition: reader.string(), segment: reader.u32() };
-        const targets = reader.u8() === KIND_UNCERTAIN ? this.#uncertain : this.#fenced;
-        targets.set(logNameOf(target), target);
+        if (reader.u8() !== KIND_UNCERTAIN) this.#fenced.set(logNameOf(target), target);
+        else if (reader.rest().length === 0) this.#addUncertain(target);
+        else this.#addUncertain({ ...target, isOnlyUnproven: true });
       }
       position = run.firstPosition + run.count;
     }
     for (const name of this.#fenced.keys()) this.#durable.add(name);
+  }
+
+  /** ⛔ An unproven end never replaces an earlier sign of a loss. */
+  #addUncertain(segment: UncertainSegment): void {
+    const name = logNameOf(segment);
+    if (!segment.isOnlyUnproven || !this.#uncertain.has(name)) this.#uncertain.set(name, segment);
   }
 
   /** False if a fence may have been lost. Reset by `renew()`. */
@@ -146,7 +173,7 @@ export class Fences {
   }
 
   /** Segments whose local replica is uncertain. */
-  get uncertain(): SegmentTarget[] {
+  get uncertain(): UncertainSegment[] {
     return [...this.#uncertain.values()];
   }
 
@@ -163,6 +190,11 @@ export class Fences {
   /** Whether the local replica with this log name is uncertain. */
   isUncertain(name: string): boolean {
     return this.#uncertain.has(name);
+  }
+
+  /** See {@link UncertainSegment.isOnlyUnproven}. */
+  isOnlyUnproven(name: string): boolean {
+    return this.#uncertain.get(name)?.isOnlyUnproven === true;
   }
 
   /**
@@ -182,12 +214,10 @@ export class Fences {
    * that is available immediately after any restart.
    */
   async renew(
-    uncertain: readonly SegmentTarget[],
+    uncertain: readonly UncertainSegment[],
     isSealed: (target: SegmentTarget) => boolean,
   ): Promise<void> {
-    for (const target of uncertain) {
-      this.#uncertain.set(logNameOf(target), target);
-    }
+    for (const segment of uncertain) this.#addUncertain(segment);
     const old = fenceLogsOf(this.#store).filter((log) => log !== this.#pendingLog);
     const number = Number(this.#log.name.slice(LOG_PREFIX.length)) + 1;
     const log = this.#pendingLog ??
@@ -219,6 +249,7 @@ export class Fences {
       await this.#store.delete(each.name);
     }
     this.hasUnclearedPowerLoss = false;
+    this.hasUnprovenEnds = false;
     this.isWritten = true;
   }
 
@@ -269,17 +300,22 @@ function powerLossLogsOf(store: LogStore): Log[] {
 const KIND_FENCED = 0;
 const KIND_UNCERTAIN = 1;
 
-function encode(target: SegmentTarget, kind: number): Uint8Array {
-  return new ByteWriter().string(target.partition).u32(target.segment).u8(kind).view;
+function encode(target: UncertainSegment, kind: number): Uint8Array {
+  const out = new ByteWriter().string(target.partition).u32(target.segment).u8(kind);
+  if (target.isOnlyUnproven) out.bool(true);
+  return out.view;
 }
+
+/** What a start has found out about the node's logs. */
+type Findings = Pick<
+  Fences,
+  "hasUnclearedPowerLoss" | "hasUnprovenEnds" | "isCertain" | "wasSynced"
+>;
 
 /** Dependencies of {@link settleUncertain}. */
 export interface SettleDeps {
   nodeId: number;
-  fences: Pick<
-    Fences,
-    "hasUnclearedPowerLoss" | "isCertain" | "isWritten" | "renew" | "wasSynced"
-  >;
+  fences: Findings & Pick<Fences, "isWritten" | "renew">;
   metadata: Pick<Metadata, "refresh" | "state">;
   /** Whether the segment is permanently closed, so that no writer is ever accepted for it again. */
   isEnded: (target: SegmentTarget) => boolean;
@@ -300,7 +336,8 @@ export interface SettleDeps {
  */
 export async function settleUncertain(deps: SettleDeps): Promise<void> {
   const { clock, fences, isEnded, isStopped, logger, metadata, nodeId, onOutOfSpace } = deps;
-  if (fences.isCertain && !fences.hasUnclearedPowerLoss && fences.isWritten) return;
+  const hasMarker = fences.hasUnclearedPowerLoss || fences.hasUnprovenEnds;
+  if (fences.isCertain && !hasMarker && fences.isWritten) return;
   while (!isStopped()) {
     if (!fences.isWritten) onOutOfSpace();
     try {
@@ -309,11 +346,13 @@ export async function settleUncertain(deps: SettleDeps): Promise<void> {
       // ⛔ Keep the segments whose seal is known only in memory. After a restart, metadata may be older at first, and
       // the node would accept the old writer again.
       await fences.renew(uncertain, isEnded);
-      if (uncertain.length > 0) {
+      const segments = uncertain.length;
+      if (uncertain.some(({ isOnlyUnproven }) => !isOnlyUnproven)) {
         const message = "acknowledged writes may have been lost; not appending to open segments";
-        logger.log("warn", message, {
-          segments: uncertain.length,
-        });
+        logger.log("warn", message, { segments });
+      } else if (segments > 0) {
+        const message = "the last writes can't be verified; not appending to open segments";
+        logger.log("info", message, { segments });
       }
       return;
     } catch (error) {
@@ -329,21 +368,25 @@ export async function settleUncertain(deps: SettleDeps): Promise<void> {
 /**
  * Returns the open segments whose replica on this node is uncertain. If a fence may have been lost, all open segments
  * are affected. After a power loss, only topics that acknowledge records before syncing them are affected. The log
- * store detects other missing records itself.
+ * store detects other missing records itself, unless their ends are unproven. A sole replica has no other to be
+ * compared with, so an unproven end doesn't affect it.
  */
 export function uncertainSegments(
   { partitions }: Pick<MetadataState, "partitions">,
-  node: { id: number; fences: Pick<Fences, "hasUnclearedPowerLoss" | "isCertain" | "wasSynced"> },
-): SegmentTarget[] {
-  const { hasUnclearedPowerLoss, isCertain, wasSynced } = node.fences;
-  const uncertain: SegmentTarget[] = [];
+  node: { id: number; fences: Findings },
+): UncertainSegment[] {
+  const { hasUnclearedPowerLoss, hasUnprovenEnds, isCertain, wasSynced } = node.fences;
+  const uncertain: UncertainSegment[] = [];
   for (const partition of partitions.values()) {
     const open = openSegmentOf(partition);
     const { durability } = partition.topic;
     const isSynced = durability === null ? wasSynced : durability === "each";
     const mayHaveLostState = !isCertain || (hasUnclearedPowerLoss && !isSynced);
-    if (open.replicas.includes(node.id) && mayHaveLostState) {
-      uncertain.push({ partition: partition.name, segment: open.number });
+    if (!open.replicas.includes(node.id)) continue;
+    const target = { partition: partition.name, segment: open.number };
+    if (mayHaveLostState) uncertain.push(target);
+    else if (hasUnprovenEnds && open.replicas.length > 1) {
+      uncertain.push({ ...target, isOnlyUnproven: true });
     }
   }
   return uncertain;

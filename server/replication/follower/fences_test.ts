@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { logNameOf } from "../segment/mod.ts";
 import { type FsyncPolicy, openLogStore } from "../../../storage/mod.ts";
 import { SeededRandom, SimClock, SimDrive } from "../../../tests/sim/world/mod.ts";
-import { Fences, powerLossLogName } from "./fences.ts";
+import { Fences, markerLogNames } from "./fences.ts";
 import { corruptText } from "../../../tests/helpers/storage/corrupt_text.ts";
 import { TINY_LIMITS } from "../../../tests/helpers/storage/tiny_limits.ts";
 
@@ -15,7 +15,7 @@ function setUp() {
   const drive = new SimDrive({ clock, random });
   const openStore = (bootId: string, durability: FsyncPolicy = "each") => {
     const world = { disk: drive.mount(), clock, random };
-    const options = { limits: TINY_LIMITS, bootId, durability, powerLossMarker: powerLossLogName };
+    const options = { limits: TINY_LIMITS, bootId, durability, markers: markerLogNames };
     return openLogStore(world, options);
   };
   const open = async (bootId: string, durability?: FsyncPolicy) =>
@@ -31,6 +31,24 @@ Deno.test("Fences survives power losses", async () => {
   drive.crash("lost");
   const again = await settle(open("boot 2"));
   assert.ok(again.has(logNameOf(target)) && !again.has(logNameOf({ ...target, segment: 4 })));
+});
+
+Deno.test("Fences persists unproven ends, which never replace a sign of a loss", async () => {
+  const { drive, settle, open, openStore } = setUp();
+  const other = { ...target, segment: 4 };
+  await settle((await settle(open("boot 1"))).renew([target], () => false));
+  drive.kill();
+  drive.loseFile("commit-a");
+  await settle(openStore("boot 1"));
+  drive.kill();
+  const fences = await settle(open("boot 1"));
+  assert.deepEqual([fences.hasUnprovenEnds, fences.hasUnclearedPowerLoss], [true, false]);
+  const unproven = [target, other].map((each) => ({ ...each, isOnlyUnproven: true as const }));
+  await settle(fences.renew(unproven, () => false));
+  drive.kill();
+  const last = await settle(open("boot 1"));
+  assert.equal(last.hasUnprovenEnds, false);
+  assert.deepEqual(last.uncertain, [target, unproven[1]]);
 });
 
 Deno.test("Fences persists a power loss until the uncertain segments are determined", async () => {

@@ -153,6 +153,13 @@ export class Replicas {
     return this.#isCertain(logNameOf(target)) ? "certain" : "uncertain";
   }
 
+  /** Whether the local replica is uncertain only because it can't prove where it ended. Nothing indicates a loss. */
+  isOnlyUnproven(target: SegmentTarget): boolean {
+    const { fences, store } = this.#deps;
+    const name = logNameOf(target);
+    return fences.isCertain && fences.isOnlyUnproven(name) && (store.get(name)?.certain ?? true);
+  }
+
   /** Number of replicas on the local disk. */
   get replicaCount(): number {
     let count = 0;

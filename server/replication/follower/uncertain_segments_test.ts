@@ -15,7 +15,10 @@ Deno.test("uncertainSegments() returns the segments in which the node may have l
   create("fast", "none", [1, 2]);
   create("elsewhere", "none", [1, 3]);
   const namesOf = (isCertain: boolean, hasUnclearedPowerLoss: boolean, wasSynced: boolean) =>
-    uncertainSegments(state, { id: 2, fences: { isCertain, hasUnclearedPowerLoss, wasSynced } })
+    uncertainSegments(state, {
+      id: 2,
+      fences: { isCertain, hasUnclearedPowerLoss, hasUnprovenEnds: false, wasSynced },
+    })
       .map(({ partition }) => partition);
   assert.deepEqual(namesOf(true, false, false), []);
   assert.deepEqual(namesOf(true, true, true), ["fast"]);
@@ -36,6 +39,7 @@ Deno.test("settleUncertain() retries until the cluster responds, and persists th
     fences: {
       isCertain: true,
       hasUnclearedPowerLoss: true,
+      hasUnprovenEnds: false,
       isWritten: false,
       wasSynced: true,
       renew: () => Promise.resolve(void renewals++),

@@ -59,6 +59,7 @@ function setUp({
       },
     }),
     link: {
+      isOnlyUnproven: () => Promise.resolve(false),
       fence: (node) =>
         dead.has(node) ? Promise.reject(new Error("dead")) : fenced.then(() => empty),
       complete: () => Promise.resolve(),

@@ -34,6 +34,8 @@ const STRAGGLER_MS = 100;
 /** The requests that a recovery sends to replicas, including the local one. */
 export interface RecoveryLink {
   fence: (node: number, target: SegmentTarget) => Promise<FenceResponse>;
+  /** See `Replicas.isOnlyUnproven`. */
+  isOnlyUnproven: (node: number, target: SegmentTarget) => Promise<boolean>;
   /** Makes `node` copy its missing records, up to `end`, from node `from`. */
   complete: (
     node: number,
@@ -69,6 +71,8 @@ export interface RecoveryDeps {
 /** The fence response of the replica on `node`. */
 interface NodeFenceResponse extends FenceResponse {
   node: number;
+  /** Set if the replica's end is unproven, and it counts as certain only because all replicas have responded. */
+  isPresumed?: true;
 }
 
 /** The segment's end, as chosen from the fence responses. */
@@ -110,8 +114,28 @@ export async function recoverSegment(deps: RecoveryDeps, target: SegmentTarget):
   const healthy = responses.filter(({ node }) => !deps.isImpaired?.(node));
   await sealLongest(deps, target, {
     ...replicaSet,
-    responses: isQuorum(healthy, replicaSet) ? healthy : responses,
+    responses: isQuorum(healthy, replicaSet)
+      ? healthy
+      : await maybePresumeCertain(deps, target, { ...replicaSet, responses }),
   });
+}
+
+/**
+ * Counts the replicas as certain whose end is merely unproven, so that an ordinary power loss reports no data loss.
+ *
+ * ⛔ Every replica must have responded. Unless a majority is damaged, the longest then has all acknowledged records.
+ */
+async function maybePresumeCertain(
+  { link }: RecoveryDeps,
+  target: SegmentTarget,
+  segment: ReplicaSet & { responses: readonly NodeFenceResponse[] },
+): Promise<readonly NodeFenceResponse[]> {
+  const { replicas, responses } = segment;
+  if (responses.length < replicas.length || isQuorum(responses, segment)) return responses;
+  return await Promise.all(responses.map(async (response): Promise<NodeFenceResponse> => {
+    if (response.isCertain || !await link.isOnlyUnproven(response.node, target)) return response;
+    return { ...response, isCertain: true, isPresumed: true };
+  }));
 }
 
 /** A segment's replica set, and those of its replicas that will never respond. */
@@ -147,7 +171,12 @@ async function sealLongest(
   );
   emitterOf(deps.events, target)?.({
     kind: "decide",
-    answers: responses.map(({ node, length, isCertain }) => ({ node, length, isCertain })),
+    answers: responses.map(({ node, length, isCertain, isPresumed }) => ({
+      node,
+      length,
+      isCertain: isCertain && !isPresumed,
+      ...isPresumed && { isPresumed },
+    })),
     length: decision.longest.length,
     mayHaveLost: decision.mayHaveLost,
   });
@@ -162,7 +191,9 @@ async function sealLongest(
     const isCorrupt = errorCodeOf((error as Error).cause) === "corrupt";
     // ⛔ Drop a tail that can't be copied only if the other responses are a quorum, which proves that the tail was never
     // acknowledged (`Reconsider` in spec/Walrus.tla). A plain retry would choose the same tail again.
-    if (isQuorum(others, segment)) {
+    // A presumed replica is no such proof, unless the longest one is the damaged minority.
+    const witnesses = isCorrupt ? others : others.filter(({ isPresumed }) => !isPresumed);
+    if (isQuorum(witnesses, segment)) {
       return await sealLongest(deps, target, { ...segment, responses: others });
     }
     // No further response can help. Seal the tail with its damage, which only an operator can give up.

@@ -101,11 +101,13 @@ function metadataWith(replicas: number[]) {
   return { state, applied, metadata: fake<Metadata>({ state, propose }) };
 }
 
-function recoveryOf(metadata: Metadata, link: RecoveryLink, clock: SimClock) {
+type Link = Pick<RecoveryLink, "complete" | "fence"> & Partial<RecoveryLink>;
+
+function recoveryOf(metadata: Metadata, link: Link, clock: SimClock) {
   return recoverSegment({
     timeouts: DEFAULT_TIMEOUTS,
     metadata,
-    link,
+    link: { isOnlyUnproven: () => Promise.resolve(false), ...link },
     stampMs: () => clock.wallMs(),
     timers: new SharedTimers(clock),
     logger: silentLogger,
@@ -118,7 +120,7 @@ Deno.test("recoverSegment() begins, fences, copies the missing tail, and only th
   const clock = new SimClock();
   const steps: string[] = [];
   const lengths = new Map([[2, 4], [3, 6]]);
-  const link: RecoveryLink = {
+  const link: Link = {
     fence: (node) => {
       steps.push(`fence ${node}, sealing: ${state.partitions.get("t")!.segments[0]!.isSealing}`);
       if (node === 1) return Promise.reject(new Error("it is dead"));
@@ -149,7 +151,7 @@ Deno.test("recoverSegment() doesn't seal until enough replicas respond", async (
   const { metadata, state } = metadataWith([1, 2, 3]);
   const clock = new SimClock();
   let isBack = false;
-  const link: RecoveryLink = {
+  const link: Link = {
     fence: (node) =>
       node === 3 || (isBack && node === 2)
         ? Promise.resolve(response(node, 2) as FenceResponse)
@@ -166,7 +168,7 @@ Deno.test("recoverSegment() doesn't seal until enough replicas respond", async (
 Deno.test("recoverSegment() doesn't seal if too few replicas can store the tail", async () => {
   const { metadata, state } = metadataWith([1, 2, 3]);
   let isAlive = false;
-  const link: RecoveryLink = {
+  const link: Link = {
     fence: (node) => Promise.resolve(response(node, node) as FenceResponse),
     complete: () => isAlive ? Promise.resolve() : Promise.reject(new Error("it has died since")),
   };
@@ -181,7 +183,7 @@ Deno.test("recoverSegment() discards a corrupt tail only if the other replicas a
   for (const isTwoCertain of [false, true]) {
     const { metadata, state } = metadataWith([1, 2, 3]);
     // Only node 1 has its last records, and they are unreadable.
-    const link: RecoveryLink = {
+    const link: Link = {
       fence: (node) => {
         const isCertain = node === 3 || (node === 2 && isTwoCertain);
         return Promise.resolve(
@@ -200,7 +202,7 @@ Deno.test("recoverSegment() discards a corrupt tail only if the other replicas a
 Deno.test("recoverSegment() drops an unreachable tail only if the other replicas are certain", async () => {
   const { metadata, state } = metadataWith([1, 2, 3]);
   let isCertain = false;
-  const link: RecoveryLink = {
+  const link: Link = {
     fence: (node) =>
       Promise.resolve(
         response(node, node === 1 ? 10 : 6 + node, node !== 2 || isCertain) as FenceResponse,
@@ -215,11 +217,31 @@ Deno.test("recoverSegment() drops an unreachable tail only if the other replicas
   assert.deepEqual([sealed!.count, sealed!.mayHaveLost], [9, false]);
 });
 
+Deno.test("recoverSegment() never lets unproven replicas shorten another, and reports no loss for them", async () => {
+  const { metadata, state } = metadataWith([1, 2, 3]);
+  let failing: "fence" | "copy" | null = "fence";
+  const link: Link = {
+    fence: (node) =>
+      node === 1 && failing === "fence"
+        ? Promise.reject(new Error("it is down"))
+        : Promise.resolve(response(node, node === 1 ? 10 : 5, false) as FenceResponse),
+    isOnlyUnproven: () => Promise.resolve(true),
+    complete: () => failing === "copy" ? Promise.reject(new Error("timeout")) : Promise.resolve(),
+  };
+  await assert.rejects(recoveryOf(metadata, link, new SimClock()), /2 of 3 replicas responded/);
+  failing = "copy";
+  await assert.rejects(recoveryOf(metadata, link, new SimClock()), /failed to copy the tail/);
+  failing = null;
+  await recoveryOf(metadata, link, new SimClock());
+  const [sealed] = state.partitions.get("t")!.segments;
+  assert.deepEqual([sealed!.count, sealed!.mayHaveLost], [10, false]);
+});
+
 Deno.test("recoverSegment() waits only for the required copies", async () => {
   const { metadata, state } = metadataWith([1, 2, 3]);
   const clock = new SimClock();
   // Node 3 had a long outage, and has a large backlog.
-  const link: RecoveryLink = {
+  const link: Link = {
     fence: (node) => Promise.resolve(response(node, node === 3 ? 0 : 5) as FenceResponse),
     complete: () => new Promise(() => {}),
   };
@@ -233,7 +255,7 @@ Deno.test("recoverSegment() requires the usual number of copies even if nodes we
   for (const id of [1, 2]) state.declaredLost.add(id);
   // Node 1 has returned, with a message that node 2 had also acknowledged.
   let isOneThere = true;
-  const link: RecoveryLink = {
+  const link: Link = {
     fence: (node) => {
       if (node === 2 || (node === 1 && !isOneThere)) return Promise.reject(new Error("it is dead"));
       return Promise.resolve(response(node, node === 1 ? 10 : 9) as FenceResponse);
@@ -256,7 +278,7 @@ Deno.test("recoverSegment() doesn't count a lost node's copy if fewer copies are
   const { metadata, state } = metadataWith([1, 2, 3]);
   for (const id of [1, 2]) state.declaredLost.add(id);
   let isRefused = true;
-  const link: RecoveryLink = {
+  const link: Link = {
     fence: (node) => {
       if (node === 2) return Promise.reject(new Error("it is dead"));
       return Promise.resolve(response(node, node === 1 ? 10 : 9, false) as FenceResponse);
@@ -273,7 +295,7 @@ Deno.test("recoverSegment() doesn't count a lost node's copy if fewer copies are
 Deno.test("recoverSegment() uses the newest cursor that any replica can read", async () => {
   const { metadata, state } = metadataWith([1, 2, 3]);
   const cursors = new Map([[1, 1], [2, 2]]);
-  const link: RecoveryLink = {
+  const link: Link = {
     fence: (node) =>
       Promise.resolve({ ...response(node, node + 5), cursor: cursors.get(node) ?? null }),
     complete: () => Promise.resolve(),
@@ -289,7 +311,7 @@ Deno.test("recoverSegment() clamps the cursor to the surviving messages", async 
   const { metadata, state } = metadataWith([1, 2, 3]);
   const trim = { kind: "trimPartition" as const, partition: "t", firstSegment: 1, firstOffset: 10 };
   state.apply(trim, []);
-  const link: RecoveryLink = {
+  const link: Link = {
     fence: (node) => Promise.resolve(response(node, 2, false)),
     complete: () => Promise.resolve(),
   };
@@ -309,7 +331,7 @@ Deno.test("recoverSegment() determines hasProducers from a replica with a readab
       [2, { cursor, hasProducers: isKnown }],
       [3, { cursor, hasProducers: false, length: 4 }],
     ]);
-    const link: RecoveryLink = {
+    const link: Link = {
       fence: (node) => Promise.resolve({ ...response(node, 5), ...responses.get(node)! }),
       complete: () => Promise.resolve(),
     };
@@ -328,7 +350,7 @@ Deno.test("recoverSegment() uses the transaction state only from a replica of th
       [2, {}],
       [3, { cursor: transactions && 0, transactions }],
     ]);
-    const link: RecoveryLink = {
+    const link: Link = {
       fence: (node) =>
         Promise.resolve({ ...response(node, 5), hasProducers: true, ...responses.get(node) }),
       complete: () => Promise.resolve(),
@@ -345,7 +367,7 @@ Deno.test("recoverSegment() uses the transaction state only from a replica of th
 Deno.test("recoverSegment() changes nothing if another recovery sealed the segment first", async () => {
   const { metadata, state, applied } = metadataWith([1, 2, 3]);
   const clock = new SimClock();
-  const link: RecoveryLink = {
+  const link: Link = {
     fence: (node) => Promise.resolve(response(node, 3) as FenceResponse),
     complete: () => Promise.resolve(),
   };
@@ -366,7 +388,7 @@ Deno.test("recoverSegment() seals a segment whose only node had just been remove
   await metadata.propose(sealing(1, 5, seal), options);
   const open = openSegmentOf(state.partitions.get("t")!);
   assert.equal(needsRecovery(open, state.nodes.get(open.leader), () => true), true);
-  const link: RecoveryLink = {
+  const link: Link = {
     fence: () => Promise.reject(new Error("it has left")),
     complete: () => Promise.reject(new Error("it has left")),
   };
@@ -392,7 +414,7 @@ Deno.test("recoverSegment() doesn't wait for nodes that were removed before the 
   }
   const seal = { expectedNodeEpoch: "epoch 1", nextReplicas: [1, 2, 3] };
   await metadata.propose(sealing(1, 5, seal), options);
-  const link: RecoveryLink = {
+  const link: Link = {
     fence: (node) => {
       if (node !== 1) return Promise.reject(new Error("it has left"));
       return Promise.resolve(response(1, 4) as FenceResponse);
@@ -411,7 +433,7 @@ Deno.test("recoverSegment() doesn't wait for nodes that were removed before the 
 
 Deno.test("recoverSegment() ignores a partition that was concurrently deleted and recreated", async () => {
   const { metadata, applied } = metadataWith([1, 2, 3]);
-  const link: RecoveryLink = {
+  const link: Link = {
     fence: (node) => Promise.resolve(response(node, node) as FenceResponse),
     complete: async (node) => {
       if (node !== 2) return;

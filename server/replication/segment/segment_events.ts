@@ -39,6 +39,8 @@ export interface ReceivedFenceResponse {
   node: number;
   length: number;
   isCertain: boolean;
+  /** Set if the replica's end is merely unproven, and the recovery counts it as certain. */
+  isPresumed?: true;
 }
 
 /** An event of one segment. Lengths and positions include control records. */

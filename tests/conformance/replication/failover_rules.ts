@@ -103,7 +103,13 @@ export function decide(model: Model, event: EventOf<"decide">): void {
       () => `node ${answer.node} never reported length ${answer.length}`,
     );
   }
-  const certain = answers.filter((answer) => answer.isCertain).length;
+  need(
+    answers.every(({ isPresumed }) => !isPresumed) ||
+      segment.members.every((id) => segment.given.has(id)),
+    "QuorumExcludesUncertain",
+    "an unproven replica counts before all replicas have responded",
+  );
+  const certain = answers.filter((answer) => answer.isCertain || answer.isPresumed).length;
   const hasQuorum = certain >= segment.responsesNeeded;
   need(
     hasQuorum || answers.length === segment.members.length,

@@ -1,11 +1,12 @@
 /**
- * Corrupts disks: flips bits, truncates files, and restores old copies of files. At most one machine has a corrupt disk
- * until that disk is replaced. The cluster must lose no data while a minority of the replicas is corrupt.
+ * Corrupts disks: flips bits, damages ranges and files, and restores old copies of files. At most one machine has a
+ * corrupt disk until that disk is replaced. The cluster must lose no data while a minority of the replicas is corrupt.
  *
  * @module
  */
 
 import { Buffer } from "node:buffer";
+import { damageDirectory, type Files } from "../../helpers/storage/disk_damage.ts";
 import type { SeededRandom, SimDrive } from "../world/mod.ts";
 import type { Machine } from "../machine.ts";
 
@@ -68,13 +69,23 @@ export class DiskCorruption {
     return isFound;
   }
 
-  /** Truncates a file. The machine's node must be down. */
-  cut(machine: Machine): string | null {
-    const file = this.#pickFile(machine);
-    if (file === null) return null;
-    const length = this.#random.below(machine.drive.copyFile(file).length);
-    machine.drive.cutFile(file, length);
-    return `${machine.host} ${file} to ${length}`;
+  /** Damages a range or a whole file. `older` is an earlier copy of the disk. The machine's node must be down. */
+  damage(machine: Machine, older: Files): string {
+    const { drive, host } = machine;
+    const damage = damageDirectory(drive.copyFiles(), { older, random: this.#random });
+    if (damage.bytes === null) drive.loseFile(damage.name);
+    else drive.putFile(damage.name, damage.bytes);
+    this.#note(machine);
+    this.#hasCorrupted = true;
+    return `${host}: ${damage.description}`;
+  }
+
+  /** Copies the disk. Returns a function that calls {@link damage} with that copy. */
+  prepareDamage(machine: Machine): (() => string) | null {
+    const { drive } = machine;
+    if (this.#pickFile(machine) === null) return null;
+    const older = drive.copyFiles();
+    return () => machine.drive === drive && drive.usedBytes > 0 ? this.damage(machine, older) : "";
   }
 
   /** Copies a file. Returns a function that restores the copy, which requires the machine's node to be down. */

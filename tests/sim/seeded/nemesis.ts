@@ -317,7 +317,7 @@ export class Nemesis {
         this.#note(fault, one.host);
         return void this.#parts.operator.loseDisk(one);
       case "flipBit":
-      case "cutFile":
+      case "damageFile":
       case "restoreOldFile":
         return this.#corruptDisk(this.#corruption.victim ?? one, fault);
     }
@@ -499,16 +499,14 @@ export class Nemesis {
     });
   }
 
-  #corruptDisk(machine: Machine, fault: "flipBit" | "cutFile" | "restoreOldFile"): void {
+  #corruptDisk(machine: Machine, fault: "flipBit" | "damageFile" | "restoreOldFile"): void {
     // The other replicas must be able to restore everything that this disk holds.
     if (this.#corruption.victim === null && !this.#canSpare(machine)) return;
     if (machine.state === "refused") return;
     if (fault === "flipBit") return this.#note(fault, this.#corruption.flip(machine) ?? "");
-    if (fault === "cutFile") {
-      this.#kill(machine);
-      return this.#note(fault, this.#corruption.cut(machine) ?? "");
-    }
-    const putBack = this.#corruption.copy(machine);
+    const putBack = fault === "damageFile"
+      ? this.#corruption.prepareDamage(machine)
+      : this.#corruption.copy(machine);
     this.#parts.clock.after(this.#random.between(50, 3000), () => {
       if (!this.#isRunning || machine.state === "refused" || putBack === null) return;
       this.#kill(machine);
@@ -533,9 +531,6 @@ export class Nemesis {
   }
 
   #shuffled(): Machine[] {
-    const left = [...this.#parts.machines];
-    const shuffled: Machine[] = [];
-    while (left.length > 0) shuffled.push(left.splice(this.#random.below(left.length), 1)[0]!);
-    return shuffled;
+    return this.#random.shuffled(this.#parts.machines);
   }
 }

@@ -272,7 +272,7 @@ export const SCENARIOS = {
     durability: "each",
     faults: {
       flipBit: 8,
-      cutFile: 2,
+      damageFile: 2,
       restoreOldFile: 2,
       killOne: 2,
       crashOne: 1,

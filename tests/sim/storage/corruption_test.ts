@@ -22,8 +22,7 @@ for (const [end, kind] of RUNS) {
     const { whole, cut, unreadable, refused } = await runCorruptionTrials({ end, kind, select });
     if (kind === "cut") return assert(whole > 20 && refused > 20, `${whole}, ${refused}`);
     // Each outcome must occur, or the store lacks an example of some structure. The rarest covers 74 of 15,500 bytes.
-    // After a clean shutdown no tail can be torn, so all corruption is reported as unreadable.
-    const isCut = cut > 0 || end === "closed";
-    assert(whole > 20 && isCut && unreadable > 20, `${whole}, ${cut}, ${unreadable}`);
+    // The commit record covers every append, so no corruption may pass for a torn write.
+    assert(whole > 20 && cut === 0 && unreadable > 20, `${whole}, ${cut}, ${unreadable}`);
   });
 }

@@ -76,6 +76,12 @@ export class SeededRandom implements Random {
   pick<T>(list: readonly T[]): T {
     return list[this.below(list.length)]!;
   }
+
+  /** Returns the items in a random order. */
+  shuffled<T>(list: readonly T[]): T[] {
+    const rest = [...list];
+    return list.map(() => rest.splice(this.below(rest.length), 1)[0]!);
+  }
 }
 
 /** MurmurHash3's mixing over UTF-16 units. Seeds that differ in one character give very different results. */

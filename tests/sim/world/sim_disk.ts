@@ -230,6 +230,17 @@ export class SimDisk implements Disk {
     });
   }
 
+  writeCached(write: DiskWrite): Promise<void> {
+    return this.#change(() => {
+      const { buffer, bufferOffset, file, fileOffset, length } = write;
+      const { inode, name } = checkOpen(file);
+      checkRange(write);
+      this.#maybeFail("write", name);
+      inode.write(fileOffset, buffer.slice(bufferOffset, bufferOffset + length));
+      return Promise.resolve();
+    });
+  }
+
   sync(files: readonly DiskFile[]): Promise<void> {
     return this.#change(async () => {
       for (const file of files) checkOpen(file);

@@ -191,6 +191,11 @@ export class SimDrive {
     return this.#inode(name).copy();
   }
 
+  /** The current contents of all files, by name. */
+  copyFiles(): Map<string, Uint8Array> {
+    return new Map(this.names().map((name) => [name, this.copyFile(name)]));
+  }
+
   /** Replaces a file's content, for example to restore an old copy. */
   putFile(name: string, bytes: Uint8Array): void {
     let inode = this.#names.get(name);

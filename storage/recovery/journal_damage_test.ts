@@ -1,18 +1,16 @@
 import assert from "node:assert/strict";
-import { type Disk, DiskError, type DiskRead, silentLogger } from "../../world/mod.ts";
 import type { SimDrive } from "../../tests/sim/world/mod.ts";
 import {
   CATALOG_LOG_ID,
   dataFileName,
   decodeFrameHeader,
-  FILE_FOOTER_BYTES,
   FRAME_HEADER_BYTES,
   frameEnd,
   FrameHeader,
 } from "../layout/mod.ts";
 import { LINK_BODY_BYTES, LINK_BYTES } from "../writing/mod.ts";
 import { batchOf, CorruptJournalError, type StorageLimits } from "../mod.ts";
-import { newDrive, open, withMethods } from "../../tests/helpers/storage/mod.ts";
+import { newDrive, open } from "../../tests/helpers/storage/mod.ts";
 import { TINY_LIMITS } from "../../tests/helpers/storage/tiny_limits.ts";
 
 const FILE = dataFileName(1);
@@ -29,26 +27,8 @@ const LIMITS: StorageLimits = {
   checkpointEveryJournalBytes: 1 << 20,
 };
 
-/** The same limits with smaller files, which are faster to search. */
+/** The same limits with smaller files, which are faster to copy. */
 const SHORT_LIMITS = { ...LIMITS, fileBytesMin: 256 << 10, fileBytesMax: 256 << 10 };
-
-/** Records a disk's reads, and optionally fails some of them. */
-class Reads {
-  readonly all: DiskRead[] = [];
-  isBad = (_read: DiskRead): boolean => false;
-
-  /** Wraps a disk so that its reads are recorded, and fail where `isBad` returns true. */
-  readonly wrap = (disk: Disk): Disk =>
-    withMethods(disk, {
-      read: async (reads) => {
-        this.all.push(...reads);
-        if (reads.some((read) => this.isBad(read))) {
-          throw new DiskError("read", "Io", FILE, "A sector can't be read.");
-        }
-        await disk.read(reads);
-      },
-    });
-}
 
 /** The location and body size of a journal frame. */
 interface Place {
@@ -104,40 +84,7 @@ function indexOfLink(frames: readonly Place[]): number {
   return found;
 }
 
-/** Returns the reads of never-written space. */
-function searched({ all }: Reads): DiskRead[] {
-  const inFreeSpace = all.filter(({ fileOffset, length }) => fileOffset + length > 1 << 20);
-  return inFreeSpace.filter(({ length }) => length !== FILE_FOOTER_BYTES);
-}
-
-Deno.test("findContinuation() reads no free space for a frame that cannot be the link", async () => {
-  const { drive, frames } = await storeOf(FEW);
-  const last = frames.at(-1)!;
-  drive.flipBit(FILE, last.at + FRAME_HEADER_BYTES + last.bodyBytes - 3, 1);
-  const reads = new Reads();
-  const store = await open(drive, { limits: LIMITS, wrap: reads.wrap });
-  assert.deepEqual(store.recovery.torn.map(({ log }) => log), ["catalog"]);
-  assert.equal(searched(reads).length, 0);
-});
-
-Deno.test("findContinuation() searches after a corrupt header with few reads, and logs the search", async () => {
-  const { drive, frames } = await storeOf(FEW);
-  drive.flipBit(FILE, frames.at(-1)!.at + 12, 1);
-  const reads = new Reads();
-  const lines: string[] = [];
-  const logger = {
-    ...silentLogger,
-    log: (_: unknown, message: string) => void lines.push(message),
-  };
-  const store = await open(drive, { limits: LIMITS, wrap: reads.wrap, logger });
-  assert.equal(store.recovery.torn.length, 1);
-  const found = searched(reads);
-  const bytes = found.reduce((sum, { length }) => sum + length, 0);
-  assert(bytes > FILE_BYTES - (2 << 20) && found.length < 10, `${bytes} in ${found.length}`);
-  assert.equal(lines.filter((line) => line.includes("free space")).length, 2, lines.join("\n"));
-});
-
-Deno.test("findContinuation() finds the journal after a link with corruption in any byte", async () => {
+Deno.test("Recovery reports a corrupt journal after a link with corruption in any byte", async () => {
   const { drive, frames } = await storeOf(MANY);
   const index = indexOfLink(frames);
   const [before, link] = [frames[index - 1]!, frames[index]!];
@@ -162,34 +109,6 @@ Deno.test("findContinuation() finds the journal after a link with corruption in 
   }
 });
 
-Deno.test("findContinuation() skips unreadable sectors", async () => {
-  const { drive, frames } = await storeOf(FEW);
-  const BAD = 10 << 20;
-  const reads = new Reads();
-  reads.isBad = ({ fileOffset, length }) => fileOffset <= BAD && BAD < fileOffset + length;
-  drive.flipBit(FILE, frames.at(-1)!.at + 12, 1);
-  const lines: string[] = [];
-  const logger = {
-    ...silentLogger,
-    log: (_: unknown, message: string, fields: unknown) =>
-      void lines.push(message + JSON.stringify(fields)),
-  };
-  const store = await open(drive, { limits: LIMITS, wrap: reads.wrap, logger });
-  assert.equal(store.recovery.torn.length, 1);
-  const logged = lines.filter((line) => line.includes(`"fileOffset":${BAD},"blocks":1`));
-  assert.equal(logged.length, 1, lines.join("\n"));
-
-  // A continuation next to an unreadable sector is still found.
-  const linked = await storeOf(MANY);
-  linked.drive.flipBit(FILE, linked.frames[indexOfLink(linked.frames)]!.at + 12, 1);
-  reads.isBad = ({ fileOffset, length }) =>
-    fileOffset <= (1 << 20) && (1 << 20) < fileOffset + length;
-  await assert.rejects(
-    open(linked.drive, { limits: LIMITS, wrap: reads.wrap }),
-    CorruptJournalError,
-  );
-});
-
 /** Returns the start of the sector that contains this byte. */
 function sectorOf(at: number): number {
   return at - at % SECTOR_BYTES;
@@ -204,7 +123,7 @@ function damaged(drive: SimDrive, damage: (bytes: Uint8Array) => void): SimDrive
   return drive;
 }
 
-Deno.test("findContinuation() finds the journal after the link and the end of the previous frame were zeroed", async () => {
+Deno.test("Recovery reports a corrupt journal after the link and the end of the previous frame were zeroed", async () => {
   for (const before of [8, 16, 24, 80, SECTOR_BYTES]) {
     const { drive, frames } = await storeOf(MANY);
     const link = frames[indexOfLink(frames)]!;
@@ -217,7 +136,7 @@ Deno.test("findContinuation() finds the journal after the link and the end of th
   }
 });
 
-Deno.test("findContinuation() finds the journal after any lost sector or block near the link", async () => {
+Deno.test("Recovery reports a corrupt journal after any lost sector or block near the link", async () => {
   // The first entry's length shifts all later frames, so that they start and end at every offset in a sector.
   for (let shift = 0; shift < SECTOR_BYTES; shift += 8) {
     const lengths = (index: number) => index === 0 ? 90 + shift : 90;
@@ -252,11 +171,4 @@ Deno.test("Recovery finds later frames after a lost sector at which a frame star
     await assert.rejects(opening, CorruptJournalError, `zeroes from ${at}`);
   }
   assert(tried > 3, `only ${tried} stores had a frame at the beginning of a sector`);
-});
-
-Deno.test("findContinuation() reads no free space if no lost sector can explain the journal's end", async () => {
-  const { drive } = await storeOf(FEW);
-  const reads = new Reads();
-  await open(drive, { limits: LIMITS, wrap: reads.wrap });
-  assert.equal(searched(reads).length, 0);
 });
