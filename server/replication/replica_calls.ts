@@ -26,11 +26,19 @@ import {
   errorCodeOf,
   type FailureTimeouts,
   READ_BYTES_MAX,
-  RejectedError,
   RemoteCorruptionError,
   REQUEST_TIMEOUT_MS,
 } from "../common/mod.ts";
-import { binary, defineService, type Endpoints, type Peers, RAW, rpc, serve } from "../rpc/mod.ts";
+import {
+  binary,
+  defineService,
+  type Endpoints,
+  fallbackOnOlderNode,
+  type Peers,
+  RAW,
+  rpc,
+  serve,
+} from "../rpc/mod.ts";
 import type {
   CopiedSlice,
   CopySlice,
@@ -324,15 +332,11 @@ export function recoveryLink(
       node === nodeId
         ? own.fence(target)
         : REPLICA_RPC.fence.call(peers, node, target, fenceOptions),
-    isOnlyUnproven: async (node, target) => {
-      if (node === nodeId) return own.isOnlyUnproven(target);
-      try {
-        return await REPLICA_RPC.isOnlyUnproven.call(peers, node, target, fenceOptions);
-      } catch (error) {
-        if (error instanceof RejectedError) return false;
-        throw error;
-      }
-    },
+    isOnlyUnproven: (node, target) =>
+      node === nodeId
+        ? Promise.resolve(own.isOnlyUnproven(target))
+        : REPLICA_RPC.isOnlyUnproven.call(peers, node, target, fenceOptions)
+          .catch(fallbackOnOlderNode(false)),
     complete: (node, target, source) =>
       node === nodeId
         ? own.complete(target, source)

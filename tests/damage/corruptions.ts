@@ -4,7 +4,7 @@
  * @module
  */
 
-import { readdirSync } from "node:fs";
+import { existsSync, readdirSync } from "node:fs";
 import { parseSegmentLogName } from "../../server/replication/segment/mod.ts";
 import { openDisk } from "../../storage/disk/mod.ts";
 import { FILE_FOOTER_BYTES } from "../../storage/layout/file_footer.ts";
@@ -15,10 +15,15 @@ import {
   DEFAULT_LIMITS,
   type LogImage,
 } from "../../storage/layout/mod.ts";
-import { SECTOR_BYTES } from "../../storage/layout/lost_sector.ts";
 import { readCheckpoint, recover } from "../../storage/recovery/recovery.ts";
 import { silentLogger } from "../../world/mod.ts";
 import { RealClock } from "../../world/real/mod.ts";
+import {
+  type Damage,
+  damageFile,
+  FILE_FAULTS,
+  RANGE_FAULTS,
+} from "../helpers/storage/disk_damage.ts";
 import type { SeededRandom } from "../sim/world/mod.ts";
 
 /** A range of a file that holds one structure. */
@@ -34,8 +39,6 @@ export interface Target {
 
 /** Only the newest object of these kinds is in use. */
 const SUPERSEDED_KINDS = ["bucket meta", "bucket restore-points"];
-const BYTE_FAULTS = ["bit flip", "zeroed sector", "garbage sector"] as const;
-const FILE_FAULTS = ["truncation", "deletion"] as const;
 
 /** Returns all targets of a template. */
 export async function findTargets(folder: string): Promise<Target[]> {
@@ -111,26 +114,24 @@ function fileTargets(folder: string): Target[] {
 /** Applies one random fault to the target in `folder`, and returns its description. */
 export function corrupt(
   folder: string,
-  { random, target }: { target: Target; random: SeededRandom },
+  { olderFolder, random, target }: { olderFolder: string; target: Target; random: SeededRandom },
 ): string {
-  const { kind, lengthBytes, name, start } = target, path = `${folder}/${target.path}`;
+  const { kind, lengthBytes, name, path, start } = target;
   // Most bytes of a data file are unused. The other targets cover those in use.
   const fault = random.pick([
-    ...kind === "file data" ? [] : BYTE_FAULTS,
+    ...kind === "file data" ? [] : RANGE_FAULTS,
     ...name ? [] : FILE_FAULTS,
   ]);
-  const at = start + random.below(lengthBytes);
-  if (fault === "deletion") Deno.removeSync(path);
-  else if (fault === "truncation") Deno.truncateSync(path, at);
-  else {
-    using file = Deno.openSync(path, { read: true, write: true });
-    const sectorStart = at - at % SECTOR_BYTES, buffer = new Uint8Array(SECTOR_BYTES);
-    file.seekSync(sectorStart, Deno.SeekMode.Start);
-    const sector = buffer.subarray(0, file.readSync(buffer)!);
-    if (fault === "bit flip") sector[at - sectorStart]! ^= 1 << random.below(8);
-    else sector.set(sector.map(() => fault === "zeroed sector" ? 0 : random.below(256)));
-    file.seekSync(sectorStart, Deno.SeekMode.Start);
-    file.writeSync(sector);
-  }
-  return `${fault} at byte ${at - start} of ${lengthBytes} in ${name ?? target.path}`;
+  const at = start + random.pick([0, random.below(lengthBytes), random.below(lengthBytes)]);
+  const olderPath = `${olderFolder}/${path}`;
+  const older = existsSync(olderPath) ? Deno.readFileSync(olderPath) : undefined;
+  const damage = damageFile(Deno.readFileSync(`${folder}/${path}`), { at, fault, older, random });
+  writeDamage(`${folder}/${path}`, damage);
+  return `${damage.description} of ${path}${name ? `, where ${name} starts at ${start}` : ""}`;
+}
+
+/** Replaces or deletes a file. */
+export function writeDamage(path: string, { bytes }: Damage): void {
+  if (bytes === null) Deno.removeSync(path);
+  else Deno.writeFileSync(path, bytes);
 }

@@ -1,6 +1,7 @@
 /**
  * The damage sweep: single corruptions of a one-node cluster that uses every feature. A case must end unharmed, or work
  * again after the commands that Walrus printed. It fails on wrong data, an unannounced loss or a stuck client.
+ * With `--cluster`, each case damages one of three nodes instead (`cluster_trial.ts`).
  *
  * | flag | default | meaning |
  * | ---- | ------- | ------- |
@@ -24,9 +25,10 @@ import { parseArgs } from "node:util";
 import { errorMessage } from "../../world/mod.ts";
 import { firstTestSeed } from "../helpers/world/test_effort.ts";
 import { SeededRandom } from "../sim/world/mod.ts";
+import { runClusterTrial } from "./cluster_trial.ts";
 import { corrupt, findTargets, type Target } from "./corruptions.ts";
 import { Site } from "./site.ts";
-import { buildTemplate, type Contents, type Variant, VARIANTS } from "./template.ts";
+import { buildTemplate, type Contents, olderFolderOf, type Variant, VARIANTS } from "./template.ts";
 import { OUTCOMES, runTrial } from "./trial.ts";
 
 interface Template extends Variant {
@@ -39,6 +41,14 @@ interface Sweep {
   seed: string;
   templates: Template[];
 }
+
+interface Result {
+  kind: string;
+  outcome: string;
+}
+
+/** Runs the case with this number. Returns `null` if it is skipped. */
+type CaseRunner = (number: number) => Promise<Result | null>;
 
 /** These kinds get twice as many cases, because the effect depends most on the position. */
 const VARIED_KINDS = /^(topic|journal)/;
@@ -65,7 +75,8 @@ async function runCase(
   await Deno.mkdir(site.folder);
   assert.ok((await site.shell(`cp -a ../${template.name}/. .`)).success);
   const target = random.pick(template.targets.filter(isOfKind));
-  const fault = corrupt(site.folder, { random, target });
+  const olderFolder = olderFolderOf(`${folder}/${template.name}`);
+  const fault = corrupt(site.folder, { olderFolder, random, target });
   const report = (result: string) => {
     const seconds = ((performance.now() - startMs) / 1000).toFixed(1);
     console.log(`case ${number} (${template.name}, ${fault}, ${seconds} s): ${result}`);
@@ -84,13 +95,45 @@ async function runCase(
   }
 }
 
-function printCounts(results: readonly { kind: string; outcome: string }[]): void {
+async function singleNodeRunner(
+  folder: string,
+  flags: { kind: string; seed: string },
+): Promise<CaseRunner> {
+  const opening = VARIANTS.map((variant) => openTemplate(folder, variant));
+  // A failure must not leave the other nodes running.
+  await Promise.allSettled(opening);
+  const templates = await Promise.all(opening);
+  const kinds = [...new Set(templates.flatMap(({ targets }) => targets.map(({ kind }) => kind)))]
+    .sort();
+  kinds.push(...kinds.filter((kind) => VARIED_KINDS.test(kind)));
+  return async (number) => {
+    const kind = kinds[(number - 1) % kinds.length]!;
+    if (!kind.match(flags.kind)) return null;
+    const outcome = await runCase({ folder, seed: flags.seed, templates }, { kind, number });
+    return { kind, outcome };
+  };
+}
+
+function clusterRunner(seed: string): CaseRunner {
+  return async (number) => {
+    const notes: string[] = [];
+    const random = new SeededRandom(`${seed}/${number}`);
+    const outcome = await runClusterTrial(random, notes).catch((error) => {
+      notes.push(errorMessage(error), `replay with --cluster --seed ${seed} --cases ${number}`);
+      return "failed";
+    });
+    console.log(`case ${number} (${notes.join(", ")}): ${outcome}`);
+    return { kind: "three nodes", outcome };
+  };
+}
+
+function printCounts(results: readonly Result[]): void {
   const byKind = [...Map.groupBy(results, ({ kind }) => kind)].sort(([a], [b]) =>
     a.localeCompare(b)
   );
   const countsOf = (rows: typeof results) =>
     Object.fromEntries(
-      [...OUTCOMES, "failed"].map((name) => [
+      [...OUTCOMES, "refused", "failed"].map((name) => [
         name,
         rows.filter(({ outcome }) => outcome === name).length,
       ]),
@@ -106,6 +149,7 @@ async function main(): Promise<number> {
     args: Deno.args,
     options: {
       cases: { type: "string", default: "1..200" },
+      cluster: { type: "boolean" },
       kind: { type: "string", default: "" },
       seed: { type: "string", default: `${firstTestSeed()}` },
       jobs: { type: "string", default: "3" },
@@ -114,23 +158,13 @@ async function main(): Promise<number> {
   });
   const [first = 1, last = first] = flags.cases.split("..").map(Number);
   const folder = resolve(flags.folder ?? await Deno.makeTempDir({ prefix: "walrus-damage-" }));
-  const opening = VARIANTS.map((variant) => openTemplate(folder, variant));
-  // A failure must not leave the other nodes running.
-  await Promise.allSettled(opening);
-  const templates = await Promise.all(opening);
-  const kinds = [...new Set(templates.flatMap(({ targets }) => targets.map(({ kind }) => kind)))]
-    .sort();
-  kinds.push(...kinds.filter((kind) => VARIED_KINDS.test(kind)));
-  const results: { kind: string; outcome: string }[] = [];
+  const run = flags.cluster ? clusterRunner(flags.seed) : await singleNodeRunner(folder, flags);
+  const results: Result[] = [];
   let next = first;
   await Promise.all(Array.from({ length: Number(flags.jobs) }, async () => {
     while (next <= last) {
-      const number = next++, kind = kinds[(number - 1) % kinds.length]!;
-      if (!kind.match(flags.kind)) continue;
-      results.push({
-        kind,
-        outcome: await runCase({ folder, seed: flags.seed, templates }, { kind, number }),
-      });
+      const result = await run(next++);
+      if (result !== null) results.push(result);
     }
   }));
   printCounts(results);

@@ -5,7 +5,7 @@
  */
 
 import assert from "node:assert/strict";
-import { readdirSync } from "node:fs";
+import { cpSync, readdirSync } from "node:fs";
 import type { Cluster } from "../../server/protocols/http/api.ts";
 import { RollbackCounterLog } from "../../server/cluster/rollback_detection/rollback_counter_log.ts";
 import { Fences } from "../../server/replication/mod.ts";
@@ -69,7 +69,23 @@ const TICK_MS = 500;
 const ROUNDS_PER_RUN = 9;
 /** Some messages share a sector, and others span several. */
 const PADDING_BYTES = [20, 150, 700, 40, 2000];
-const TOPICS = ["plain", "idempotent", "transactional", "compacted", "jobs", "cursor", "tiered"];
+const TOPICS = [
+  "plain",
+  "idempotent",
+  "transactional",
+  "compacted",
+  "jobs",
+  "cursor",
+  "tiered",
+  "bulk",
+];
+/** The last messages. They bypass the journal, and fill several extents of an open segment. */
+const BULK = { count: 14, paddingBytes: 100_000 };
+
+/** Returns the folder with an earlier copy of a template's data directory. */
+export function olderFolderOf(folder: string): string {
+  return `${folder}-older`;
+}
 
 /** Runs the workload in `folder`, and stops or kills the node. */
 export async function buildTemplate(folder: string, variant: Variant): Promise<Contents> {
@@ -93,6 +109,7 @@ export async function buildTemplate(folder: string, variant: Variant): Promise<C
     );
     if (variant.hasBucket) await untilBackedUp(site);
     await site.stop();
+    cpSync(`${folder}/data`, `${olderFolderOf(folder)}/data`, { recursive: true });
     await addClusterRecords(folder);
     // Each erasure pass writes a checkpoint, which would leave the journal empty.
     site.node.options.environment!.WALRUS_MONITOR_CHECK_MS = "60000";
@@ -104,6 +121,7 @@ export async function buildTemplate(folder: string, variant: Variant): Promise<C
       );
     });
     await workload.run();
+    await workload.writeBulk();
     if (variant.hasBucket) await untilBackedUp(site);
     if (!variant.isKilled) await site.stop();
     return workload.contents;
@@ -197,6 +215,10 @@ class Workload {
     );
   }
 
+  async writeBulk(): Promise<void> {
+    for (let i = 0; i < BULK.count; i++) await this.#append("bulk");
+  }
+
   async #writeKeys(): Promise<void> {
     const key = `key-${this.#round % 3}`;
     for (const old of this.contents.topics.compacted!) {
@@ -255,9 +277,9 @@ class Workload {
       {},
   ): Promise<void> {
     const written = this.contents.topics[topic]!;
-    const value = `${topic}-${written.length} ${
-      "x".repeat(PADDING_BYTES[written.length % PADDING_BYTES.length]!)
-    }`;
+    const paddings = topic === "bulk" ? [BULK.paddingBytes] : PADDING_BYTES;
+    const padding = "x".repeat(paddings[written.length % paddings.length]!);
+    const value = `${topic}-${written.length} ${padding}`;
     const headers = state === "delayed"
       ? [{ name: "walrus-deliver-after", value: `${Date.now() + DAY_MS}` }]
       : [];
