@@ -324,6 +324,7 @@ export class Services {
     });
     const catchUp = new LocalCatchUp({
       ...base,
+      isCertain: (target) => segments.replicas.certaintyOf(target) === "certain",
       registered: () => membership.registered(),
       findEndOffsets: (partitions) => findEndOffsets(routes, partitions),
     });

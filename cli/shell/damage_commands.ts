@@ -53,7 +53,7 @@ function acceptCommand(deps: ShellDeps): Command {
   return shellCommand(deps, {
     name: "accept",
     summary: "Give up those messages. This can't be undone.",
-    note: "Shows the loss, and prompts for confirmation. Without a terminal, it requires --yes.\n" +
+    note: "Shows the loss, and asks. Without a terminal, it requires --yes.\n" +
       "Consumers then skip the lost offsets. All other messages are retained.",
     examples: ["damage accept", "damage accept logs --yes"],
   }).argument("[topic]", "only this topic")

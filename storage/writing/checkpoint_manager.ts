@@ -222,9 +222,9 @@ export class CheckpointManager {
     this.#isOverdue &&= journaled.hasOld;
   }
 
-  /** Includes the commit records, because only a checkpoint shrinks them. */
+  /** Includes large commit records, because only a checkpoint shrinks them. */
   get #totalWrittenBytes(): number {
-    return this.commit.frameBytes + this.#options.recorder.writtenBytes;
+    return this.commit.frameBytes + this.#options.recorder.excessBytes;
   }
 
   #isDue(): boolean {

@@ -10,7 +10,7 @@
  * @module
  */
 
-import { ByteWriter, type DiskFile, type Timer } from "../../world/mod.ts";
+import { ByteWriter, DIRECT_BLOCK_BYTES, type DiskFile, type Timer } from "../../world/mod.ts";
 import {
   COMMIT_RECORD_NAMES,
   type CommitRecord,
@@ -57,8 +57,8 @@ export class CommitRecorder {
   #isSyncDue = false;
   /** Runs while the store is busy. */
   #timer: Timer | null = null;
-  /** Total size of the records that were written, in bytes. */
-  writtenBytes = 0;
+  /** Bytes written beyond the first block of each record, in total. */
+  excessBytes = 0;
 
   constructor(store: StoreDeps, options: CommitRecorderOptions) {
     this.#store = store;
@@ -144,7 +144,7 @@ export class CommitRecorder {
     const length = alignBlock(bytes.length);
     if (this.#blocks.length < length) this.#blocks = new Uint8Array(length);
     this.#blocks.set(bytes);
-    this.writtenBytes += bytes.length;
+    this.excessBytes += length - DIRECT_BLOCK_BYTES;
     return length;
   }
 

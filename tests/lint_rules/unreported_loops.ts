@@ -37,6 +37,7 @@ export const EXEMPT_LOOPS: Readonly<Record<string, string>> = {
   "server/features/backup/guard.ts #scheduleCheck":
     "failures show in `walrus_bucket_up` and `check`",
   "server/features/backup/scan_store.ts #read": CALLER_WAITS,
+  "server/features/groups/offsets/offset_rewriter.ts #write": CALLER_WAITS,
   "server/features/mirror/copier.ts verify": CALLER_WAITS,
   "server/features/mirror/promotion.ts #check": CALLER_WAITS,
   "server/features/mirror/promotion.ts #drain": CALLER_WAITS,

@@ -4,6 +4,9 @@
  * Each replica has a fixed target: the sealed length, or the first high watermark that the leader reports. A replica
  * that has reached its target is never examined again, so later load can't make the node unready.
  *
+ * An uncertain replica counts for no failover, so it lags until its segment is sealed. The leader probes a lagging
+ * replica, and seals the segment if it is rejected.
+ *
  * @module
  */
 
@@ -13,7 +16,7 @@ import { Backoff, type Clock, type Logger, sleep } from "../../../world/mod.ts";
 import { counted } from "../../../world/units.ts";
 import { withLimit } from "../../common/mod.ts";
 import { type Metadata, segmentOf } from "../../metadata/mod.ts";
-import { logNameOf, targetOf } from "../../replication/mod.ts";
+import { logNameOf, type SegmentTarget, targetOf } from "../../replication/mod.ts";
 
 /** Time without progress after which a lagging node reports ready, in milliseconds. */
 export const CATCH_UP_STALL_MS = 30_000;
@@ -28,6 +31,7 @@ export interface LocalCatchUpDeps {
   readonly metadata: Pick<Metadata, "state">;
   readonly raft: Pick<RaftNode, "status">;
   readonly store: Pick<LogStore, "get">;
+  readonly isCertain: (target: SegmentTarget) => boolean;
   /** Resolves when local metadata includes everything that was committed before this start. */
   readonly registered: () => Promise<void>;
   /** See `findEndOffsets()`. */
@@ -128,18 +132,18 @@ export class LocalCatchUp {
 
   /** Compares a replica with its target, and records any progress. */
   #measure(replica: PendingReplica): "lagging" | "done" {
-    const { clock, nodeId, store } = this.#deps, info = this.#infoOf(replica);
+    const { clock, isCertain, nodeId, store } = this.#deps, info = this.#infoOf(replica);
     if (this.#isStopped) return "lagging"; // the store may be closed
     // The segment was deleted, offloaded or moved, or there is no other replica to copy from.
     if (!info?.replicas.includes(nodeId) || info.replicas.length === 1) return "done";
-    const { endOffset = 0, endPosition = 0 } =
-      store.get(logNameOf(targetOf(replica.partition, info))) ?? {};
+    const target = targetOf(replica.partition, info);
+    const { endOffset = 0, endPosition = 0 } = store.get(logNameOf(target)) ?? {};
     if (endPosition > replica.endPositionMax) {
       replica.endPositionMax = endPosition;
       this.#progressMs = clock.nowMs();
     }
     const isDone = info.length === null
-      ? info.baseOffset + endOffset >= (replica.highWatermark ?? Infinity)
+      ? isCertain(target) && info.baseOffset + endOffset >= (replica.highWatermark ?? Infinity)
       : endPosition >= info.length;
     return isDone ? "done" : "lagging";
   }

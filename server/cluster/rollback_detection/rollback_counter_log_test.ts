@@ -98,11 +98,12 @@ Deno.test("RollbackCounterLog never repeats or lowers a counter despite crashes,
   assert.deepEqual([...failures.keys()].sort(), ["DiskFullError", "StoreFailedError"]);
 });
 
-Deno.test("RollbackCounterLog counts a corrupt last frame as one more counter", async () => {
+Deno.test("RollbackCounterLog counts a corrupt last frame without a commit record as one more counter", async () => {
   const { drive, settle, open } = setUp();
   const { counters } = await open();
   for (let n = 1; n <= 3; n++) await settle(counters.write(peerCountersUpTo(0x70 + n)));
   drive.kill();
+  for (const name of ["commit-a", "commit-b"]) drive.loseFile(name);
   // The byte of the third record that differs from the others.
   let isCorrupt = false;
   for (const file of drive.names()) {

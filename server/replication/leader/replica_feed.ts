@@ -194,12 +194,14 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
   }
 
   /**
-   * Restarts an idle stream. A follower may lose acknowledged records in a power loss, and the stream wouldn't detect
-   * that before the next append.
+   * Restarts an idle stream. In a power loss, a follower may lose acknowledged records or become uncertain. The stream
+   * wouldn't detect that before the next append.
    */
   probeIfIdle(): void {
     const isIdle = this.#requestCount === 0 && this.#next === this.#log.endPosition;
-    if (isIdle && this.#next > 0) this.#restartStream();
+    if (!isIdle) return;
+    this.#isNew = false;
+    this.#restartStream();
   }
 
   /** Whether the follower's last response rejected this segment. */

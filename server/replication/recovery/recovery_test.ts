@@ -103,11 +103,15 @@ function metadataWith(replicas: number[]) {
 
 type Link = Pick<RecoveryLink, "complete" | "fence"> & Partial<RecoveryLink>;
 
+function fullLink(link: Link): RecoveryLink {
+  return { isOnlyUnproven: () => Promise.resolve(false), ...link };
+}
+
 function recoveryOf(metadata: Metadata, link: Link, clock: SimClock) {
   return recoverSegment({
     timeouts: DEFAULT_TIMEOUTS,
     metadata,
-    link: { isOnlyUnproven: () => Promise.resolve(false), ...link },
+    link: fullLink(link),
     stampMs: () => clock.wallMs(),
     timers: new SharedTimers(clock),
     logger: silentLogger,
@@ -395,7 +399,7 @@ Deno.test("recoverSegment() seals a segment whose only node had just been remove
   const timers = new SharedTimers(new SimClock());
   const parts = { metadata, link, stampMs: () => 0, timers, logger: silentLogger };
   const placeNext = () => ({ leader: 2, replicas: [2] });
-  await recoverSegment({ ...parts, placeNext, timeouts: DEFAULT_TIMEOUTS }, {
+  await recoverSegment({ ...parts, link: fullLink(link), placeNext, timeouts: DEFAULT_TIMEOUTS }, {
     partition: "t",
     segment: 2,
   });
@@ -424,7 +428,7 @@ Deno.test("recoverSegment() doesn't wait for nodes that were removed before the 
   const timers = new SharedTimers(new SimClock());
   const parts = { metadata, link, stampMs: () => 0, timers, logger: silentLogger };
   const placeNext = () => ({ leader: 1, replicas: [1] });
-  await recoverSegment({ ...parts, placeNext, timeouts: DEFAULT_TIMEOUTS }, {
+  await recoverSegment({ ...parts, link: fullLink(link), placeNext, timeouts: DEFAULT_TIMEOUTS }, {
     partition: "t",
     segment: 2,
   });

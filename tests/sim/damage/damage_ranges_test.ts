@@ -193,3 +193,26 @@ for (const [stop, idleMs] of [["kill", 0], ["crash", 1500]] as const) {
     cluster.finish();
   });
 }
+
+Deno.test("When check passes after a power loss, even an idle segment survives its leader's failure", async () => {
+  for (const count of [0, 5]) {
+    const shape = { nodes: 3, maxSegmentEntries: 1000, monitorCheckMs: 10_000 };
+    const cluster = await damagedCluster("idle", "", shape);
+    await cluster.write(count);
+    assert.equal(await cluster.ask("REGISTER busy"), "OK");
+    for (let i = 0; i < 20; i++) assert.equal(await cluster.ask("PUT busy value"), "OK");
+    const leader = cluster.leader();
+    const follower = cluster.machines.findLast((machine) => machine !== leader)!;
+    follower.crash("lost");
+    await cluster.start();
+    assert.equal(follower.node!.inspect().store.recovery.areEndsProven, false);
+    for (let ms = 0; await cluster.check() !== ""; ms += 100) {
+      assert.ok(ms < SETTLE_MS, "check still fails");
+      await cluster.wait(100);
+    }
+    leader.kill();
+    await cluster.wait(SETTLE_MS);
+    await cluster.write(1);
+    cluster.finish();
+  }
+});

@@ -73,7 +73,10 @@ async function stepUntil({ clock }: DirectedCluster, isDone: () => boolean): Pro
 
 /** Returns the time that the surviving nodes need to replace a dead node's 360 sealed replicas, in milliseconds. */
 async function repairMs(survivors: number): Promise<number> {
-  const dead = survivors + 1, cluster = clusterOf(dead), { clock, machines } = cluster;
+  const dead = survivors + 1;
+  // A copy must take longer than its metadata changes, which more nodes don't speed up.
+  const cluster = clusterOf(dead, { maxSegmentEntries: 2 * ENTRIES_PER_SEGMENT });
+  const { clock, machines } = cluster;
   await grow(cluster, dead);
   const assigned = Array.from(
     { length: 36 },
@@ -81,7 +84,7 @@ async function repairMs(survivors: number): Promise<number> {
   );
   const topic = { partitions: assigned.length, settings: {}, assigned };
   await cluster.administer((broker) => broker.createTopic("t", topic));
-  await fill(cluster, 10);
+  await fill(cluster, 20);
   const held = sealedOf(cluster).filter(({ replicas }) => replicas.includes(dead));
   assert.equal(held.length, 360);
   machines.at(-1)!.kill();

@@ -512,12 +512,12 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "a recovery doesn't insist on a tail that it can't copy",
     edits: [{
       file: "server/replication/recovery/recovery.ts",
-      from: "if (isQuorum(others, segment)) {",
-      to: "if (isCorrupt && isQuorum(others, segment)) {",
+      from: "if (isQuorum(witnesses, segment)) {",
+      to: "if (isCorrupt && isQuorum(witnesses, segment)) {",
     }, {
       file: "server/replication/recovery/recovery.ts",
-      from: "? healthy : responses",
-      to: "? responses : responses",
+      from: "? healthy\n",
+      to: "? responses\n",
     }],
     scenario: "repetitions",
     test: { file: "tests/sim/lasting/lasting_faults_test.ts", filter: "longest tail" },

@@ -279,11 +279,12 @@ Deno.test("Compaction is throttled by the broker setting", async () => {
     const all = machines.map(({ node }) =>
       metricValue(node!.broker, "walrus_compaction_read_bytes_total")
     );
-    return Math.max(...await clock.settle(Promise.all(all)));
+    // The leader rotates, so any node may compact.
+    return (await clock.settle(Promise.all(all))).reduce((sum, bytes) => sum + bytes);
   };
   assert.ok(await readBytes() < 500_000);
   await alter(NODE, "", { "log.cleaner.io.max.bytes.per.second": null });
-  assert.ok(await readBytes() > 1_000_000);
+  assert.ok(await readBytes() > 1_500_000);
   finish();
 });
 
