@@ -193,7 +193,10 @@ export class Probes {
     const values: string[] = [];
     while (!values.includes(LAST)) values.push(...await this.#retry(`consume ${topic}`, next));
     return () => {
-      const mayRedeliver = this.#operator.isDamaged(topic);
+      // A recovery takes the last readable cursor, even if the backup repairs the segment afterwards.
+      const hasCorruptCursor = topic === "cursor" &&
+        this.#site.transcript.some((line) => /found a corrupt frame.*[=/]cursor\b/.test(line));
+      const mayRedeliver = hasCorruptCursor || this.#operator.isDamaged(topic);
       this.#compare(topic, {
         values: mayRedeliver ? [...new Set(values)] : values,
         isAllowed: ({ state }) => state === undefined || (state === "consumed" && mayRedeliver),
