@@ -81,16 +81,11 @@ export const PARTS: Readonly<Record<string, Part>> = {
     ...clusterFiles("rolled_back_directory", "trim", "erasure", "deletion_preview", "segment_cost"),
     ...clusterFiles("principal_memory"),
   ]),
-  damage: {
-    summary: "200 single corruptions of one real node, and the remedies that it prints",
-    phases: () => [
-      oneByOne({
-        name: "damage sweep",
-        args: ["run", "-A", "tests/damage/main.ts"],
-        report: "exit code",
-      }),
-    ],
-  },
+  damage: sweepPart("200 damages of one real node, and the remedies that it prints", []),
+  "damage-cluster": sweepPart("100 damages of one of three real nodes, while another is behind", [
+    "--cluster",
+    "--cases=1..100",
+  ]),
   month: {
     summary: "30 simulated days of applications that use a new name for each run",
     phases: () => [
@@ -245,6 +240,11 @@ export const PARTS: Readonly<Record<string, Part>> = {
 
 function filePart(summary: string, files: readonly string[]): Part {
   return { summary, phases: () => [oneByOne(...files.map(fileStep))] };
+}
+
+function sweepPart(summary: string, flags: readonly string[]): Part {
+  const args = ["run", "-A", "tests/damage/main.ts", ...flags];
+  return { summary, phases: () => [oneByOne({ name: "damage sweep", args, report: "exit code" })] };
 }
 
 function kafkaPart(suites: readonly string[]): Part {
