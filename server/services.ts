@@ -259,7 +259,7 @@ export class Services {
       storedLogs,
       manifests,
       salvagedProducers: (target) => salvage.producersOf(target),
-      placeNext: (partition, leader) => placer.placeNext(partition, leader),
+      placeNext: (partition, succession) => placer.placeNext(partition, succession),
       isClusterDiskFull: (replicas) => liveness.isClusterDiskFull(replicas),
       sourceOf: (partition) => new CursorSource(routes, partition),
       onReadable: (partition, end, lastStableOffset) => {
@@ -398,6 +398,7 @@ export class Services {
     });
     this.broker = new ClusterBroker({
       ...context,
+      isImpaired: base.isImpaired,
       catchUp,
       laggingNodes,
       history,

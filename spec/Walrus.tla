@@ -209,8 +209,8 @@ CommitSealSegment(command) ==
   /\ command.op = "seal"
   /\ s < MaxSegments
   /\ MatchesState(command)
-  \* The next leader is a node that appears to be alive. The previous leader is chosen again only if there is no other
-  \* node, or if it ran the recovery of its own segment.
+  \* The next leader is a node that appears to be alive. The previous leader is chosen again only at a rollover, if
+  \* there is no other node, or if it ran the recovery of its own segment.
   /\ \E set \in ReplicaSets :
        \E leader \in IF command.allowsSameLeader \/ set = {Leader(s)} THEN set ELSE set \ {Leader(s)} :
          meta' = Append(meta,
@@ -453,7 +453,7 @@ ProposeRollover(n) ==
   /\ up[n] /\ writer[n].phase = "closed" /\ s < MaxSegments
   /\ writer' = [writer EXCEPT ![n].phase = "counted"]
   /\ Propose(SealCommand(s, "leader", First(log[n][s], committed[s]),
-                         [allowsSameLeader |-> FALSE, mayHaveLost |-> FALSE]))
+                         [allowsSameLeader |-> TRUE, mayHaveLost |-> FALSE]))
   /\ acks' = IF Rule("CountIsFinal") THEN [acks EXCEPT ![s] = [m \in Nodes |-> 0]] ELSE acks
   /\ UNCHANGED <<meta, applied, diskVars, up, barrier, lease, recovery, streamed, historyVars>>
 

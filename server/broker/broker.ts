@@ -126,7 +126,7 @@ export interface Broker {
   emptyFetchFrom(partition: string, offset: number, isolation?: Isolation): FetchedMessages | null;
   /** Starts a leadership check, which confirms that this node still leads its partitions. */
   confirmLeadership(): LeadershipCheck;
-  /** Whether another node leads the partition and is available, according to local metadata. */
+  /** Whether Kafka clients are told that another available node leads the partition, according to local metadata. */
   isLedByPeer(partition: string): boolean;
   /** Replaces the locally known watermarks in a fetch response with those of the leaders. Never rejects. */
   raiseLowerBounds(bounds: readonly LowerBound[]): Promise<void>;

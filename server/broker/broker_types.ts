@@ -38,6 +38,8 @@ export interface PartitionDescription {
   readonly index: number;
   /** The partition leader, or `null` if the partition is offline. */
   readonly leader: number | null;
+  /** The leader for Kafka clients. It stays the same while `leader` rotates. */
+  readonly advertisedLeader: number | null;
   /** The number of the open segment. */
   readonly leaderEpoch: number;
   readonly replicas: readonly number[];

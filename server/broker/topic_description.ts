@@ -22,6 +22,8 @@ export interface TopicView {
   readonly state: ClusterNodes;
   readonly topicId: string;
   readonly isUsable: (node: number) => boolean;
+  /** See `NodeHealth.impaired`. */
+  readonly isImpaired: (node: number) => boolean;
   /** See `LaggingNodes`. */
   readonly isLagging: (node: number, partition: string) => boolean;
   /** See `IsolationDetector`. */
@@ -31,7 +33,7 @@ export interface TopicView {
 /** Returns the client-facing description of a topic. */
 export function topicDescriptionOf(
   topic: TopicInfo,
-  { fallbackLeader, isLagging, isUsable, state, topicId }: TopicView,
+  { fallbackLeader, isImpaired, isLagging, isUsable, state, topicId }: TopicView,
 ): TopicDescription {
   return {
     name: topic.name,
@@ -46,6 +48,8 @@ export function topicDescriptionOf(
       return {
         index: partition.index,
         leader: fallbackLeader ?? (isUsable(leader) ? leader : null),
+        advertisedLeader: fallbackLeader ??
+          (isUsable(leader) ? advertisedLeaderOf(partition, { isImpaired, isUsable }) : null),
         leaderEpoch: leaderEpochOf(partition),
         replicas,
         liveReplicas,
@@ -58,6 +62,18 @@ export function topicDescriptionOf(
   };
 }
 
+/** Returns the node to which Kafka clients should send their requests. See `PartitionInfo.advertisedLeader`. */
+export function advertisedLeaderOf(
+  partition: PartitionInfo,
+  { isImpaired, isUsable }: Pick<TopicView, "isImpaired" | "isUsable">,
+): number {
+  const { advertisedLeader } = partition;
+  if (
+    advertisedLeader !== undefined && isUsable(advertisedLeader) && !isImpaired(advertisedLeader)
+  ) return advertisedLeader;
+  return openSegmentOf(partition).leader;
+}
+
 /**
  * Returns the replica list for Kafka clients: the open segment's replicas, and a placeholder for each missing one.
  *
@@ -68,8 +84,12 @@ export function topicDescriptionOf(
  */
 export function listedReplicasOf(partition: PartitionInfo, state: ClusterNodes): readonly number[] {
   const { draining, expectedNodes, nodes } = state;
-  const { assigned, topic: { replicationFactor } } = partition;
-  const { replicas } = openSegmentOf(partition);
+  const { advertisedLeader, assigned, topic: { replicationFactor } } = partition;
+  let { replicas } = openSegmentOf(partition);
+  // Monitoring tools expect the leader to be the first replica.
+  if (advertisedLeader !== undefined && replicas.includes(advertisedLeader)) {
+    replicas = [...new Set([advertisedLeader, ...replicas])];
+  }
   const clusterSize = Math.max(expectedNodes, nodes.size - draining.size);
   const count = Math.max(replicas.length, Math.min(replicationFactor, clusterSize));
   if (assigned?.length === count && replicas.every((id) => assigned.includes(id))) return assigned;

@@ -5,4 +5,4 @@
  */
 
 /** The newest metadata version that this build supports. It also reads and writes all earlier ones. */
-export const METADATA_FORMAT = 2;
+export const METADATA_FORMAT = 3;

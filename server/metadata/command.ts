@@ -621,8 +621,12 @@ const COMMANDS = {
 
 /** The command type for the given kinds. */
 export type CommandOf<Kind extends keyof typeof COMMANDS> = {
-  [Each in Kind]: { kind: Each } & ReturnType<typeof COMMANDS[Each]["read"]>;
+  [Each in Kind]: { kind: Each } & ReturnType<typeof COMMANDS[Each]["read"]> & AddedFields<Each>;
 }[Kind];
+
+/** From version 3 on, `sealSegment` ends with the new `PartitionInfo.advertisedLeader`, or 0 for none. */
+type AddedFields<Kind> = Kind extends "sealSegment" ? { advertisedLeader?: number | undefined }
+  : unknown;
 
 /** Any metadata command. */
 export type Command = CommandOf<keyof typeof COMMANDS>;
@@ -644,17 +648,25 @@ export function encodeCommand(command: Command, format: number = METADATA_FORMAT
   writer.u8(format);
   kind.write(writer, command.kind);
   (COMMANDS[command.kind] as Field<Command>).write(writer, command);
+  if (command.kind === "sealSegment" && format >= 3) writer.u32(command.advertisedLeader ?? 0);
   return writer.view;
 }
 
 /** Decodes a command. @throws {MalformedError} if the version or kind is unknown, or the input is truncated. */
 export function decodeCommand(encoded: Uint8Array): Command {
   const reader = new ByteReader(encoded);
-  readFormat(reader, "command");
+  const format = readFormat(reader, "command");
   const name = kind.read(reader);
   const command = { kind: name, ...COMMANDS[name].read(reader) } as Command;
+  if (name === "sealSegment" && format >= 3) Object.assign(command, readAdvertisedLeader(reader));
   reader.end();
   return command;
+}
+
+/** Reads a node id, or 0 for none. */
+export function readAdvertisedLeader(reader: ByteReader): { advertisedLeader?: number } {
+  const advertisedLeader = reader.u32();
+  return advertisedLeader === 0 ? {} : { advertisedLeader };
 }
 
 /** Reads the metadata version of a command or snapshot. @throws {MalformedError} if it is unsupported. */

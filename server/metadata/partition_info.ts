@@ -135,6 +135,11 @@ export interface PartitionInfo {
    * ones. Default: automatic placement.
    */
   assigned?: readonly number[];
+  /**
+   * The node that Kafka clients are told is the leader, while leadership rotates. It forwards their requests. A client
+   * that switched nodes could reorder or repeat messages. Default: the leader of the open segment.
+   */
+  advertisedLeader?: number;
 }
 
 /** The start of a leader epoch. Earlier epochs may have had other messages from `offset` on. */

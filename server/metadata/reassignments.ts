@@ -46,6 +46,7 @@ export function applyReassignment(
     const partition = topic.partitions[index]!;
     if (nodes.length > 0) partition.assigned = state.shared(nodes);
     else delete partition.assigned;
+    if (nodes.length > 0) delete partition.advertisedLeader;
   }
   const changed = isOtherFactor
     ? topic.partitions

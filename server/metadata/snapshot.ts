@@ -35,6 +35,7 @@ import {
   nodeIds,
   nodeInfo,
   quota,
+  readAdvertisedLeader,
   readFormat,
   topicSettings,
 } from "./command.ts";
@@ -304,6 +305,7 @@ function encodeHead(state: MetadataState): ByteWriter {
  * | 4 + 4 n | assigned node ids |
  * | … | {@link EPOCH_STARTS} |
  * | 1 or 17 | from version 2 on: {@link lostOffsets} |
+ * | 4 | from version 3 on: `advertisedLeader` or 0 |
  */
 function writePartition(
   writer: ByteWriter,
@@ -322,6 +324,7 @@ function writePartition(
   nodeIds.write(writer, partition.assigned ?? []);
   EPOCH_STARTS.write(writer, [...partition.epochStarts ?? []]);
   if (format >= 2) lostOffsets.write(writer, partition.lost ?? null);
+  if (format >= 3) writer.u32(partition.advertisedLeader ?? 0);
 }
 
 /**
@@ -430,6 +433,7 @@ function* readTopic(reader: ByteReader, context: Context): Generator<void> {
       ...readAssigned(reader, state),
       ...readEpochStarts(reader),
       ...state.format >= 2 && readLost(reader),
+      ...state.format >= 3 && readAdvertisedLeader(reader),
     });
     yield;
   }

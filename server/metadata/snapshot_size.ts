@@ -9,7 +9,7 @@ import { RUNTIME_BYTES } from "../common/mod.ts";
 import type { MetadataState } from "./state.ts";
 
 /** Encoded sizes, assuming three replicas and an object per segment, and one partition per topic. */
-const BYTES = { partition: 136, segment: 116, aborted: 21 } as const;
+const BYTES = { partition: 140, segment: 116, aborted: 21 } as const;
 
 /** Metadata size above which no more segments are loaded from manifests. */
 export const METADATA_WARNING_BYTES: number = MAX_SNAPSHOT_BYTES / 2;

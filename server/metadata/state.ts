@@ -453,6 +453,8 @@ export class MetadataState {
       leader: command.nextLeader,
       replicas: this.shared(command.nextReplicas),
     }));
+    if (command.advertisedLeader === undefined) delete partition.advertisedLeader;
+    else partition.advertisedLeader = command.advertisedLeader;
     if (isUnneeded(partition, segment)) partition.segments.splice(-2, 1);
     this.#countLeader(partition, segment.leader, -1);
     this.#countLeader(partition, command.nextLeader, 1);

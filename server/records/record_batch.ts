@@ -212,6 +212,19 @@ export function setSequenceHint(batch: Uint8Array, hint: keyof typeof SEQUENCE_H
   putInt64(batch, 0, SEQUENCE_HINTS[hint]);
 }
 
+/** Like {@link SEQUENCE_HINTS}, the high word of a base offset that no client sends. A hint may replace it. */
+const KAFKA_PRODUCED = -(2 ** 10);
+
+/** Tells the leader that a Kafka client has produced the batch, also if another node forwards it. */
+export function markKafkaProduced(batch: Uint8Array): void {
+  putInt32(batch, 0, KAFKA_PRODUCED);
+}
+
+/** Whether the batch at `at` was marked with {@link markKafkaProduced}. Valid until the leader assigns its offset. */
+export function isKafkaProduced(bytes: Uint8Array, at: number): boolean {
+  return getInt32(bytes, at) === KAFKA_PRODUCED;
+}
+
 /** Returns the sequence number of the first record of a validated batch, or -1 if it has none. */
 export function baseSequenceOf(batch: Uint8Array): number {
   return getInt32(batch, BASE_SEQUENCE_AT);

@@ -3,7 +3,7 @@
  *
  * Clients refresh their metadata only every few minutes, so a partition of a multi-partition topic keeps its leader at
  * a rollover. `leader_balancer.ts` corrects any imbalance. The leadership of a single-partition topic rotates with each
- * segment, which spreads the load of a busy topic across the nodes.
+ * segment, which spreads the load of a busy topic across the nodes, unless Kafka clients write it.
  *
  * @module
  */

@@ -152,8 +152,12 @@ Deno.test("Placer assigns the next segment to the next available node, skipping 
   const info = state.partitions.get("t")!;
   assert.equal(openSegmentOf(info).leader, 1);
   assert.deepEqual(placer.placeNext(info), { leader: 3, replicas: [3, 4, 1] });
-  assert.deepEqual(placer.placeNext(info, 4), { leader: 4, replicas: [4, 1, 3] });
-  assert.deepEqual(placer.placeNext(info, 2), { leader: 3, replicas: [3, 4, 1] }, "it stops, too");
+  assert.deepEqual(placer.placeNext(info, { leader: 4 }), { leader: 4, replicas: [4, 1, 3] });
+  assert.deepEqual(
+    placer.placeNext(info, { leader: 2 }),
+    { leader: 3, replicas: [3, 4, 1] },
+    "it stops, too",
+  );
 });
 
 Deno.test("Placer assigns a recovered partition to another node, even if its leader is available", () => {

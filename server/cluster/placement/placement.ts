@@ -13,7 +13,7 @@ import type {
   TopicInfo,
 } from "../../metadata/mod.ts";
 import { isInternal, openSegmentOf } from "../../metadata/mod.ts";
-import type { Placement } from "../../replication/mod.ts";
+import type { Placement, Succession } from "../../replication/mod.ts";
 import { firstLeaders, rotatingLeader, stickyLeader } from "./leader_balance.ts";
 import { type Liveness, type LivenessDeps, preferHealthy } from "./liveness.ts";
 import { type SegmentKey, Topology } from "./topology.ts";
@@ -122,12 +122,18 @@ export class Placer {
     });
   }
 
-  /** Chooses the nodes for the partition's next segment. `leader` is the preferred leader, used if it is available. */
-  placeNext(partition: PartitionInfo, leader: number | null = null): Placement {
+  /** Chooses the nodes for the partition's next segment. */
+  placeNext(
+    partition: PartitionInfo,
+    { leader = null, leadership = "keep" }: Succession = {},
+  ): Placement {
     const nodes = this.#nodes();
     const isWanted = leader !== null && nodes.available.includes(leader);
-    const next = isWanted ? leader : this.#nextLeader(partition, nodes);
-    return placeAfter(partition, { leader: next, nodes });
+    const isSingle = partition.topic.partitions.length === 1;
+    const mayStay = leadership === "keep" || !isSingle;
+    const next = isWanted ? leader : this.#nextLeader(partition, { ...nodes, mayStay });
+    const isRotation = leadership === "rotate" && isSingle;
+    return this.#placeAfter(partition, { leader: next, nodes, isRotation });
   }
 
   /**
@@ -142,15 +148,17 @@ export class Placer {
       const { leader } = openSegmentOf(partition);
       const others = available.filter((id) => id !== leader);
       const leaders = others.length > 0 ? others : available;
-      const next = this.#nextLeader(partition, { available: leaders, topology });
-      return placeAfter(partition, { leader: next, nodes });
+      const next = this.#nextLeader(partition, { available: leaders, topology, mayStay: false });
+      return this.#placeAfter(partition, { leader: next, nodes, isRotation: false });
     };
   }
 
   /** Chooses the partition's next leader from `available`. */
   #nextLeader(
     partition: PartitionInfo,
-    { available: all, topology }: Pick<Nodes, "available" | "topology">,
+    { available: all, mayStay, topology }: Pick<Nodes, "available" | "topology"> & {
+      mayStay: boolean;
+    },
   ): number {
     const available = preferHealthy(all, this.#deps);
     const { leads, queues } = this.#deps.metadata();
@@ -161,10 +169,30 @@ export class Placer {
     // Keep a leader that has state outside the log: group members, or the leases of queue messages.
     const hasLeaderState = isInternal(partition.name) || queues.of(partition.topic.name).size > 0;
     if (hasLeaderState && leaders.includes(current)) return current;
-    return assigned?.find((id) => leaders.includes(id)) ??
-      (partitions.length > 1
-        ? stickyLeader(partition, leaders)
-        : rotatingLeader(current, { available: leaders, leads }));
+    const preferred = assigned?.find((id) => leaders.includes(id));
+    if (preferred !== undefined) return preferred;
+    if (mayStay && leaders.includes(current)) {
+      return leaders.find((id) => id === partition.advertisedLeader) ?? current;
+    }
+    return partitions.length > 1
+      ? stickyLeader(partition, leaders)
+      : rotatingLeader(current, { available: leaders, leads });
+  }
+
+  /** Places the next segment. The hash includes the segment number, so even one partition spreads over all nodes. */
+  #placeAfter(
+    partition: PartitionInfo,
+    { isRotation, leader, nodes }: { isRotation: boolean; leader: number; nodes: Nodes },
+  ): Placement {
+    const { assigned, name, topic: { replicationFactor } } = partition;
+    const open = openSegmentOf(partition);
+    const key = { partition: name, segment: open.number + 1 };
+    const replicas = placeReplicas(leader, { ...nodes, assigned, replicationFactor }, key);
+    const healthy = preferHealthy(nodes.available, this.#deps);
+    const advertisedLeader = healthy.find((id) => id === partition.advertisedLeader) ??
+      (isRotation && healthy.includes(open.leader) ? open.leader : leader);
+    if (advertisedLeader === leader || assigned !== undefined) return { leader, replicas };
+    return { leader, replicas, advertisedLeader };
   }
 
   #nodes(): Nodes {
@@ -177,17 +205,4 @@ export class Placer {
       topology: this.topology(),
     };
   }
-}
-
-/** Places the next segment. The hash includes the segment number, so even one partition spreads over all nodes. */
-function placeAfter(
-  partition: PartitionInfo,
-  { leader, nodes }: { leader: number; nodes: Nodes },
-): Placement {
-  const { assigned, name, topic: { replicationFactor } } = partition;
-  const key = { partition: name, segment: openSegmentOf(partition).number + 1 };
-  return {
-    leader,
-    replicas: placeReplicas(leader, { ...nodes, assigned, replicationFactor }, key),
-  };
 }

@@ -40,7 +40,9 @@ export async function mustHaveCapacity(
 export function otherReplicasFor(context: CompactionNeeds, partition: PartitionInfo): number[] {
   const { liveness, metadata, nodeId, placer } = context;
   const available = liveness.availableNodes();
-  const nodes = placer.placeNext(partition, nodeId).replicas.filter((id) => available.includes(id));
+  const nodes = placer.placeNext(partition, { leader: nodeId }).replicas.filter((id) =>
+    available.includes(id)
+  );
   const needed = copiesNeeded(metadata.state, partition.topic);
   if (nodes.includes(nodeId) && nodes.length >= needed) {
     return nodes.filter((id) => id !== nodeId);

@@ -36,7 +36,7 @@ import {
 } from "./apis/produce.ts";
 import { SaslLogin } from "./apis/sasl_login.ts";
 import { FetchSessionSlot } from "./apis/fetch_session.ts";
-import { LeaderRedirects } from "./apis/leader_redirects.ts";
+import { StaleFetches } from "./apis/stale_fetches.ts";
 import { type NodeShareSessions, ShareSessions } from "./apis/share_sessions.ts";
 import {
   type ApiSchema,
@@ -169,7 +169,7 @@ export class KafkaSession implements Session {
       may: (...args) => this.#client.access.may(...args),
       appends: () => this.#orderedAppends(),
       names: new PartitionNames(),
-      redirects: new LeaderRedirects(clock),
+      staleFetches: new StaleFetches(),
       fetchSession: () => this.#fetchSession ??= new FetchSessionSlot(client),
       shareSessions: () => this.#shareSessions ??= new ShareSessions(allSessions),
       blockNextRequest: (until) => this.#appendsStarted = until,

@@ -14,7 +14,7 @@ import { getInt16, getInt32, wrapU32 } from "../../../world/mod.ts";
 import type { OrderedAppends } from "../../partitions/mod.ts";
 import type { KafkaDeps } from "./apis/api.ts";
 import type { PartitionNames } from "./apis/names.ts";
-import { checkBatch, errorResult, PRODUCE } from "./apis/produce.ts";
+import { errorResult, prepareBatch, PRODUCE } from "./apis/produce.ts";
 import { lengthOf, type WireWriter } from "./codec/mod.ts";
 import type { ResponseHeader, ResponseOf } from "./frames.ts";
 import { ReservedResponse } from "./response_sender.ts";
@@ -245,7 +245,7 @@ export class SingleProduce extends ReservedResponse implements AppendWaiter, Pro
     this.#appends = appends;
     try {
       const partition = this.#partition = this.#deps.names.of(this.topic, this.index);
-      checkBatch(batch, this.#deps, { appends, partition });
+      prepareBatch(batch, this.#deps, { appends, partition });
     } catch (error) {
       return this.reject(error);
     }

@@ -32,6 +32,7 @@ import {
   assignBatch,
   decodeBatchHeader,
   encodeMarker,
+  isKafkaProduced,
   isSequencedBatch,
   setLogAppendTime,
 } from "../../records/mod.ts";
@@ -125,6 +126,8 @@ export type VerifyTransaction = (batch: SequencedBatch) => Promise<TransactionNu
 
 /** Owns the producer table of one open segment on its leader. Created by `OpenSegment`. */
 export class BatchAppender {
+  /** Who has sent batches to the segment. One Kafka client suffices for `kafka`. Only this class sets it. */
+  producers: "none" | "kafka" | "others" = "none";
   readonly #deps: BatchAppenderDeps;
   readonly #intervalBytes: number;
   /** `null` if not loaded. */
@@ -582,6 +585,9 @@ export class BatchAppender {
     const slices: Uint8Array[] = [];
     let count = 0, start = 0;
     while (reader.next()) {
+      if (this.producers !== "kafka") {
+        this.producers = isKafkaProduced(bytes, reader.start) ? "kafka" : "others";
+      }
       const offset = baseOffset + writer.log.endOffset + count;
       if (appendMs >= 0) {
         setLogAppendTime(bytes, { at: reader.start, end: reader.end, appendMs }, crc32c);

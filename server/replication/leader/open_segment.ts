@@ -352,7 +352,10 @@ export class OpenSegment {
 
   #proposeSeal(nextLeader: number | null): Promise<void> {
     const { clock, metadata, placeNext, nodeEpoch } = this.#context;
-    const next = placeNext(metadata.state.partitions.get(this.#partition)!, nextLeader);
+    const next = placeNext(metadata.state.partitions.get(this.#partition)!, {
+      leader: nextLeader,
+      leadership: this.#nextLeadership(),
+    });
     assert(this.writer.isLengthFinal, "a leader proposes a seal only when nothing more can commit");
     const { committed, control, isSealedEarly } = this.writer;
     const { bytes, offset: count, position: length } = committed;
@@ -371,6 +374,7 @@ export class OpenSegment {
       cursor,
       nextLeader: next.leader,
       nextReplicas: next.replicas,
+      advertisedLeader: next.advertisedLeader,
       hasProducers: control.tableAt !== null,
       hasQueues: control.queuesAt !== null,
       listsFrom: control.listsFrom,
@@ -379,6 +383,12 @@ export class OpenSegment {
       sealedMs: wallTimestampMs(clock),
       timestampMsMax: isSealedEarly ? -1 : this.writer.timestampMsMax,
     });
+  }
+
+  #nextLeadership(): "keep" | "rotate" | "leave" {
+    if (this.writer.isSealedEarly) return "leave";
+    // Kafka's producers stay on one node, so after a rotation it would have to forward all their batches.
+    return this.#batches?.producers === "others" ? "rotate" : "keep";
   }
 
   get #target(): SegmentTarget {

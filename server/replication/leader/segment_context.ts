@@ -47,6 +47,19 @@ export interface MessageSource {
 export interface Placement {
   leader: number;
   replicas: number[];
+  /** See `PartitionInfo.advertisedLeader`. */
+  advertisedLeader?: number;
+}
+
+/** A leader's wishes for the next segment. */
+export interface Succession {
+  /** The preferred leader, which is used if it is available. */
+  leader?: number | null;
+  /**
+   * For a topic with one partition. `rotate`: the next node leads, and Kafka clients stay on their node. `leave`: they
+   * move too. Default: `keep`, so their node leads.
+   */
+  leadership?: "keep" | "rotate" | "leave";
 }
 
 /** A clock with an optional `earliestWallMs`, a lower bound of the time for computing ages (`cluster_clock.ts`). */
@@ -112,8 +125,8 @@ export interface SegmentContext {
   manifests?: Manifests | undefined;
   /** Rebuilds a damaged segment's producer table. Returns `null` unless every transaction's state is known. */
   salvagedProducers?: (target: SegmentTarget) => Promise<ProducerTable | null>;
-  /** Chooses the leader and replica set of the partition's next segment. `leader` is the preferred leader, if any. */
-  placeNext: (partition: PartitionInfo, leader?: number | null) => Placement;
+  /** Chooses the leader and replica set of the partition's next segment. */
+  placeNext: (partition: PartitionInfo, succession?: Succession) => Placement;
   sourceOf: (partition: string) => MessageSource;
   /**
    * Called when the committed messages before `endOffset` become readable locally, or the transaction state changes.

@@ -516,7 +516,8 @@ export class Segments {
    * would repeatedly transfer each partition to itself.
    */
   #hasSuccessor(partition: PartitionInfo): boolean {
-    return this.#context.placeNext(partition).leader !== this.#context.nodeId;
+    return this.#context.placeNext(partition, { leadership: "leave" }).leader !==
+      this.#context.nodeId;
   }
 
   /** ⛔ Only the node epoch that metadata names may write, and only until the seal starts. */

@@ -422,6 +422,7 @@ async function seal(
     ...transactionsAtEnd(decision, partition),
     nextLeader: next.leader,
     nextReplicas: next.replicas,
+    advertisedLeader: next.advertisedLeader,
     sealedMs: deps.stampMs(),
     timestampMsMax: -1,
   };

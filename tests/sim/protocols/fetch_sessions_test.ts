@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { partitionName } from "../../../server/metadata/mod.ts";
 import { RECHECK_MS } from "../../../server/protocols/kafka/apis/fetch_session.ts";
-import { REDIRECT_INTERVAL_MS } from "../../../server/protocols/kafka/apis/leader_redirects.ts";
 import { testSeeds } from "../../helpers/world/mod.ts";
 import { startedCluster } from "../directed_cluster.ts";
 import { SimKafkaClient } from "../clients/kafka_client.ts";
@@ -205,26 +204,6 @@ Deno.test("Fetch sessions are declined at the memory limit, until a connection c
   first.client.close();
   await clock.runFor(100);
   assert.notEqual((await open()).sessionId, 0);
-  finish();
-});
-
-Deno.test("Only Java's consumer is sent to the leader, and it is served if it stays", async () => {
-  const { clock, consumer, describe, finish, machines } = await setUp("redirects", 3);
-  const redirects = async () => {
-    await clock.runFor(REDIRECT_INTERVAL_MS);
-    return (await describe()).filter((text) => text.includes("NOT_LEADER")).length;
-  };
-  const local = [...consumer.positions.keys()].filter((index) =>
-    !machines[0]!.node!.broker.isLedByPeer(partitionName("t", index))
-  );
-  for (const index of local) consumer.positions.delete(index);
-  assert.equal(await redirects(), 0);
-  await clock.settle(
-    consumer.client.ask("ApiVersions", 3, { clientSoftwareName: "apache-kafka-java" }),
-  );
-  assert.deepEqual([await redirects(), await redirects()], [1, 0]);
-  consumer.positions.set(local[0]!, 0);
-  for (let i = 0; i < 20; i++) assert.equal(await redirects(), 0, "it also reads from this leader");
   finish();
 });
 

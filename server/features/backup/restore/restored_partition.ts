@@ -235,7 +235,8 @@ export class RestoredPartition {
 
   /** Adds the partition to the new cluster's metadata, with an open segment. */
   addTo(state: MetadataState): void {
-    const { assigned: _, ...info } = this.#info, { segments } = info;
+    const { advertisedLeader: _leader, assigned: _nodes, ...info } = this.#info;
+    const { segments } = info;
     const { endOffset, nextSegment } = this.#planned, last = segments.at(-1);
     const open = this.#add({
       number: nextSegment + 1,

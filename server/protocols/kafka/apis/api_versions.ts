@@ -38,8 +38,7 @@ export const ApiVersions = api({
       minVersionLevel: "int16",
     }], { since: 3, tag: 2 }),
   },
-}, ({ clientSoftwareName }, { redirects, supportedApis }) => {
-  redirects.onClientSoftware(clientSoftwareName);
+}, (_request, { supportedApis }) => {
   return {
     errorCode: ERROR_CODES.NONE,
     apiKeys: supportedApis,

@@ -20,6 +20,7 @@ export const Fetch = api(FETCH, async (request, call) => {
   const zone = request.rackId === "" ? null : broker.zoneFetch(request.rackId);
   const idle = new IdlePartitions(broker, zone), state = { request, call, idle, zone };
   let last: FetchRound;
+  let hasWaited = false;
   const poll = async () =>
     last = await FetchRound.read(session?.activeTopics() ?? request.topics, state);
   const round = await longPoll(poll, {
@@ -27,6 +28,7 @@ export const Fetch = api(FETCH, async (request, call) => {
     memory: call.memory,
     waitMs: Math.min(request.maxWaitMs, WAIT_MS_MAX),
     startWait: (targets, waitMs) => {
+      hasWaited = true;
       if (session !== null) last.arrivals.add(session.changed);
       return endOnArrival(
         broker.waitForData(targets, waitMs, { followsLeaders: true }),
@@ -41,7 +43,7 @@ export const Fetch = api(FETCH, async (request, call) => {
   if (idle.needsConfirmation) await idle.confirm(round);
   zone?.countSent(round.bytes);
   // A consumer with a rack reads from followers on purpose.
-  if (zone === null) call.redirects.maybeRedirect(round.responses, broker);
+  if (zone === null) call.staleFetches.maybeWithhold(round, { broker, hasWaited });
   const responses = session?.respond(round.responses, request, call) ?? round.responses;
   return { errorCode: ERROR_CODES.NONE, sessionId: session?.id ?? 0, responses };
 });

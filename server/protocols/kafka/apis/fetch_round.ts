@@ -72,6 +72,8 @@ export interface FetchState {
 /** One pass over the partitions of a request. It owns the read buffers until `release`. */
 export class FetchRound implements PollResult {
   readonly responses: TopicResult[] = [];
+  /** The results that have records. */
+  readonly filled: { partition: string; result: PartitionResult }[] = [];
   /** Total size of the batches read. */
   bytes = 0;
   hasError = false;
@@ -140,6 +142,7 @@ export class FetchRound implements PollResult {
   release(): void {
     for (const { release } of this.borrowed.splice(0)) release();
     this.responses.length = 0;
+    this.filled.length = 0;
     this.lowerBounds.length = 0;
     this.#idle.clear();
   }
@@ -317,7 +320,7 @@ export class FetchRound implements PollResult {
     if (deferral !== "inFlight") {
       this.targets.push({ partition, offset: nextOffset, isUncommitted });
     }
-    return {
+    const result = {
       partitionIndex: request.partition,
       errorCode: ERROR_CODES.NONE,
       highWatermark: offsets.highWatermark,
@@ -326,6 +329,8 @@ export class FetchRound implements PollResult {
       records: this.#keep(found, batches.records),
       abortedTransactions: isUncommitted ? [] : batches.aborted,
     };
+    if (result.records.length > 0) this.filled.push({ partition, result });
+    return result;
   }
 
   /** Reads as much as the response has room for. */

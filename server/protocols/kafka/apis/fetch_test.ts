@@ -44,7 +44,7 @@ async function response(
     deps: { crc32c: crc32cByTables },
     broker: Object.assign(new MemoryBroker(), { fetch, emptyFetchFrom: () => null }),
     delayMs: () => 0,
-    redirects: { maybeRedirect: () => {} },
+    staleFetches: { maybeWithhold: () => {} },
     fetchSession: () => ({ resolve: () => null }),
     isFinishing: () => false,
     supportsVectoredWrites: () => supportsVectoredWrites,

@@ -212,7 +212,14 @@ function topicResult({ name, partitions, topicId }: TopicDescription): TopicResu
     topicId,
     isInternal: isInternalTopic(name),
     partitions: partitions.map((
-      { index, inSyncReplicas, leader, leaderEpoch, listedReplicas, liveReplicas },
+      {
+        advertisedLeader: leader,
+        index,
+        inSyncReplicas,
+        leaderEpoch,
+        listedReplicas,
+        liveReplicas,
+      },
     ) => ({
       errorCode: leader === null ? ERROR_CODES.LEADER_NOT_AVAILABLE : ERROR_CODES.NONE,
       partitionIndex: index,

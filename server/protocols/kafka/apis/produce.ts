@@ -10,7 +10,7 @@ import {
   UnavailableError,
   wireMessage,
 } from "../../../common/mod.ts";
-import { checkProducedBatch, RecordBatchError } from "../../../records/mod.ts";
+import { checkProducedBatch, markKafkaProduced, RecordBatchError } from "../../../records/mod.ts";
 import type { BatchWaiter, OrderedAppends } from "../../../partitions/mod.ts";
 import { DisconnectError } from "../../mod.ts";
 import type { ApiSchema } from "../codec/mod.ts";
@@ -190,7 +190,7 @@ class ProducedPartition implements BatchWaiter, PartitionResult {
       }
       const batch = records ?? new Uint8Array(0);
       const appends = call.appends(), partition = call.names.of(this.#topic, this.index);
-      checkBatch(batch, call.deps, { appends, partition });
+      prepareBatch(batch, call.deps, { appends, partition });
       // Read the log start offset now. When the append completes, the partition's state is no longer in the CPU cache.
       this.logStartOffset = appends.startOffset(partition);
       appends.begin(partition, batch, this, write);
@@ -242,8 +242,8 @@ export function errorResult(index: number, error: unknown): PartitionResult {
   return { index, ...fields, baseOffset: -1, recordErrors };
 }
 
-/** Rejects a corrupt or oversized batch. */
-export function checkBatch(
+/** Rejects a corrupt or oversized batch, and marks any other as that of a Kafka client. */
+export function prepareBatch(
   batch: Uint8Array,
   deps: KafkaDeps,
   target: { appends: OrderedAppends; partition: string },
@@ -257,6 +257,7 @@ export function checkBatch(
     if (isRetriable) target.appends.postpone(target.partition)();
     throw error;
   }
+  markKafkaProduced(batch);
 }
 
 function validateBatchSize(lengthBytes: number, deps: KafkaDeps): void {

@@ -1,0 +1,146 @@
+import assert from "node:assert/strict";
+import { decodeSnapshot, encodeSnapshot, openSegmentOf } from "../../../server/metadata/mod.ts";
+import { keyedBatch } from "../../helpers/records/mod.ts";
+import { testSeeds } from "../../helpers/world/mod.ts";
+import { SimKafkaClient } from "../clients/kafka_client.ts";
+import { ENTRIES_PER_SEGMENT, STEP_MS_MAX } from "../directed_cluster.ts";
+import { setUp } from "../queues/directed.ts";
+import { LIGHT_STORAGE, type Shape } from "../shape.ts";
+import { SeededRandom } from "../world/mod.ts";
+
+/** A cluster with the topic `t`, and one Kafka connection to each node. */
+async function kafkaCluster(seed: string, shape: Partial<Shape> = {}) {
+  const cluster = await setUp(seed, "", { replicationFactor: 3, maxSegmentBytes: 1e9, ...shape });
+  const { clock, machines } = cluster;
+  const connect = (node: number) =>
+    clock.settle(SimKafkaClient.connect(cluster, "client", `n${node}`));
+  const clients: SimKafkaClient[] = [];
+  for (const { nodeId } of machines) clients.push(await connect(nodeId));
+  return {
+    ...cluster,
+    clientOf: (node: number) => clients[node - 1]!,
+    /** Returns the leader in a node's Metadata response. */
+    async advertisedAt(node: number): Promise<number> {
+      using client = await connect(node);
+      const { topics } = await clock.settle(
+        client.ask("Metadata", 12, { topics: [{ name: "t" }] }),
+      );
+      return topics[0]!.partitions[0]!.leaderId;
+    },
+    /** Writes one segment, and returns the leader of the next. */
+    async fill(write: () => Promise<unknown>): Promise<number> {
+      for (let i = 0; i < ENTRIES_PER_SEGMENT; i++) await clock.settle(write());
+      await clock.runFor(100);
+      return cluster.leader().nodeId;
+    },
+  };
+}
+
+function batchOf(value = "value"): Uint8Array {
+  return keyedBatch([{ key: null, value }]);
+}
+
+Deno.test("Rollovers keep the order of a Kafka producer that follows the leader, over slow links between nodes", async () => {
+  for (const seed of testSeeds(4)) {
+    const random = new SeededRandom(seed);
+    const nodes = random.pick([3, 5]);
+    const cluster = await kafkaCluster(`${seed}`, { nodes });
+    const { clock, machines, network } = cluster;
+    const produced: ReturnType<SimKafkaClient["produce"]>[] = [];
+    let leader = await cluster.advertisedAt(1);
+    for (let number = 0; number < 200; number++) {
+      const [from, to] = random.shuffled(machines);
+      network.stall(from!.host, to!.host, 2 ** random.between(0, 6));
+      if (random.chance(0.3)) leader = await cluster.advertisedAt(1 + random.below(nodes));
+      produced.push(cluster.clientOf(leader).produce("t", batchOf()));
+      await clock.runFor(random.between(0, 10));
+    }
+    const offsets = (await clock.settle(Promise.all(produced))).map(({ baseOffset }) => baseOffset);
+    assert.deepEqual(offsets, [...produced.keys()], `seed ${seed}`);
+    assert.ok(openSegmentOf(cluster.partition()).number > 5, "too few rollovers");
+    cluster.finish();
+  }
+});
+
+for (const nodes of [3, 5]) {
+  Deno.test(`Leadership rotates among ${nodes} nodes unless a Kafka client writes, and Kafka clients see no change`, async () => {
+    const cluster = await kafkaCluster("rotation", { nodes });
+    const { broker } = cluster.machines[0]!.node!;
+    const first = cluster.leader().nodeId;
+    const put = () => broker.put("t", [Uint8Array.of(1)]);
+    const appendAsHttp = () => broker.openAppends().append("t", batchOf());
+    for (const write of [put, appendAsHttp]) {
+      const leaders = new Set<number>();
+      for (const { nodeId } of cluster.machines) {
+        leaders.add(await cluster.fill(write));
+        assert.equal(await cluster.advertisedAt(nodeId), first);
+      }
+      assert.equal(leaders.size, nodes);
+    }
+    assert.notEqual(await cluster.fill(put), first);
+    const snapshot = encodeSnapshot(cluster.leader().node!.inspect().metadata);
+    assert.equal(decodeSnapshot(snapshot).partitions.get("t")!.advertisedLeader, first);
+    for (const { nodeId } of cluster.machines) {
+      const produce = () => cluster.clientOf(nodeId).produce("t", batchOf());
+      assert.equal(await cluster.fill(produce), first, `through node ${nodeId}`);
+    }
+    cluster.finish();
+  });
+}
+
+Deno.test("Kafka clients move once if their node stops while leadership rotates", async () => {
+  for (const stop of ["stop", "kill"] as const) {
+    const cluster = await kafkaCluster("stop");
+    const first = cluster.leader();
+    const { node, nodeId } = cluster.machines.find((machine) => machine !== first)!;
+    const put = () => node!.broker.put("t", [Uint8Array.of(1)]);
+    const second = await cluster.fill(put);
+    first[stop]();
+    await cluster.wait(3000);
+    for (let segment = 0; segment < 5; segment++) {
+      assert.equal(await cluster.advertisedAt(nodeId), second);
+      await cluster.fill(put);
+      if (segment === 1) await cluster.start();
+    }
+    cluster.finish();
+  }
+});
+
+Deno.test("After a leader has moved, only one of two waiting fetches gets a message", async () => {
+  const cluster = await kafkaCluster("move");
+  const { clientOf, clock } = cluster;
+  const old = cluster.leader().nodeId;
+  const next = old % 3 + 1;
+  const fetchAt = (node: number) => clientOf(node).fetch("t", 0, { waitMs: 4000 });
+  await clock.settle(fetchAt(old));
+  const assignments = [{ index: 0, nodes: [next, next % 3 + 1, old] }];
+  await cluster.call((broker) => broker.reassign("t", { replicationFactor: 3, assignments }));
+  await clock.runUntil(() => cluster.leader().nodeId === next, { maxMs: STEP_MS_MAX });
+  const waiting = Promise.all([fetchAt(old), fetchAt(next)]);
+  await cluster.wait(100);
+  assert.equal(await cluster.ask("PUT t a"), "OK");
+  assert.deepEqual((await clock.settle(waiting)).map(({ values }) => values), [[], ["a"]]);
+  assert.deepEqual(
+    (await clock.settle(fetchAt(old))).values,
+    ["a"],
+    "a client that stays is served",
+  );
+  cluster.finish();
+});
+
+Deno.test("On five nodes, a partition that a Kafka client writes holds more than one node's disk", async () => {
+  const volumeBytes = 40e6;
+  const value = "x".repeat(50_000);
+  const cluster = await kafkaCluster("capacity", { nodes: 5, storage: LIGHT_STORAGE });
+  for (const machine of cluster.machines) {
+    machine.volumeBytes = volumeBytes;
+    machine.drive.capacityBytes = volumeBytes;
+  }
+  for (let bytes = 0; bytes < 1.1 * volumeBytes; bytes += value.length) {
+    const client = cluster.clientOf(await cluster.advertisedAt(1));
+    const { errorMessage } = await cluster.clock.settle(client.produce("t", batchOf(value)));
+    assert.equal(errorMessage, null, `after ${bytes} bytes`);
+    await cluster.wait(50);
+  }
+  cluster.finish();
+});
