@@ -107,7 +107,7 @@ Deno.test("Kafka clients move once if their node stops while leadership rotates"
 });
 
 Deno.test("After a leader has moved, only one of two waiting fetches gets a message", async () => {
-  const cluster = await kafkaCluster("move");
+  const cluster = await kafkaCluster("move", { balanceAfterMs: 1000 });
   const { clientOf, clock } = cluster;
   const old = cluster.leader().nodeId;
   const next = old % 3 + 1;
@@ -129,14 +129,15 @@ Deno.test("After a leader has moved, only one of two waiting fetches gets a mess
 });
 
 Deno.test("On five nodes, a partition that a Kafka client writes holds more than one node's disk", async () => {
-  const volumeBytes = 40e6;
-  const value = "x".repeat(50_000);
-  const cluster = await kafkaCluster("capacity", { nodes: 5, storage: LIGHT_STORAGE });
+  const volumeBytes = 20e6;
+  const value = "x".repeat(16_000);
+  const storage = { ...LIGHT_STORAGE, extentBytesMax: 64 * 1024 };
+  const cluster = await kafkaCluster("capacity", { nodes: 5, maxSegmentEntries: 16, storage });
   for (const machine of cluster.machines) {
     machine.volumeBytes = volumeBytes;
     machine.drive.capacityBytes = volumeBytes;
   }
-  for (let bytes = 0; bytes < 1.1 * volumeBytes; bytes += value.length) {
+  for (let bytes = 0; bytes < 1.25 * volumeBytes; bytes += value.length) {
     const client = cluster.clientOf(await cluster.advertisedAt(1));
     const { errorMessage } = await cluster.clock.settle(client.produce("t", batchOf(value)));
     assert.equal(errorMessage, null, `after ${bytes} bytes`);
