@@ -322,9 +322,11 @@ export class Services {
       silentMs: (node) => liveness.silentMs(node),
       findPeers: () => findPeers(peers, membersOf(config)),
     });
+    const usableNodes = new UsableNodes(base);
     const catchUp = new LocalCatchUp({
       ...base,
-      isCertain: (target) => segments.replicas.certaintyOf(target) === "certain",
+      isUsable: (node) => usableNodes.has(node),
+      replicas: segments.replicas,
       registered: () => membership.registered(),
       findEndOffsets: (partitions) => findEndOffsets(routes, partitions),
     });
@@ -355,7 +357,6 @@ export class Services {
 
     // Features and the broker.
     const isolation = new IsolationDetector(base);
-    const usableNodes = new UsableNodes(base);
     const context = {
       ...base,
       liveness,

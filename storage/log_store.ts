@@ -91,6 +91,8 @@ interface WalStoreOptions
   reserve: ReserveOptions | null;
   /** The checkpoint that recovery used, or `null` for a new store. */
   checkpoint: FoundCheckpoint["file"];
+  /** The file with the commit record that recovery used. */
+  lastCommitFile: string | null;
 }
 
 /** Implements {@link LogStore}. Owns all logs and the components that write them. Created by `openLogStore`. */
@@ -189,6 +191,7 @@ export class WalStore implements LogStore {
     });
     const recorder = new CommitRecorder(deps, {
       journal: log,
+      lastCommitFile: options.lastCommitFile,
       checkpointWriter: this.#checkpointWriter,
       requestCycle: () => {
         if (!this.#isClosed) this.#commit.requestCycle();

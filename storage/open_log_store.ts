@@ -112,6 +112,7 @@ export async function openLogStore(
       recovered,
       needsProvenEnd: options.needsProvenEnd ?? (() => false),
       reserve: options.reserve ?? null,
+      lastCommitFile: checkpoint.lastCommit.fileName,
       coldRanges: checkpoint.cold.ranges(),
       checkpoint: withoutCleanFlag(checkpoint, recovered, { crc, bootId }),
     });
@@ -168,7 +169,7 @@ function emptyCheckpoint(
   { crc, disk }: { crc: Crc32c; disk: Disk },
 ): FoundCheckpoint {
   const cold = new FoundColdLogs(disk, { crc, image });
-  const lastCommit = { record: null, isIntact: false, checkpointSequence: 0 };
+  const lastCommit = { record: null, fileName: null, isIntact: false, checkpointSequence: 0 };
   return { image, cold, lastCommit, isFallback: false, damaged: [], file: null };
 }
 

@@ -10,9 +10,10 @@
  * | 4 + 8 | journal epoch · sequence |
  * | 8 | sequence of the newest checkpoint |
  * | 1 | whether later commits may be acknowledged before their record is synced |
+ * | 1 | whether ends are omitted, because the file could not grow |
  * | 8 + 8 | the journal's written position · synced position |
- * | 4 | number of logs |
- * | … | per log: id (4), generation (4) and used bytes (8) of its last extent, end point (24), whether synced (1) |
+ * | 4 | number of ends |
+ * | … | per end: log id (4), generation (4) and used bytes (8) of its extent, end point (24), whether synced (1) |
  *
  * Releases before 0.3 ignore these files. Each start begins a new journal epoch, which invalidates their contents.
  *
@@ -44,7 +45,7 @@ export interface CommittedEnd {
   generation: number;
   usedBytes: number;
   end: LogPoint;
-  /** Whether the commit synced the write. */
+  /** Whether the write is synced. */
   isSynced: boolean;
 }
 
@@ -56,9 +57,11 @@ export interface CommitRecord {
   checkpointSequence: number;
   /** Whether a power loss can leave this record as the newest, although later commits were acknowledged. */
   mayLag: boolean;
+  /** Whether `logs` is incomplete, because the disk was full. */
+  isPartial: boolean;
   journalWrittenPosition: number;
   journalSyncedPosition: number;
-  /** The logs that have bypassed the journal since the older checkpoint. */
+  /** For each log that has bypassed the journal since the older checkpoint: its synced end, and a later written one. */
   logs: CommittedEnd[];
 }
 
@@ -70,6 +73,7 @@ const RECORD = struct<CommitRecord>({
   sequence: u64,
   checkpointSequence: u64,
   mayLag: bool,
+  isPartial: bool,
   journalWrittenPosition: u64,
   journalSyncedPosition: u64,
   logs: list(
@@ -90,7 +94,8 @@ export function encodeCommitRecord(
 ): Uint8Array {
   out.clear().u32(0).u32(0);
   out.u32(record.journalEpoch).u64(record.sequence).u64(record.checkpointSequence);
-  out.bool(record.mayLag).u64(record.journalWrittenPosition).u64(record.journalSyncedPosition);
+  out.bool(record.mayLag).bool(record.isPartial);
+  out.u64(record.journalWrittenPosition).u64(record.journalSyncedPosition);
   out.u32(record.logs.length);
   for (const { end, generation, isSynced, logId, usedBytes } of record.logs) {
     out.u32(logId).u32(generation).u64(usedBytes);

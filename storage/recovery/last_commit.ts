@@ -20,7 +20,9 @@ import {
 export interface LastCommit {
   /** The newest valid record of the checkpoint's journal epoch, or `null` if there is none. */
   record: CommitRecord | null;
-  /** Whether both files are valid. An invalid one may have had a newer record. */
+  /** The file that has `record`. */
+  fileName: string | null;
+  /** Whether both files have a valid record of that epoch. Any other file may have had a newer record. */
   isIntact: boolean;
   /** A checkpoint with this sequence was durable. 0 if unknown. */
   checkpointSequence: number;
@@ -31,19 +33,21 @@ export async function readLastCommit(
   disk: ReadableDisk,
   { crc, image }: { crc: Crc32c; image: StoreImage },
 ): Promise<LastCommit> {
-  const records: CommitRecord[] = [];
+  const records: (CommitRecord & { name: string })[] = [];
   for (const name of COMMIT_RECORD_NAMES) {
     const bytes = await disk.readSmall(name).catch((error) => {
       if (!isLostSector(error)) throw error;
       return null;
     });
     const record = bytes && decodeCommitRecord(bytes, { crc, salt: image.salt });
-    if (record !== null) records.push(record);
+    if (record !== null) records.push({ ...record, name });
   }
-  records.sort((a, b) => b.sequence - a.sequence);
+  const current = records.filter(({ journalEpoch }) => journalEpoch === image.journalEpoch);
+  current.sort((a, b) => b.sequence - a.sequence);
   return {
-    record: records.find(({ journalEpoch }) => journalEpoch === image.journalEpoch) ?? null,
-    isIntact: records.length === COMMIT_RECORD_NAMES.length,
+    record: current[0] ?? null,
+    fileName: current[0]?.name ?? null,
+    isIntact: current.length === COMMIT_RECORD_NAMES.length,
     checkpointSequence: Math.max(0, ...records.map((record) => record.checkpointSequence)),
   };
 }
@@ -52,17 +56,21 @@ export async function readLastCommit(
 export function committedEndsOf(
   logs: readonly LogImage[],
   record: CommitRecord | null,
-): Map<number, CommittedEnd> {
-  const recorded = new Map(record?.logs.map((end) => [end.logId, end]));
-  const ends = new Map<number, CommittedEnd>();
+): Map<number, CommittedEnd[]> {
+  const recorded = Map.groupBy(record?.logs ?? [], ({ logId }) => logId);
+  const ends = new Map<number, CommittedEnd[]>();
   for (const log of logs) {
-    const committed = recorded.get(log.id);
-    if (committed === undefined || committed.end.position <= log.knownEnd.position) continue;
-    const extent = log.extents.findLast(({ generation, journalEpoch }) =>
-      generation === committed.generation && journalEpoch === record!.journalEpoch
-    );
-    // A later truncation has removed the extent, or has shrunk it to its used size.
-    if (extent !== undefined && extent.usedBytes < extent.sizeBytes) ends.set(log.id, committed);
+    const ahead = recorded.get(log.id)?.filter((end) => isAhead(end, log, record!.journalEpoch));
+    if (ahead?.length) ends.set(log.id, ahead);
   }
   return ends;
+}
+
+function isAhead(committed: CommittedEnd, log: LogImage, epoch: number): boolean {
+  if (committed.end.position <= log.knownEnd.position) return false;
+  const extent = log.extents.findLast(({ generation, journalEpoch }) =>
+    generation === committed.generation && journalEpoch === epoch
+  );
+  // A later truncation has removed the extent, or has shrunk it to its used size.
+  return extent !== undefined && extent.usedBytes < extent.sizeBytes;
 }

@@ -92,6 +92,51 @@ Deno.test("Recovery reports unsynced writes that are missing without a power los
   }
 });
 
+Deno.test("Recovery reports lost writes that a later sync had made durable", async () => {
+  for (const unsyncedCount of [0, 2]) {
+    const { append, clock, cutPower, drive, log, open } = await setUp({ durability: "none" });
+    await append(2, LARGE);
+    const older = drive.copyFile(FILE);
+    await append(3, LARGE);
+    await clock.settle(log.sync());
+    await append(unsyncedCount, LARGE);
+    if (unsyncedCount === 0) cutPower();
+    drive.putFile(FILE, older);
+    assert.deepEqual(corruptRangesOf((await open()).get("log")!), [[2, 5]]);
+  }
+});
+
+Deno.test("A commit record of an earlier journal epoch leaves the ends unproven", async () => {
+  for (const name of COMMIT_RECORD_NAMES) {
+    const { drive, open } = await setUp();
+    const older = drive.copyFile(name);
+    assert.equal((await open()).recovery.areEndsProven, true);
+    drive.putFile(name, older);
+    assert.equal((await open()).recovery.areEndsProven, false);
+  }
+});
+
+Deno.test("A start that fails at a commit record retains the proof of the journal's end", async () => {
+  for (const file of COMMIT_RECORD_NAMES) {
+    const { clock, drive, log, open } = await setUp();
+    await clock.settle(log.append(batchOf(new TextEncoder().encode("<value>"))));
+    drive.fail({ op: "write", code: "Io", file });
+    await assert.rejects(open());
+    corruptText(drive, "<value>");
+    await assert.rejects(open(), CorruptJournalError, file);
+  }
+});
+
+Deno.test("A commit record that can't grow on a full disk fails no append", async () => {
+  const { clock, drive, open, store } = await setUp({
+    limits: { ...LIMITS, extentBytesMin: 4096 },
+  });
+  drive.capacityBytes = drive.usedBytes;
+  const logs = Array.from({ length: 200 }, (_, number) => store.create(`${number}`));
+  await clock.settle(Promise.all(logs.map((log) => log.append(batchOf(new Uint8Array(LARGE))))));
+  assert.equal((await open()).recovery.areEndsProven, false);
+});
+
 Deno.test("After a power loss, recovery reports a lost journal end, or that the ends are unproven", async () => {
   for (const state of ["busy", "idle", "needsProvenEnd"]) {
     const { append, clock, cutPower, drive, open } = await setUp({

@@ -319,19 +319,19 @@ class Recovery {
     }
     const work = async () => {
       for (let log = pending.pop(); log !== undefined; log = pending.pop()) {
-        await this.#scanTail(log, ends.get(log.id));
+        await this.#scanTail(log, ends.get(log.id) ?? []);
       }
     };
     await Promise.all(Array.from({ length: SCAN_CONCURRENCY }, work));
   }
 
-  async #scanTail(log: LogImage, committed: CommittedEnd | undefined): Promise<void> {
-    const committedPosition = committed?.end.position ?? 0;
+  async #scanTail(log: LogImage, committed: readonly CommittedEnd[]): Promise<void> {
+    const committedPosition = Math.max(0, ...committed.map(({ end }) => end.position));
     const isJournaledFrom = (start: number) =>
       this.#journalHasAll(log, { start, endMin: committedPosition });
     const scan = new TailScan(log, this.#world, {
       isEndProven: this.#report.areEndsProven,
-      synced: committed?.isSynced ? committed : undefined,
+      synced: committed.find(({ isSynced }) => isSynced),
       isJournaledFrom,
     });
     const torn = await scan.run(() => {});
@@ -476,7 +476,8 @@ function areEndsProven({ image, lastCommit }: FoundCheckpoint, bootId: string): 
   // A store without a journal accepts no appends.
   if (!image.logs.some(({ id }) => id === CATALOG_LOG_ID)) return true;
   const { isIntact, record } = lastCommit;
-  return isIntact && record !== null && (!record.mayLag || isSameBoot(image, bootId));
+  if (!isIntact || record === null || record.isPartial) return false;
+  return !record.mayLag || isSameBoot(image, bootId);
 }
 
 /** Returns the location after a log's last frame, or `null` if it has no extent. */

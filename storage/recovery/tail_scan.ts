@@ -166,7 +166,7 @@ export class TailScan {
       }
       const verdict = cursor.tryValidate() ?? await this.#validate(cursor);
       if (verdict !== "frame") {
-        // A lost range that starts inside a sector would also have damaged the previous frame.
+        // A zeroed sector would also have damaged a previous frame that ends inside it.
         const mayHideFrames = this.#isBeforeSyncedEnd ||
           (!this.#expected.isEndProven && isSectorStart(image.start + cursor.location));
         const isCleanEnd = verdict === "empty" && next === undefined && !mayHideFrames;

@@ -403,6 +403,7 @@ export class CheckpointManager {
       start = this.#journalImage();
       startTail = journal.log.tail!;
       await this.#copyRecords();
+      await this.#options.recorder.prepareEpoch();
       await checkpointWriter.write(() => this.#image(start));
     } catch (error) {
       // No checkpoint references the new journal. Free it, or each rejected append would leak space on a full disk.

@@ -18,6 +18,7 @@ import {
   encodeCommitRecord,
 } from "../layout/mod.ts";
 import type { CheckpointWriter } from "./checkpoint_writer.ts";
+import { isNoSpace } from "./extent_placer.ts";
 import type { LogState } from "./log_state.ts";
 import { alignBlock } from "./staging.ts";
 import type { StoreDeps } from "./store_parts.ts";
@@ -34,10 +35,15 @@ export type CommitDurability = "written" | "synced" | "proven";
 /** Dependencies of a {@link CommitRecorder}. */
 export interface CommitRecorderOptions {
   journal: LogState;
+  /** The file with the record that recovery used. */
+  lastCommitFile: string | null;
   checkpointWriter: Pick<CheckpointWriter, "sequence">;
   /** Starts a commit cycle, even on an idle store. */
   requestCycle: () => void;
 }
+
+/** By log id. `serial` is that of the last checkpoint that had started before the write. */
+type Ends = Map<number, CommittedEnd & { serial: number }>;
 
 /** Owns the files of the commit record. The group commit calls it in each cycle. */
 export class CommitRecorder {
@@ -45,8 +51,9 @@ export class CommitRecorder {
   readonly #options: CommitRecorderOptions;
   /** The first file is overwritten next. The second has the last synced record. */
   readonly #files: DiskFile[] = [];
-  /** By log id. `serial` is that of the last checkpoint that had started before the write. */
-  readonly #ends = new Map<number, CommittedEnd & { serial: number }>();
+  readonly #syncedEnds: Ends = new Map();
+  /** ⛔ An unsynced end proves nothing after a power loss, so it must not replace the synced one. */
+  readonly #unsyncedEnds: Ends = new Map();
   readonly #out = new ByteWriter();
   #blocks = new Uint8Array(0);
   #sequence = 0;
@@ -70,14 +77,33 @@ export class CommitRecorder {
     return this.#isSyncDue;
   }
 
-  /** Replaces both records. Call it when a checkpoint of the new journal epoch is durable. @throws {DiskError} */
-  async startEpoch(): Promise<void> {
-    for (const name of COMMIT_RECORD_NAMES.slice(this.#files.length)) {
-      this.#files.push(await this.#store.disk.open(name, { create: true }));
+  /**
+   * Writes the first record of a journal epoch. ⛔ Call it before the epoch's first checkpoint. The other file retains
+   * the previous record, so that recovery finds one for either checkpoint.
+   *
+   * @throws {DiskError}
+   */
+  async prepareEpoch(): Promise<void> {
+    const { disk } = this.#store;
+    const names = this.#options.lastCommitFile === COMMIT_RECORD_NAMES[0]
+      ? COMMIT_RECORD_NAMES.toReversed()
+      : COMMIT_RECORD_NAMES;
+    for (const name of names.slice(this.#files.length)) {
+      this.#files.push(await disk.open(name, { create: true }));
     }
-    this.#ends.clear();
+    for (const file of this.#files) {
+      if (file.sizeBytes < DIRECT_BLOCK_BYTES) await disk.allocate(file, DIRECT_BLOCK_BYTES);
+    }
+    this.#syncedEnds.clear();
+    this.#unsyncedEnds.clear();
     this.#mayLag = false;
-    await this.write("proven");
+    await this.#writeCached(this.#nextRecord("proven", false));
+    await disk.commit([], [this.#files[0]!]);
+  }
+
+  /** Replaces the previous epoch's record. Call it when the first checkpoint is durable. @throws {DiskError} */
+  async startEpoch(): Promise<void> {
+    this.#files.reverse();
     await this.write("proven");
   }
 
@@ -85,13 +111,23 @@ export class CommitRecorder {
   add(log: LogState, { isSynced, serial }: { isSynced: boolean; serial: number }): void {
     const { generation, laidOutBytes: usedBytes } = log.tail!;
     const end = { ...log.laidOut };
-    this.#ends.set(log.id, { logId: log.id, generation, usedBytes, end, isSynced, serial });
+    const ends = isSynced ? this.#syncedEnds : this.#unsyncedEnds;
+    ends.set(log.id, { logId: log.id, generation, usedBytes, end, isSynced, serial });
+    if (isSynced) this.#unsyncedEnds.delete(log.id);
+  }
+
+  /** Call it when the current commit has synced all files, before {@link add}. */
+  markAllSynced(): void {
+    for (const [logId, end] of this.#unsyncedEnds) {
+      this.#syncedEnds.set(logId, { ...end, isSynced: true });
+    }
+    this.#unsyncedEnds.clear();
   }
 
   /** Drops the ends that the checkpoint with this serial contains. */
   dropBefore(serial: number): void {
-    for (const [logId, end] of this.#ends) {
-      if (end.serial < serial) this.#ends.delete(logId);
+    for (const ends of [this.#syncedEnds, this.#unsyncedEnds]) {
+      for (const [logId, end] of ends) if (end.serial < serial) ends.delete(logId);
     }
   }
 
@@ -102,16 +138,12 @@ export class CommitRecorder {
     const isBusy = durability === "synced" && this.#timer !== null;
     const mayLag = isDue ? this.#hasLagged : this.#mayLag || isBusy;
     const mustSync = isDue || durability === "proven" || (durability === "synced" && !this.#mayLag);
-    const file = this.#files[0]!;
-    const length = this.#encode(this.#nextRecord(durability, mayLag));
-    const write = { file, fileOffset: 0, buffer: this.#blocks, bufferOffset: 0, length };
-    if (file.sizeBytes < length) await disk.allocate(file, length);
-    await disk.writeCached(write);
+    await this.#writeCached(this.#nextRecord(durability, mayLag));
     if (!mustSync) {
       this.#hasLagged ||= durability === "synced";
       return;
     }
-    await disk.commit([], [file]);
+    await disk.commit([], [this.#files[0]!]);
     this.#files.reverse();
     this.#mayLag = mayLag;
     if (isDue) this.#isSyncDue = false;
@@ -132,10 +164,25 @@ export class CommitRecorder {
       sequence: ++this.#sequence,
       checkpointSequence: checkpointWriter.sequence,
       mayLag,
+      isPartial: false,
       journalWrittenPosition: position,
       journalSyncedPosition: durability === "written" ? journal.extentsSyncedPosition : position,
-      logs: [...this.#ends.values()],
+      logs: [...this.#syncedEnds.values(), ...this.#unsyncedEnds.values()],
     };
+  }
+
+  /** A full disk must not fail the commit, which may be the deletion that frees space. */
+  async #writeCached(record: CommitRecord): Promise<void> {
+    const { disk } = this.#store;
+    const file = this.#files[0]!;
+    let length = this.#encode(record);
+    try {
+      if (file.sizeBytes < length) await disk.allocate(file, length);
+    } catch (error) {
+      if (!isNoSpace(error)) throw error;
+      length = this.#encode({ ...record, isPartial: true, logs: [] });
+    }
+    await disk.writeCached({ file, fileOffset: 0, buffer: this.#blocks, bufferOffset: 0, length });
   }
 
   /** Fills `#blocks`, and returns the length to write. For a partial block, the kernel might have to read the disk. */

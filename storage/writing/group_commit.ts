@@ -360,7 +360,7 @@ export class GroupCommit {
       this.#maybeMove(cycle);
       if (committed !== undefined) await committed;
       if (this.#hasWritten) this.#measureCommit(cycle);
-      if (this.#hasWritten || this.#recorder.isSyncDue) await this.#writeCommitRecord(cycle);
+      if (this.#needsCommitRecord(cycle)) await this.#writeCommitRecord(cycle);
       this.#finishCommit(cycle);
     } catch (error) {
       // Fail immediately, because the move in progress may take a long time on a failing disk.
@@ -472,14 +472,21 @@ export class GroupCommit {
     this.counts.syncs += this.#filesToSync.length;
   }
 
+  /** A sync finds no dirty file if a checkpoint has just synced them. It still makes the unsynced logs durable. */
+  #needsCommitRecord({ mustSync }: Cycle): boolean {
+    if (this.#hasWritten || this.#recorder.isSyncDue) return true;
+    return mustSync && this.#unsyncedLogs.length > 0;
+  }
+
   #writeCommitRecord({ mustSync, needsProvenEnd }: Cycle): Promise<void> {
     this.#steps++;
     this.#hasWritten = true;
     const { serial } = this.#checkpoints;
+    if (mustSync) this.#recorder.markAllSynced();
     for (const { log } of this.#layout.placements) {
       this.#recorder.add(log, { isSynced: mustSync || log.durability === "each", serial });
     }
-    if (this.#filesToSync.length === 0) return this.#recorder.write("written");
+    if (!mustSync && this.#filesToSync.length === 0) return this.#recorder.write("written");
     return this.#recorder.write(needsProvenEnd ? "proven" : "synced");
   }
 

@@ -16,22 +16,28 @@ import { Backoff, type Clock, type Logger, sleep } from "../../../world/mod.ts";
 import { counted } from "../../../world/units.ts";
 import { withLimit } from "../../common/mod.ts";
 import { type Metadata, segmentOf } from "../../metadata/mod.ts";
-import { logNameOf, type SegmentTarget, targetOf } from "../../replication/mod.ts";
+import { logNameOf, type Replicas, targetOf } from "../../replication/mod.ts";
 
 /** Time without progress after which a lagging node reports ready, in milliseconds. */
 export const CATCH_UP_STALL_MS = 30_000;
 /** Delay between two checks of a node that is catching up. */
 export const CATCH_UP_BACKOFF: Backoff = new Backoff({ minMs: 10, maxMs: 500 });
 
+/** The newest metadata version of 0.3, the first release that probes empty segments. */
+const PROBING_FORMAT_MIN = 3;
+/** Maximum number of recoveries that one check starts. */
+const RECOVERIES_PER_PASS = 1024;
+
 /** Dependencies of {@link LocalCatchUp}. */
 export interface LocalCatchUpDeps {
   readonly nodeId: number;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly metadata: Pick<Metadata, "state">;
+  readonly metadata: Pick<Metadata, "propose" | "state">;
   readonly raft: Pick<RaftNode, "status">;
   readonly store: Pick<LogStore, "get">;
-  readonly isCertain: (target: SegmentTarget) => boolean;
+  readonly isUsable: (node: number) => boolean;
+  readonly replicas: Pick<Replicas, "certaintyOf">;
   /** Resolves when local metadata includes everything that was committed before this start. */
   readonly registered: () => Promise<void>;
   /** See `findEndOffsets()`. */
@@ -89,6 +95,7 @@ export class LocalCatchUp {
       await this.#fetchTargets();
       await this.#removeCaughtUp();
       if (this.#pending.size === 0) return;
+      await this.#recoverUnprobed();
       this.#checkStall();
       await sleep(clock, CATCH_UP_BACKOFF.ceilingMs(pass));
     }
@@ -130,9 +137,30 @@ export class LocalCatchUp {
     this.#partitions = partitions;
   }
 
+  /** A leader before 0.3 never probes an empty segment, so only a recovery seals it. That needs the other replicas. */
+  async #recoverUnprobed(): Promise<void> {
+    const { isUsable, logger, metadata, replicas } = this.#deps;
+    if (this.#isStopped) return;
+    const unprobed = [...this.#pending].filter((replica) => {
+      const info = this.#infoOf(replica);
+      if (info?.length !== null || info.isSealing) return false;
+      if (replicas.certaintyOf(replica) !== "uncertain") return false;
+      const { build } = metadata.state.nodes.get(info.leader) ?? {};
+      const isOlderLeader = build !== undefined && build.formatMax < PROBING_FORMAT_MIN;
+      const isEmpty = replica.highWatermark === info.baseOffset;
+      return isOlderLeader && isEmpty && info.replicas.every(isUsable);
+    });
+    const seals = unprobed.slice(0, RECOVERIES_PER_PASS).map(({ partition, segment }) =>
+      metadata.propose({ kind: "beginSeal", partition, segment })
+    );
+    await Promise.all(seals).catch((error) => {
+      logger.log("debug", "failed to start a recovery; retrying", { error: String(error) });
+    });
+  }
+
   /** Compares a replica with its target, and records any progress. */
   #measure(replica: PendingReplica): "lagging" | "done" {
-    const { clock, isCertain, nodeId, store } = this.#deps, info = this.#infoOf(replica);
+    const { clock, nodeId, replicas, store } = this.#deps, info = this.#infoOf(replica);
     if (this.#isStopped) return "lagging"; // the store may be closed
     // The segment was deleted, offloaded or moved, or there is no other replica to copy from.
     if (!info?.replicas.includes(nodeId) || info.replicas.length === 1) return "done";
@@ -143,7 +171,8 @@ export class LocalCatchUp {
       this.#progressMs = clock.nowMs();
     }
     const isDone = info.length === null
-      ? isCertain(target) && info.baseOffset + endOffset >= (replica.highWatermark ?? Infinity)
+      ? replicas.certaintyOf(target) === "certain" &&
+        info.baseOffset + endOffset >= (replica.highWatermark ?? Infinity)
       : endPosition >= info.length;
     return isDone ? "done" : "lagging";
   }

@@ -46,6 +46,26 @@ for (const scenario of ["lastRelease", "nextBuild"] as const) {
   });
 }
 
+Deno.test("A node that is upgraded after a kill catches up on the empty segments of older leaders", async () => {
+  const { newer, older } = await buildsOf("lastRelease") as BuildPair;
+  const cluster = directedCluster("upgrade after a kill", { nodes: 3 });
+  const [first, , last] = cluster.machines as [Machine, Machine, Machine];
+  for (const machine of cluster.machines) machine.build = older;
+  await cluster.start();
+  const topics = ["a", "b", "c", "d", "e", "f"];
+  const askFirst = await cluster.connect("n1");
+  for (const topic of topics) assert.equal(await askFirst(`REGISTER ${topic}`), "OK");
+  last.kill();
+  last.build = newer;
+  last.start();
+  await cluster.clock.runFor(20_000);
+  first.kill();
+  await cluster.clock.runFor(20_000);
+  const askLast = await cluster.connect("n3");
+  for (const topic of topics) assert.equal(await askLast(`PUT ${topic} value`), "OK");
+  cluster.finish();
+});
+
 Deno.test("A seed replays a cluster of two builds exactly", async () => {
   const options = { seed: 3, scenario: "nextBuild" } as const;
   assert.equal((await process.mustPass(options)).digest, (await process.mustPass(options)).digest);
