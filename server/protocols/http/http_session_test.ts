@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
-import type { IncomingMessage } from "node:http";
+import type { IncomingMessage, ServerResponse } from "node:http";
 import { fake } from "../../../tests/helpers/fake.ts";
 import { crc32cByTables } from "../../../storage/mod.ts";
 import { type Connection, sleep } from "../../../world/mod.ts";
@@ -438,8 +438,15 @@ Deno.test("HttpSession responds with an error to non-HTTP input and to oversized
 
 Deno.test("HttpSession.finish() closes idle connections and live streams, but completes requests", async () => {
   const idle = new TestClient();
+  const closed = Promise.withResolvers<void>();
+  const onRequest = (message: unknown) =>
+    (message as { response: ServerResponse }).response.once("close", closed.resolve);
+  subscribe("http.server.request.start", onRequest);
   await idle.send("GET /live HTTP/1.1\nHost: localhost\n\n");
   await idle.until(/live\n$/);
+  // The client can have the response before the session is idle.
+  await closed.promise;
+  unsubscribe("http.server.request.start", onRequest);
   // This request crosses the shutdown.
   const sent = idle.send(`${POST}Content-Length: 1\n\n1`).catch(() => {});
   idle.session.finish();

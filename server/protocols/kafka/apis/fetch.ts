@@ -28,7 +28,8 @@ export const Fetch = api(FETCH, async (request, call) => {
     memory: call.memory,
     waitMs: Math.min(request.maxWaitMs, WAIT_MS_MAX),
     startWait: (targets, waitMs) => {
-      hasWaited = true;
+      // Without targets, it waits only for reads of existing records.
+      hasWaited ||= targets.length > 0;
       if (session !== null) last.arrivals.add(session.changed);
       return endOnArrival(
         broker.waitForData(targets, waitMs, { followsLeaders: true }),
