@@ -136,7 +136,7 @@ function linesOf(segment: Segment): string[] {
       ? []
       : [`  ${readErrors}. If reads succeed again before you accept, nothing is lost.`],
     ...groups.length === 0 ? [] : [
-      `  groups that may lose a commit, as far as their names are legible: ${groups.join(", ")}`,
+      `  groups that may lose a commit (a name may be garbled or missing): ${groups.join(", ")}`,
     ],
     ...effects.map((text) => `  - ${text}`),
     ...problem === null ? [] : [`  The last attempt failed: ${problem}`],

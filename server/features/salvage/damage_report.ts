@@ -35,7 +35,7 @@ export interface Loss {
   readonly hidden: { producerId: string; firstOffset: number; endOffset: number }[];
   /** The nodes whose replica has sectors that fail with read errors. Absent in reports from 0.2.0. */
   readonly unreadableOn?: number[];
-  /** Groups that may lose a commit. The list may be incomplete. Absent in reports from 0.2.0. */
+  /** Groups that may lose a commit. A name may be garbled or missing. Absent in reports from 0.2.0. */
   readonly groups?: string[];
   /** What can follow from the acceptance, as sentences. */
   readonly effects: string[];

@@ -43,6 +43,8 @@ import type { PartitionInfo } from "../../../metadata/mod.ts";
 const KIND = { groupId: 0, transactionalId: 1, transactionChange: 2 } as const;
 /** Maximum length of a name that {@link findOffsetKeys} recognizes, in bytes. */
 const FOUND_NAME_BYTES_MAX = 300;
+/** Matches a control character, or the replacement for invalid UTF-8. */
+const ILLEGIBLE = /[\p{Cc}\uFFFD]/u;
 const HAS_COMMIT_METADATA = 1;
 const IS_FROM_TRANSACTION = 2;
 const IS_MIRRORED = 4;
@@ -133,7 +135,8 @@ export function* findOffsetKeys(bytes: Uint8Array): Generator<OffsetRecordKey> {
     const length = at + 4 <= bytes.length ? getU32(bytes, at) : 0;
     const end = at + 4 + length;
     if (length === 0 || length > FOUND_NAME_BYTES_MAX || end > bytes.length) return null;
-    return { text: decoder.decode(bytes.subarray(at + 4, end)), end };
+    const text = decoder.decode(bytes.subarray(at + 4, end));
+    return ILLEGIBLE.test(text) ? null : { text, end };
   };
   for (let at = 0; at < bytes.length; at++) {
     const partition = bytes[at] === KIND.groupId ? nameAt(at + 5) : null;
