@@ -6,7 +6,7 @@
  */
 
 import { UnavailableError } from "../../common/mod.ts";
-import { isHole, type SegmentInfo } from "../../metadata/mod.ts";
+import { isHole, type PartitionInfo, type SegmentInfo } from "../../metadata/mod.ts";
 import { segmentsIn } from "../../partitions/mod.ts";
 import { MessageReader } from "../../records/mod.ts";
 import {
@@ -23,6 +23,7 @@ import {
   decodeOffsetRecord,
   INTERNAL_OFFSETS_TOPIC,
   type OffsetRewriter,
+  type SegmentSwap,
   type TableKey,
 } from "../groups/offsets/mod.ts";
 import { affectedGroupsOf } from "./affected_groups.ts";
@@ -30,9 +31,12 @@ import type { Copies, CopiesDeps, Sealed } from "./copies.ts";
 import { PatchedLog } from "./patched_log.ts";
 
 const HELD_STATE_RPC = defineService("salvage", {
-  holdsEntries: rpc<number, boolean>(),
-  /** Returns false if no node holds the entries. */
-  rewriteEntries: coordinatorRpc<[end: number], boolean>({ isIdempotent: true }),
+  heldEnd: rpc<null, number>(),
+  /** Returns false if no node holds all entries. */
+  rewriteEntries: coordinatorRpc<[first: number, end: number], boolean>({ isIdempotent: true }),
+  /** Returns the end of the coordinator's table. */
+  expectSalvage: coordinatorRpc<[swap: SegmentSwap], number>({ isIdempotent: true }),
+  rewriteAfterSalvage: coordinatorRpc<[end: number], void>({ isIdempotent: true }),
   rewriteTombstones: coordinatorRpc<[keys: TableKey[]], void>({ isIdempotent: true }),
   /** Takes the partition. Returns false if the callee doesn't lead it. */
   saveQueues: rpc<string, boolean>(),
@@ -63,8 +67,13 @@ export class HeldState {
     this.#deps = deps;
     this.#copies = copies;
     this.endpoints = serve(HELD_STATE_RPC, {
-      holdsEntries: (end) => offsetRewriter.holds(end),
-      rewriteEntries: ([_segment, end]) => this.#handleRewriteEntries(end),
+      heldEnd: () => offsetRewriter.heldEnd,
+      rewriteEntries: ([_segment, first, end]) => this.#handleRewriteEntries(first, end),
+      expectSalvage: ([_segment, swap]) => {
+        offsetRewriter.expectSalvage(swap);
+        return offsetRewriter.heldEnd;
+      },
+      rewriteAfterSalvage: ([_segment, end]) => offsetRewriter.rewriteAfterSalvage(end),
       rewriteTombstones: ([_segment, keys]) => offsetRewriter.rewriteTombstones(keys),
       saveQueues: async (partition) => {
         const led = segments.leaderSegment(partition);
@@ -84,7 +93,8 @@ export class HeldState {
     }
     const end = log.lost.at(-1)?.endOffset;
     if (partition.name !== INTERNAL_OFFSETS_TOPIC || end === undefined) return null;
-    const isHeld = await callCoordinator(this.#deps.routes, this.endpoints.rewriteEntries, [end])
+    const { routes } = this.#deps, first = log.lost[0]!.firstOffset;
+    const isHeld = await callCoordinator(routes, this.endpoints.rewriteEntries, [first, end])
       .catch(fallbackOnOlderNode(null));
     if (!isHeld) {
       return {
@@ -92,34 +102,61 @@ export class HeldState {
         groups: await affectedGroupsOf(this.#deps, sealed),
       };
     }
-    // The table doesn't remember deletions. A lost tombstone matters only if an older record of its key survives.
+    await this.#saveDeletions(partition, end);
+    return { entries: "rewritten", groups: [] };
+  }
+
+  /**
+   * Announces the swap of a segment whose entries are `lost`. If the coordinator holds some of them, returns the end of
+   * the loss, for {@link saveAfterSwap}. Otherwise returns `null`.
+   */
+  async prepareSwap(swap: SegmentSwap, { lost }: PatchedLog): Promise<number | null> {
+    const heldEnd = await callCoordinator(this.#deps.routes, this.endpoints.expectSalvage, [swap]);
+    return heldEnd > lost[0]!.firstOffset ? lost.at(-1)!.endOffset : null;
+  }
+
+  /**
+   * Saves a table that ended inside the loss. ⛔ That is unsafe before the swap: the table can't read the newer intact
+   * records, and a newer lost record may still come back.
+   */
+  async saveAfterSwap(end: number): Promise<void> {
+    const { metadata, routes } = this.#deps;
+    const partition = metadata.state.partitions.get(INTERNAL_OFFSETS_TOPIC)!;
+    // The swap may have failed, and another rewrite may have replaced the segment without a loss.
+    if ((partition.lost?.end ?? 0) < end) return;
+    await callCoordinator(routes, this.endpoints.rewriteAfterSalvage, [end]);
+    await this.#saveDeletions(partition, end);
+  }
+
+  /** The table doesn't remember deletions. A lost tombstone matters only if an older record of its key survives. */
+  async #saveDeletions(partition: PartitionInfo, end: number): Promise<void> {
     for (const entry of partition.segments.filter(({ baseOffset }) => baseOffset < end)) {
       for (const earlier of await segmentsIn(this.#deps, { partition, entry })) {
         if (!isHole(earlier)) await this.#rewriteTombstones({ partition, segment: earlier });
       }
     }
-    return { entries: "rewritten", groups: [] };
   }
 
-  /** A coordinator that can't load the table hands over to a node that has loaded it before the damage. */
-  async #handleRewriteEntries(end: number): Promise<boolean> {
+  /** A coordinator that can't load the table hands over to the node that has read the most of the loss. */
+  async #handleRewriteEntries(first: number, end: number): Promise<boolean> {
     const { isUsable, metadata: { state }, nodeId, offsetRewriter, peers, segments } = this.#deps;
-    if (offsetRewriter.holds(end)) {
+    if (offsetRewriter.heldEnd >= end) {
       await offsetRewriter.rewriteEntries(end);
       return true;
     }
+    let furthest = { node: nodeId, heldEnd: Math.max(first, offsetRewriter.heldEnd) };
     for (const node of [...state.nodes.keys()]) {
       if (node === nodeId || !isUsable(node) || state.draining.has(node)) continue;
-      const isHeld = await HELD_STATE_RPC.holdsEntries.call(peers, node, end).catch(
-        fallbackOnOlderNode(false),
+      const heldEnd = await HELD_STATE_RPC.heldEnd.call(peers, node, null).catch(
+        fallbackOnOlderNode(0),
       );
-      if (!isHeld) continue;
-      await segments.leaderSegment(INTERNAL_OFFSETS_TOPIC)?.seal(node);
-      throw new UnavailableError(
-        `the coordinator is moving to node ${node}, which still holds the offsets`,
-      );
+      if (heldEnd > furthest.heldEnd) furthest = { node, heldEnd };
     }
-    return false;
+    if (furthest.node === nodeId) return false;
+    await segments.leaderSegment(INTERNAL_OFFSETS_TOPIC)?.seal(furthest.node);
+    throw new UnavailableError(
+      `the coordinator is moving to node ${furthest.node}, which still holds the offsets`,
+    );
   }
 
   async #saveQueues(partition: string): Promise<void> {

@@ -72,6 +72,8 @@ interface Suspect {
   examinations: number;
   /** See {@link Salvager.producersOf}. */
   producers: Uint8Array | null;
+  /** The result of {@link HeldState.prepareSwap}. While it is set, the suspect outlasts the swap, and is reported. */
+  unsavedEnd: number | null;
 }
 
 /** The result of reading all copies of a segment. */
@@ -123,8 +125,10 @@ export class Salvager {
 
   /** The damaged segments. Those that wait for an operator come first. */
   get report(): DamagedSegment[] {
-    const all = [...this.#suspects].flatMap(([name, { failingNodes, loss, state, target }]) => {
-      if (state === null || this.#deps.metadata.state.isGone(target)) return [];
+    const all = [...this.#suspects].flatMap(([name, suspect]) => {
+      const { failingNodes, loss, state, target, unsavedEnd } = suspect;
+      const isDone = unsavedEnd === null && this.#deps.metadata.state.isGone(target);
+      if (state === null || isDone) return [];
       const { index: partition, topic } = parsePartitionName(target.partition);
       const isUnreadable = state === "unreadable";
       const problem = isUnreadable
@@ -183,7 +187,10 @@ export class Salvager {
   async #pass(): Promise<void> {
     const suspects = this.#suspects,
       found = new Map((await this.#findSuspects()).map((each) => [logNameOf(each), each]));
-    for (const name of suspects.keys()) if (!found.has(name)) suspects.delete(name);
+    for (const [name, { target, unsavedEnd }] of suspects) {
+      if (unsavedEnd !== null) found.set(name, target);
+      else if (!found.has(name)) suspects.delete(name);
+    }
     this.#job.retain((name) => found.has(name));
     for (const [name, target] of found) {
       const suspect = suspects.getOrInsert(name, {
@@ -194,6 +201,7 @@ export class Salvager {
         loss: UNKNOWN_LOSS,
         examinedMs: -Infinity,
         producers: null,
+        unsavedEnd: null,
       });
       if (this.#job.isBackingOff(name, BACKOFF) || this.#stop.signal.aborted) continue;
       await this.#job.run(() => this.#advance(suspect), name);
@@ -222,7 +230,7 @@ export class Salvager {
   }
 
   async #advance(suspect: Suspect): Promise<void> {
-    if (await this.#advanceManifest(suspect)) return;
+    if (await this.#maybeSaveAfterSwap(suspect) || await this.#advanceManifest(suspect)) return;
     const { clock, isLive, nodeId } = this.#deps, sealed = await this.#find(suspect.target);
     if (sealed === null) return dismiss(suspect);
     // ⛔ D1. A node that is down may have the records. The first holder acts for all of them.
@@ -251,6 +259,16 @@ export class Salvager {
     if (suspect.state !== "salvaging") return;
     this.rewriting = sealed.partition.name;
     await this.#rewrite(suspect, sealed).finally(() => this.rewriting = null);
+    await this.#maybeSaveAfterSwap(suspect);
+  }
+
+  /** D8. Completes the salvage of a segment whose loss the coordinator holds in part. Returns whether it did. */
+  async #maybeSaveAfterSwap(suspect: Suspect): Promise<boolean> {
+    const { target, unsavedEnd } = suspect;
+    if (unsavedEnd === null || !this.#deps.metadata.state.isGone(target)) return false;
+    await this.#heldState.saveAfterSwap(unsavedEnd);
+    dismiss(suspect);
+    return true;
   }
 
   /** Returns whether the suspect starts a folded range whose manifest is lost. Unfolds it once that is accepted. */
@@ -422,6 +440,13 @@ export class Salvager {
     );
     assert(log.count === sealed.segment.count, "a salvaged log has every offset of its segment");
     const replicas = await log.finish(), fields = fieldsOf(sealed.segment, rebuilt);
+    if (examined.offsets?.entries === "lost") {
+      suspect.unsavedEnd = await this.#heldState.prepareSwap({
+        segment: number,
+        oldGeneration: sealed.segment.generation,
+        newGeneration: target.generation,
+      }, rebuilt.log);
+    }
     await metadata.propose({ kind: "salvageSegment", ...target, ...fields, replicas });
     logger.log("warn", "salvaged a damaged segment", {
       partition: name,
@@ -437,6 +462,7 @@ function dismiss(suspect: Suspect): void {
     loss: UNKNOWN_LOSS,
     examinedMs: -Infinity,
     producers: null,
+    unsavedEnd: null,
   });
 }
 

@@ -18,6 +18,8 @@ import { SeededRandom } from "../world/mod.ts";
 import { type DamagedCluster, damagedCluster, valueOf } from "./damaged_cluster.ts";
 
 const ONE_SEGMENT = { maxSegmentEntries: 100_000 };
+/** Time after which rule K2 applies to a table that has not caught up, in milliseconds. */
+const STALE_TABLE_MS = 200_000;
 
 function brokerOf({ node }: Machine): ClusterBroker {
   return node!.broker as ClusterBroker;
@@ -186,6 +188,77 @@ for (const holder of [0, 1, 2]) {
     await cluster.accept();
     await cluster.restart();
     assert.deepEqual(await committed(cluster, groups), [...groups.keys()]);
+    cluster.finish();
+  });
+}
+
+for (const step of [1, 2]) {
+  Deno.test(`Offsets survive in the furthest table, which ends inside the loss: follower ${step}`, async () => {
+    const cluster = await damagedCluster("behind", "", { ...ONE_SEGMENT, nodes: 3 });
+    await commitGroups(cluster, 5);
+    const [coordinator, furthest, other] = [0, step, 3 - step].map((each) =>
+      brokerOf(cluster.machines[(openOf(cluster).leader - 1 + each) % 3]!).committedOffsets
+    );
+    await cluster.clock.settle(other!.refresh());
+    const groups = await commitGroups(cluster, 60);
+    await cluster.clock.settle(furthest!.refresh());
+    await cluster.clock.settle(commit(cluster, { groupId: "<late>", offset: 1 }));
+    await wipeOpenSegment(cluster);
+    coordinator!.table.clear();
+    await cluster.scrub();
+    await cluster.clock.runFor(STALE_TABLE_MS);
+    const [loss] = await cluster.accept();
+    assert.match(loss!.effects.join(), /^A group may return to an earlier/);
+    await cluster.restart(undefined, "kill");
+    assert.deepEqual(await committed(cluster, ["<late>", ...groups]), [-1, ...groups.keys()]);
+    cluster.finish();
+  });
+}
+
+// The lost records are near the offsets 4, 120 and 185. The table stops at the second one.
+for (const maxSegmentEntries of [100, 150, 1000]) {
+  Deno.test(`A blocked table survives, but overrides no newer record and no fence: segments of ${maxSegmentEntries}`, async () => {
+    const cluster = await damagedCluster("blocked", "", { maxSegmentEntries });
+    const broker = () => brokerOf(cluster.machines[0]!);
+    const init = (owner: string) =>
+      cluster.call(() => broker().transactionAdmin.init("id", { timeoutMs: 60_000, owner }));
+    const groups = await commitGroups(cluster, 60);
+    const zombie = await init("");
+    const kafka = await cluster.connectKafka("n1");
+    const fillFrame = async () => {
+      for (let offset = 0; offset < 60; offset++) {
+        await kafka.commit("filler", { partition: "t", offset });
+      }
+    };
+    await fillFrame();
+    await init("<a later owner>");
+    await cluster.call(() => commit(cluster, { groupId: groups[1]!, offset: 500 }));
+    await cluster.call(() => broker().deleteGroup(groups[2]!));
+    await fillFrame();
+    await cluster.call(() => commit(cluster, { groupId: "<late>", offset: 1 }));
+    await cluster.restart(() => {
+      cluster.flip("<a later owner>");
+      cluster.flip("<late>");
+    });
+    await cluster.scrub();
+    await assert.rejects(cluster.call(() => broker().committedOffsets.refresh()));
+    const { table } = broker().committedOffsets;
+    assert.ok(table.transactionalIds.get("id") && table.groups.get(groups[2]!));
+    cluster.flip(groups[4]!);
+    await cluster.scrub();
+    for (let round = 0; round < 3; round++) {
+      await cluster.clock.runFor(STALE_TABLE_MS);
+      const loss = (await cluster.scrub()).find(({ state }) => state === "lost");
+      if (round === 0) assert.match(loss!.effects.join(), /^A group may return to an earlier/);
+      if (loss) await cluster.call((broker) => broker.acceptLoss(loss));
+    }
+    assert.equal(await cluster.check(), "");
+    await cluster.restart(undefined, "kill");
+    assert.deepEqual(await committed(cluster, groups), [0, 500, -1, ...groups.keys().drop(3)]);
+    await assert.rejects(
+      cluster.call(() => broker().transactionAdmin.end(zombie, { isCommit: false })),
+      /fenced/,
+    );
     cluster.finish();
   });
 }

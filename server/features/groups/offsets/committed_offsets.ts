@@ -74,6 +74,13 @@ export function inCurrentEpoch(
   };
 }
 
+/** The replacement of a damaged segment's log. */
+export interface SegmentSwap {
+  readonly segment: number;
+  readonly oldGeneration: number;
+  readonly newGeneration: number;
+}
+
 /** Owns the node's offset table and keeps it in sync with the offsets topic. The coordinators and reports read it. */
 export class CommittedOffsets {
   readonly #routes: Routes;
@@ -88,6 +95,8 @@ export class CommittedOffsets {
 
   /** The newest generation of any segment when the table was last empty. */
   #loadGeneration = 0;
+  /** By segment number, a newer generation that has every intact record of the one at the load. */
+  readonly #salvaged: Map<number, number> = new Map();
 
   /** @param options `mustAllowReload` throws to postpone the reload of a failed table. */
   constructor(
@@ -184,6 +193,16 @@ export class CommittedOffsets {
     return this.#topic?.lost?.end ?? 0;
   }
 
+  /** Exempts a salvaged log from K2, because a salvage removes no intact tombstone. An earlier compaction still counts. */
+  expectSalvage({ newGeneration, oldGeneration, segment }: SegmentSwap): void {
+    if (!this.#isRewritten(segment, oldGeneration)) this.#salvaged.set(segment, newGeneration);
+  }
+
+  /** A segment that predates the load has lost nothing since. Otherwise a slow load would restart for ever. */
+  #isRewritten(segment: number, generation: number): boolean {
+    return generation > this.#loadGeneration && generation !== this.#salvaged.get(segment);
+  }
+
   get #topic(): PartitionInfo | undefined {
     return this.#routes.partitionNow(INTERNAL_OFFSETS_TOPIC);
   }
@@ -194,6 +213,7 @@ export class CommittedOffsets {
   }
 
   #startLoad(): void {
+    this.#salvaged.clear();
     this.#caughtUpMs = this.#routes.clock.nowMs();
     this.#loadGeneration =
       this.#topic?.segments.reduce((max, { generation }) => Math.max(max, generation), 0) ?? 0;
@@ -231,9 +251,8 @@ export class CommittedOffsets {
     spec: { offset: number },
   ): boolean {
     const { table } = this, topic = this.#topic!;
-    const { generation } = segmentAt(topic, spec.offset), isCompacted = generation > 0;
-    // A segment that predates the load has lost nothing since. Otherwise a slow load would restart for ever.
-    const isRewritten = generation > this.#loadGeneration;
+    const { generation, number } = segmentAt(topic, spec.offset), isCompacted = generation > 0;
+    const isRewritten = this.#isRewritten(number, generation);
     const tombstoneMs = valueOf(TOPIC_SETTINGS.deleteRetentionMs, topic.topic.settings);
     // K2: reload the table if it hasn't caught up for a long time. Compaction may have removed a tombstone that the
     // table never applied, so a deleted group would stay in the table.

@@ -11,7 +11,7 @@
 import { type Clock, sleep } from "../../../../world/mod.ts";
 import { REQUEST_TIMEOUT_MS, UnavailableError } from "../../../common/mod.ts";
 import type { SegmentOwner } from "../coordination/mod.ts";
-import type { CommittedOffsets } from "./committed_offsets.ts";
+import type { CommittedOffsets, SegmentSwap } from "./committed_offsets.ts";
 import type { TableKey } from "./offset_record.ts";
 import {
   APPEND_BATCH_MESSAGES,
@@ -29,7 +29,7 @@ const IN_FLIGHT_WAIT_MS = 10;
 /** Dependencies of an {@link OffsetRewriter}. */
 export interface OffsetRewriterDeps {
   readonly clock: Clock;
-  readonly committedOffsets: Pick<CommittedOffsets, "lostEnd" | "table">;
+  readonly committedOffsets: Pick<CommittedOffsets, "expectSalvage" | "lostEnd" | "table">;
   readonly log: SegmentOwner;
   readonly writer: OffsetWriter;
 }
@@ -50,13 +50,27 @@ export class OffsetRewriter {
     this.#deps = deps;
   }
 
-  /** Whether this node's table has read all records before the offset `end`. Any node may have a table. */
-  holds(end: number): boolean {
+  /** The offset before which this node's table has read all records. Any node may have a table. */
+  get heldEnd(): number {
     const { table } = this.#deps.committedOffsets;
-    return table.end >= end && !table.hasFailed;
+    return table.hasFailed ? 0 : table.end;
   }
 
-  /** Durably rewrites all entries from before the offset `end`. Requires {@link holds}. */
+  /** Retains the table across the swap, however long the damage has blocked it. */
+  expectSalvage(swap: SegmentSwap): void {
+    this.#deps.committedOffsets.expectSalvage(swap);
+  }
+
+  /** Like {@link rewriteEntries}, after a salvage has given up records before `end`. Rewrites no transactional id. */
+  async rewriteAfterSalvage(end: number): Promise<void> {
+    // ⛔ D6. The fence depends on local metadata.
+    if (this.#deps.committedOffsets.lostEnd < end) {
+      throw new UnavailableError("the coordinator has not applied the salvage yet: retry");
+    }
+    await this.rewriteEntries(end);
+  }
+
+  /** Durably rewrites all entries from before the offset `end`. Fails if the table can't read all later records. */
   async rewriteEntries(end: number): Promise<void> {
     const { table } = this.#deps.committedOffsets;
     if (this.#run?.version !== table.version || this.#run.end < end) {
