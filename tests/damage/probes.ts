@@ -90,11 +90,13 @@ export class Probes {
       }
       return offset;
     });
-    const written = this.#contents.topics[topic]!, previous = written.at(-1)!;
+    const written = this.#contents.topics[topic]!;
+    // Copy the offset, because the retry of a lost batch changes it.
+    const previousOffset = written.at(-1)!.offset;
     written.push({ ...message, offset });
     return () =>
       assert.ok(
-        offset > previous.offset || this.#operator.rebuiltBy === "dump",
+        offset > previousOffset || this.#operator.rebuiltBy === "dump",
         `${topic} reused offset ${offset}`,
       );
   }
