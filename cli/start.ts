@@ -5,6 +5,7 @@
  * @module
  */
 
+import { emptyRootStore } from "../world/real/root_store.ts";
 import { ignoreDebuggerSignal } from "./debugger_signal.ts";
 import { whyUnsupportedDeno, whyUnsupportedSystem } from "./prerequisites.ts";
 import type { ProgramOptions } from "./program.ts";
@@ -35,5 +36,7 @@ export async function start(
   }
   if (args[0] === "serve") maybeRestartWithV8Flags();
   const { runProgram } = await import("./program.ts");
+  // In a checkout, that import may have needed the public CAs to download all dependencies.
+  emptyRootStore();
   return await runProgram(args, options);
 }

@@ -5,7 +5,7 @@
  */
 
 import { type Address, type Connection, type Network, NetworkError } from "../world/network.ts";
-import { decryptIdentity } from "../world/real/outbound_tls.ts";
+import { connectSecurely, decryptIdentity } from "../world/real/outbound_tls.ts";
 import { connectSocket } from "../world/real/socket_connection.ts";
 
 /** Maximum number of received bytes to buffer before applying backpressure. */
@@ -21,7 +21,10 @@ export interface ClientIdentity {
 
 /** TLS options of a client. */
 export interface ClientTls {
-  /** PEM certificate of the CA that signed the nodes' certificates. Default: the runtime's trusted CAs. */
+  /**
+   * PEM certificate of the CA that signed the nodes' certificates. Default: the runtime's trusted CAs. Deno trusts those
+   * in any case, unless `DENO_TLS_CA_STORE` is empty.
+   */
   authority?: string;
   /**
    * The client certificate. It is the login, unless a password or a token is set. A function is called for each new
@@ -31,7 +34,7 @@ export interface ClientTls {
 }
 
 /**
- * Opens connections through `node:net`, with or without TLS.
+ * Opens connections through `node:net`, or through the runtime's TLS library.
  *
  * @experimental
  */
@@ -46,12 +49,11 @@ export class NodeNetwork implements Pick<Network, "connect"> {
   }
 
   async connect(address: Address, { timeoutMs }: { timeoutMs: number }): Promise<Connection> {
-    return await connectSocket(address, {
-      timeoutMs,
-      unreadBytesMax: UNREAD_BYTES_MAX,
-      authorities: this.#authorities,
-      ...this.#identity && { tls: loadIdentity(this.#identity) },
-    });
+    const authorities = this.#authorities;
+    const options = { timeoutMs, unreadBytesMax: UNREAD_BYTES_MAX };
+    if (authorities === null) return await connectSocket(address, { ...options, tls: null });
+    const tls = { authorities, ...this.#identity && { identity: loadIdentity(this.#identity) } };
+    return await connectSecurely(address, { ...options, tls });
   }
 }
 

@@ -3,7 +3,9 @@ import assert from "node:assert/strict";
 import { WalrusClient } from "../../client/mod.ts";
 import { exportLastRelease, WORKING_TREE, writeNextBuild } from "../compatibility/builds.ts";
 import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
-import { fetchTopic, withCluster } from "./mod.ts";
+import { inFolder } from "../helpers/world/mod.ts";
+import { makeCertificates } from "./certificates.ts";
+import { fetchTopic, until, withCluster } from "./mod.ts";
 import {
   assertRefused,
   install,
@@ -26,6 +28,36 @@ Deno.test("A cluster of the last release is upgraded and rolled back, and no cli
       }),
   );
 });
+
+Deno.test("A cluster with TLS is upgraded while a client writes", () =>
+  inFolder(async (folder) => {
+    const { authority, certificate, key } = await makeCertificates(folder);
+    const environment = {
+      WALRUS_TLS_CERT: certificate,
+      WALRUS_TLS_KEY: key,
+      WALRUS_TLS_CA: authority,
+    };
+    const access = { tls: { authority: Deno.readTextFileSync(authority) } };
+    await withCluster(environment, async (running) => {
+      const options = { ...access, ...LONG_TIMEOUT };
+      await using client = await WalrusClient.connect(running.cluster.addresses, options);
+      await client.register("t");
+      let count = 0;
+      let isDone = false;
+      const write = async () => {
+        for (; !isDone; count++) assert.equal((await client.produce("t", ["x"])).offset, count);
+      };
+      const roll = async () => {
+        for (const node of running.nodes) {
+          await install(node, WORKING_TREE);
+          await running.restart();
+          const goal = count + 20;
+          await until("the client makes progress", () => count >= goal);
+        }
+      };
+      await Promise.all([write(), roll().finally(() => isDone = true)]);
+    }, { access, script: `${exportLastRelease()}/main.ts` });
+  }));
 
 Deno.test("A single node can be rolled back from a newer format until the finalization", async () => {
   const next = writeNextBuild();

@@ -12,6 +12,7 @@ const PROXY_VARIABLES = ["HTTP_PROXY", "http_proxy", "ALL_PROXY", "all_proxy"];
 /** Uses a new connection for each request, because requests are rare and the authorities may change between them. */
 export async function sendHttpRequest(url: string, options: HttpOptions): ReturnType<HttpClient> {
   const { readUntil, reasonOf, Transport } = await import("./http_transport.ts");
+  const { withCertificateAdvice } = await import("./server_certificates.ts");
   const { authorities, bytesMax, method = "GET", timeoutMs } = options;
   const signal = AbortSignal.timeout(timeoutMs);
   let transport;
@@ -39,7 +40,7 @@ export async function sendHttpRequest(url: string, options: HttpOptions): Return
     if (error instanceof RangeError) throw error;
     throw signal.aborted
       ? new NetworkError("Timeout", `${url}: no response within ${timeoutMs} ms`)
-      : new NetworkError("Other", `${url}: ${reasonOf(error)}`);
+      : new NetworkError("Other", `${url}: ${withCertificateAdvice(reasonOf(error))}`);
   } finally {
     transport?.close();
   }

@@ -3,17 +3,19 @@
  * `HTTPS_PROXY` and `NO_PROXY`.
  *
  * Requests use `fetch`. Its TLS library rejects a self-signed server certificate with `CA:TRUE`, even a trusted one,
- * and `openssl req -x509` creates such certificates by default. Those hosts use `node:https` instead, with the
- * additional check of server_certificates.ts. Verification is never disabled.
+ * and `openssl req -x509` creates such certificates by default. Those hosts use `node:https` instead. ⛔ A server
+ * can select that path, so it accepts only a certificate that is identical to a configured one.
  *
  * @module
  */
 
 import type { IncomingMessage } from "node:http";
 import type { Agent } from "node:https";
-import type { DetailedPeerCertificate, PeerCertificate } from "node:tls";
+import type { PeerCertificate } from "node:tls";
 import { ByteWriter } from "../bytes.ts";
 import { withoutUrlSecrets } from "../printable.ts";
+import { defaultAuthorities } from "./root_store.ts";
+import { isUnpinned, mayBePinned, pinErrorOf } from "./server_certificates.ts";
 
 /** A request body is sent in chunks of this size, in bytes. */
 export const CHUNK_BYTES = 256 * 1024;
@@ -42,7 +44,7 @@ export class Transport {
    */
   constructor(caBundle: string | undefined, direct?: { hostname: string; port: number }) {
     this.#caBundle = caBundle;
-    const caCerts = caBundle === undefined ? [] : [caBundle];
+    const caCerts = defaultAuthorities().concat(caBundle ?? []);
     // Disable HTTP/2, which would put all uploads and reads on one connection.
     this.#client = Deno.createHttpClient({
       caCerts,
@@ -61,7 +63,12 @@ export class Transport {
       headers.set("host", url.host);
       url.hostname = "localhost";
     }
-    if (this.#selfSigned.has(url.origin)) return await this.#sendByNode(url, request);
+    if (this.#selfSigned.has(url.origin)) {
+      return await this.#sendByNode(url, request).catch((error) => {
+        this.#selfSigned.delete(url.origin); // the server may have a regular certificate by now
+        throw error;
+      });
+    }
     try {
       return await fetch(url, {
         method,
@@ -72,8 +79,10 @@ export class Transport {
         redirect: "manual",
       });
     } catch (error) {
-      if (this.#caBundle === undefined || !/CaUsedAsEndEntity/.test(reasonOf(error))) throw error;
-      const response = await this.#sendByNode(url, request);
+      if (this.#caBundle === undefined || !mayBePinned(reasonOf(error))) throw error;
+      const response = await this.#sendByNode(url, request).catch((second) => {
+        throw isUnpinned(second) ? error : second;
+      });
       this.#selfSigned.add(url.origin);
       return response;
     }
@@ -89,7 +98,6 @@ export class Transport {
     const { body = new Uint8Array(0), method, onProgress, signal } = request;
     const https = await import("node:https");
     const { checkServerIdentity } = await import("node:tls");
-    const { chainErrorOf } = await import("./server_certificates.ts");
     const options = {
       ca: this.#caBundle,
       keepAlive: true,
@@ -97,7 +105,7 @@ export class Transport {
       // A resumed session would skip the check.
       maxCachedSessions: 0,
       checkServerIdentity: (host: string, peer: PeerCertificate) =>
-        chainErrorOf(peer as DetailedPeerCertificate, [this.#caBundle!]) ??
+        pinErrorOf(peer, [this.#caBundle!]) ??
           checkServerIdentity(host, peer),
     };
     const agent = this.#agent ??= new https.Agent(options);

@@ -19,7 +19,7 @@ import {
 } from "../network.ts";
 import { READ_BYTES_MAX } from "./ciphertext_stream.ts";
 import { HandshakeQueue } from "./handshake_queue.ts";
-import { connectOutboundTls } from "./outbound_tls.ts";
+import { connectOutboundTls, connectSecurely } from "./outbound_tls.ts";
 import { ProxiedListener, type TrustedProxies } from "./proxies.ts";
 import {
   secureContextOf,
@@ -27,7 +27,6 @@ import {
   type SecuredOptions,
   type TlsIdentity,
 } from "./secured_connection.ts";
-import { connectSocket } from "./socket_connection.ts";
 import { networkErrorFrom, TcpNetwork } from "./tcp_network.ts";
 import { ClientAuthorities, forgeryOf } from "./client_certificates.ts";
 
@@ -137,9 +136,9 @@ export class RealNetwork implements Network {
   connect(address: Address, options: ConnectOptions): Promise<Connection> {
     if (this.#tls === null || options.isPlain) return this.#tcp.connect(address, options);
     const { authorities } = this.#tls;
-    return connectSocket(address, {
+    return connectSecurely(address, {
       ...options,
-      authorities,
+      tls: { authorities },
       unreadBytesMax: UNREAD_BYTES_MAX,
     });
   }

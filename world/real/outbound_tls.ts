@@ -1,5 +1,5 @@
 /**
- * TLS connections to other systems, with their own authorities and client certificate.
+ * Outgoing TLS connections: to nodes, and to other systems with their own authorities and client certificate.
  *
  * @module
  */
@@ -12,32 +12,63 @@ import {
   NetworkError,
   type OutboundTls,
 } from "../network.ts";
-import { connectSocket, type SocketOptions } from "./socket_connection.ts";
+import { connectDenoTls } from "./deno_tls.ts";
+import { isUnpinned, mayBePinned } from "./server_certificates.ts";
+import { connectSocket, type SocketOptions, type TlsOptions } from "./socket_connection.ts";
 
-/** Matches OpenSSL's codes for a peer certificate that fails verification. */
-const CERTIFICATE_CODE = /^(?!ERR_SSL_).*CERT|^UNABLE_TO_VERIFY/;
 /** Matches the failures that a listener without TLS causes. */
 const NO_TLS = /does not use TLS|during the TLS handshake|ECONNRESET/;
+
+/**
+ * Addresses whose last attempt has timed out. Deno's own socket stays open until the peer answers its handshake, so each
+ * attempt at a paused server would leak one.
+ */
+const silentAddresses = new Set<string>();
+
+/** Connects, and lets the runtime's TLS library verify the server. @throws {NetworkError} */
+export async function connectSecurely(
+  address: Address,
+  options: SocketOptions & { tls: TlsOptions },
+): Promise<Connection> {
+  if (!("Deno" in globalThis)) return await connectSocket(address, options);
+  const name = formatAddress(address);
+  if (silentAddresses.has(name)) await probe(address, options);
+  silentAddresses.delete(name);
+  try {
+    return await connectDenoTls(address, options);
+  } catch (refusal) {
+    if ((refusal as NetworkError).code === "Timeout") silentAddresses.add(name);
+    if (options.tls.authorities.length === 0 || !mayBePinned(String(refusal))) throw refusal;
+    return await connectSocket(address, options).catch((error: NetworkError) => {
+      if (isUnpinned(error.cause)) throw refusal;
+      const isWrongHost = error.message.includes("does not match certificate");
+      throw isWrongHost ? new NetworkError("PeerCertificate", error.message) : error;
+    });
+  }
+}
+
+/** Resolves when the peer reacts to a handshake in any way. It sends no data. @throws {NetworkError} `Timeout` */
+async function probe(address: Address, options: SocketOptions): Promise<void> {
+  try {
+    (await connectSocket(address, options)).close();
+  } catch (error) {
+    if ((error as NetworkError).code === "Timeout") throw error;
+  }
+}
 
 /** See `Network.connectTls`. */
 export async function connectOutboundTls(
   address: Address,
-  { identity, verifiesHost, ...options }: OutboundTls & {
+  { authorities, identity, verifiesHost, ...options }: OutboundTls & {
     timeoutMs: number;
     unreadBytesMax: number;
   },
 ): Promise<Connection> {
-  const tls = {
-    ...(identity && decryptIdentity(identity)),
-    ...(!verifiesHost && { checkServerIdentity: () => undefined }),
-  };
+  const tls = { authorities, verifiesHost, ...identity && { identity: decryptIdentity(identity) } };
   try {
-    return await connectSocket(address, { ...options, tls });
+    return await connectSecurely(address, { ...options, tls });
   } catch (error) {
-    if (!(error instanceof NetworkError)) throw error;
-    const { code = "" } = (error.cause ?? {}) as { code?: string };
-    if (CERTIFICATE_CODE.test(code)) throw new NetworkError("PeerCertificate", error.message);
-    if (!NO_TLS.test(error.message)) throw error;
+    if (!(error instanceof NetworkError) || !NO_TLS.test(error.message)) throw error;
     throw new NetworkError(
       "NoTls",
       `${formatAddress(address)} did not complete the TLS handshake.`,
@@ -48,7 +79,7 @@ export async function connectOutboundTls(
 /** Returns the socket options for a client certificate. ⛔ It drops the runtime's error, which may quote the key. */
 export function decryptIdentity(
   { certificate, key, passphrase }: NonNullable<OutboundTls["identity"]>,
-): NonNullable<SocketOptions["tls"]> {
+): NonNullable<TlsOptions["identity"]> {
   let problem = "The client key is invalid, or can't be decrypted.";
   try {
     // Deno refuses a file that also has certificates, as `openssl pkcs12` writes it.
@@ -56,7 +87,7 @@ export function decryptIdentity(
     const decrypted = createPrivateKey(key.includes("ENCRYPTED") ? { key, passphrase } : key);
     problem = "The client certificate is invalid, or does not match the key.";
     if (new X509Certificate(certificate).checkPrivateKey(decrypted)) {
-      return { cert: certificate, key: decrypted.export({ type: "pkcs8", format: "pem" }) };
+      return { cert: certificate, key: `${decrypted.export({ type: "pkcs8", format: "pem" })}` };
     }
   } catch {
     // `problem` names the step that failed.

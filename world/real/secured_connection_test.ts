@@ -40,11 +40,13 @@ async function readAll(connection: Pick<Connection, "read">): Promise<Uint8Array
 async function helloOf(network: RealNetwork): Promise<Uint8Array> {
   const silent = await new RealNetwork().listen(LOCAL);
   let hello = new Uint8Array(0);
+  const accepted: Connection[] = [];
   const reading = (async () => {
     for (let server; (server = await silent.accept()) !== null;) {
-      const bytes = await readAll(server);
-      if (bytes.length > 0) hello = bytes.slice();
-      server.close();
+      accepted.push(server);
+      const bytes = new Uint8Array(16 * 1024);
+      const count = await server.read(bytes);
+      if (count !== null) hello = bytes.slice(0, count);
     }
   })();
   for (let timeoutMs = 50; hello.length === 0; timeoutMs *= 2) {
@@ -56,6 +58,7 @@ async function helloOf(network: RealNetwork): Promise<Uint8Array> {
   }
   silent.close();
   await reading;
+  for (const server of accepted) server.close();
   return hello;
 }
 
@@ -217,7 +220,7 @@ test("RealNetwork.connect() explains a certificate error", async () => {
     await withTls(async (stranger) => {
       const listener = await network.listen(LOCAL);
       const accepting = listener.accept();
-      const why = /certificate has expired or is not signed by a trusted CA/;
+      const why = /certificate.* is not signed by a trusted CA/;
       await assert.rejects(stranger.connect(listener.address, SOON), why);
       (await accepting)!.close();
       listener.close();

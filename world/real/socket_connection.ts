@@ -5,7 +5,7 @@
  */
 
 import { connect, isIP, type Socket } from "node:net";
-import { connect as connectTls, type ConnectionOptions, type TLSSocket } from "node:tls";
+import { connect as connectTls, type TLSSocket } from "node:tls";
 import {
   type Address,
   type Connection,
@@ -13,7 +13,7 @@ import {
   NetworkError,
   networkErrorOf,
 } from "../network.ts";
-import { chainErrorOf } from "./server_certificates.ts";
+import { pinErrorOf } from "./server_certificates.ts";
 
 /**
  * Idle time before TCP keepalive probes start, in milliseconds. Load balancers and firewalls drop connections that are
@@ -24,8 +24,11 @@ export const KEEP_ALIVE_MS = 60_000;
 const CLOSE_TIMEOUT_MS = 1_000;
 
 /** Possible causes are a node without TLS, a node at its connection limit, or a proxy without a backend. */
-const CLOSED_EARLY =
+export const CLOSED_EARLY =
   "the peer closed the connection during the TLS handshake. Is a node with TLS running there?";
+
+/** The peer has responded with something other than a TLS record. */
+export const NO_TLS = "the peer does not use TLS";
 
 /** OpenSSL's error codes for a certificate from an unknown authority. */
 const UNTRUSTED_CERT_CODES: ReadonlySet<string> = new Set([
@@ -35,26 +38,38 @@ const UNTRUSTED_CERT_CODES: ReadonlySet<string> = new Set([
   "UNABLE_TO_VERIFY_LEAF_SIGNATURE",
 ]);
 
+/** The TLS settings of an outgoing connection. */
+export interface TlsOptions {
+  /** Trusted CA certificates in PEM format. If empty, the public CAs are trusted. */
+  authorities: readonly string[];
+  /** The client certificate and its unencrypted key, in PEM format. */
+  identity?: { cert: string; key: string };
+  /** Default: true. */
+  verifiesHost?: boolean;
+}
+
 /** Options of {@link connectSocket}. */
 export interface SocketOptions {
   /** Timeout for connecting, including the TLS handshake, in milliseconds. */
   timeoutMs: number;
   /** Maximum unread bytes before the connection applies backpressure. */
   unreadBytesMax: number;
-  /** Trusted CA certificates in PEM format. If empty, the public CAs are trusted. `null` disables TLS. */
-  authorities: readonly string[] | null;
-  /** The client certificate, and the check of the host name. */
-  tls?: Pick<ConnectionOptions, "cert" | "key" | "checkServerIdentity">;
+  /** `null` disables TLS. */
+  tls: TlsOptions | null;
 }
 
-/** @throws {NetworkError} on any failure, including an untrusted certificate or a host name mismatch. */
+/**
+ * ⛔ On Deno, it accepts only a certificate that is itself among the authorities. See `connectSecurely()`.
+ *
+ * @throws {NetworkError} on any failure, including an untrusted certificate or a host name mismatch.
+ */
 export function connectSocket(address: Address, options: SocketOptions): Promise<Connection> {
-  const { timeoutMs, unreadBytesMax, authorities } = options;
+  const { timeoutMs, unreadBytesMax, tls } = options;
   const action = `Can't connect to ${formatAddress(address)}`;
   return new Promise((resolve, reject) => {
     const keepAlive = { keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS };
     const tcp = connect({ ...address, noDelay: true, ...keepAlive });
-    const socket = authorities === null ? tcp : securedSocket(tcp, { ...options, ...address });
+    const socket = tls === null ? tcp : securedSocket(tcp, address.host, tls);
     const timer = setTimeout(() => {
       tcp.destroy();
       socket.destroy();
@@ -68,8 +83,8 @@ export function connectSocket(address: Address, options: SocketOptions): Promise
     for (const layer of new Set([tcp, socket])) layer.on("error", fail);
     socket.once("close", () => fail(new Error(CLOSED_EARLY)));
     socket.once(socket === tcp ? "connect" : "secureConnect", () => {
-      const error = authorities &&
-        chainErrorOf((socket as TLSSocket).getPeerCertificate(true), authorities);
+      const error = tls && "Deno" in globalThis &&
+        pinErrorOf((socket as TLSSocket).getPeerCertificate(), tls.authorities);
       if (error) return void socket.destroy(error);
       clearTimeout(timer);
       const remote = formatAddress(address);
@@ -78,13 +93,18 @@ export function connectSocket(address: Address, options: SocketOptions): Promise
   });
 }
 
-function securedSocket(tcp: Socket, { authorities, host, tls }: SocketOptions & Address): Socket {
+function securedSocket(
+  tcp: Socket,
+  host: string,
+  { authorities, identity, verifiesHost }: TlsOptions,
+): Socket {
   return connectTls({
-    ...tls,
+    ...identity,
+    ...(verifiesHost === false && { checkServerIdentity: () => undefined }),
     socket: tcp,
     host,
     ...(isIP(host) === 0 && { servername: host }),
-    ...(authorities?.length && { ca: [...authorities] }),
+    ...(authorities.length > 0 && { ca: [...authorities] }),
   });
 }
 
@@ -235,7 +255,7 @@ function socketErrorOf(error: NodeJS.ErrnoException, action: string): NetworkErr
 }
 
 function reasonOf({ code = "", message }: NodeJS.ErrnoException): string {
-  if (code === "ERR_SSL_WRONG_VERSION_NUMBER") return "the peer does not use TLS";
+  if (code === "ERR_SSL_WRONG_VERSION_NUMBER") return NO_TLS;
   if (UNTRUSTED_CERT_CODES.has(code)) {
     // Deno reports the same code for both cases.
     return `the peer's certificate has expired or is not signed by a trusted CA (${code})`;

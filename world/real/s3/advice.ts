@@ -4,6 +4,7 @@
  * @module
  */
 
+import { certificateAdviceOf } from "../server_certificates.ts";
 import type { S3Settings } from "./settings.ts";
 
 /** A request that the object store rejected. */
@@ -67,12 +68,16 @@ export function adviceForConnection(reason: string, settings: S3Settings): strin
   if ((isWrongName || /dns error/.test(reason)) && usesVirtualEndpoint(settings)) {
     return "Check AWS_ENDPOINT_URL_S3, or set WALRUS_S3_ADDRESSING_STYLE=path";
   }
-  if (isWrongName) return "Use a host name in AWS_ENDPOINT_URL_S3 that matches the certificate";
+  if (isWrongName) {
+    return "Use a host name in AWS_ENDPOINT_URL_S3 that is in the certificate's subjectAltName";
+  }
   if (/expired/i.test(reason)) {
     return "Renew the object store's certificate, or correct this host's clock";
   }
   if (/certificate/i.test(reason)) {
-    return "Set AWS_CA_BUNDLE to a file with the object store's CA certificate or self-signed certificate";
+    const source =
+      "AWS_CA_BUNDLE names the file with the object store's CA certificate or self-signed certificate";
+    return [certificateAdviceOf(reason), source].filter(Boolean).join(". ");
   }
   if (/corrupt message|InvalidContentType/.test(reason)) {
     return "The object store does not use TLS on this port. Check the scheme in AWS_ENDPOINT_URL_S3";

@@ -1,0 +1,148 @@
+/**
+ * Outgoing TLS connections over Deno's own sockets, whose library validates the server's chain and name.
+ *
+ * @module
+ */
+
+import {
+  type Address,
+  type Connection,
+  formatAddress,
+  NetworkError,
+  networkErrorOf,
+} from "../network.ts";
+import { errorMessage } from "../printable.ts";
+import { defaultAuthorities, rootStoreState } from "./root_store.ts";
+import { isCertificateRefusal, withCertificateAdvice } from "./server_certificates.ts";
+import { CLOSED_EARLY, NO_TLS, type TlsOptions } from "./socket_connection.ts";
+import { networkErrorFrom } from "./tcp_network.ts";
+
+/** Resolves when the server is verified. `timeoutMs` includes the handshake. @throws {NetworkError} */
+export function connectDenoTls(
+  address: Address,
+  { timeoutMs, tls }: { timeoutMs: number; tls: TlsOptions },
+): Promise<Connection> {
+  const remote = formatAddress(address);
+  const action = `Can't connect to ${remote}`;
+  const deadline = new AbortController();
+  const connect = async () => {
+    const socket = await openSocket(address, tls, deadline.signal).catch((error) => {
+      throw openErrorOf(error, action);
+    });
+    const connection = new DenoTlsConnection(socket, remote);
+    try {
+      deadline.signal.throwIfAborted();
+      deadline.signal.onabort = () => connection.close();
+      await socket.handshake();
+      return connection;
+    } catch (error) {
+      connection.close();
+      throw handshakeErrorOf(error, action);
+    }
+  };
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => {
+      reject(new NetworkError("Timeout", `${action}: timed out after ${timeoutMs} ms.`));
+      deadline.abort();
+    }, timeoutMs);
+    connect().finally(() => clearTimeout(timer)).then(resolve, reject);
+  });
+}
+
+async function openSocket(
+  { host: hostname, port }: Address,
+  tls: TlsOptions,
+  signal: AbortSignal,
+): Promise<Deno.TlsConn> {
+  const options = {
+    hostname,
+    caCerts: [...authoritiesOf(tls)],
+    unsafelyDisableHostnameVerification: tls.verifiesHost === false,
+  };
+  // Only `connectTls` takes a client certificate, but it has no socket options.
+  if (tls.identity) return await Deno.connectTls({ ...options, ...tls.identity, port });
+  const tcp = await Deno.connect({ hostname, port, signal });
+  try {
+    tcp.setNoDelay(true);
+    tcp.setKeepAlive(true);
+    return await Deno.startTls(tcp, options);
+  } catch (error) {
+    tcp[Symbol.dispose]();
+    throw error;
+  }
+}
+
+function authoritiesOf({ authorities, verifiesHost }: TlsOptions): readonly string[] {
+  if (authorities.length === 0) return rootStoreState() === "empty" ? defaultAuthorities() : [];
+  if (verifiesHost !== false || rootStoreState() !== "loaded") return authorities;
+  // ⛔ Any certificate of any public CA would pass.
+  throw new Error(
+    "this process has downloaded its dependencies, and must verify host names: restart it",
+  );
+}
+
+/** Before the handshake, a refusal concerns this side's certificate. */
+function openErrorOf(error: unknown, action: string): NetworkError {
+  if (!isCertificateRefusal(errorMessage(error))) return networkErrorFrom(error, action);
+  const message = "The client certificate is not supported: reissue it with X.509 version 3.";
+  return new NetworkError("OwnCertificate", message, { cause: error });
+}
+
+function handshakeErrorOf(cause: unknown, action: string): NetworkError {
+  let reason = errorMessage(cause);
+  if (isCertificateRefusal(reason)) {
+    return new NetworkError("PeerCertificate", `${action}: ${withCertificateAdvice(reason)}.`);
+  }
+  if (reason.includes("corrupt message")) reason = NO_TLS;
+  const { BrokenPipe, ConnectionReset, UnexpectedEof } = Deno.errors;
+  if ([BrokenPipe, ConnectionReset, UnexpectedEof].some((type) => cause instanceof type)) {
+    reason = CLOSED_EARLY;
+  }
+  return networkErrorOf(action, { reason }, { cause });
+}
+
+class DenoTlsConnection implements Connection {
+  readonly remote: string;
+  readonly #socket: Deno.TlsConn;
+  #isClosed = false;
+  /** Closing the socket doesn't cancel a write that waits for the peer. */
+  #failWrite: ((error: unknown) => void) | null = null;
+
+  constructor(socket: Deno.TlsConn, remote: string) {
+    this.#socket = socket;
+    this.remote = remote;
+  }
+
+  async read(into: Uint8Array): Promise<number | null> {
+    try {
+      return await this.#socket.read(into);
+    } catch (error) {
+      // A killed peer sends no `close_notify`. The protocols detect a truncated message themselves.
+      if (this.#isClosed || error instanceof Deno.errors.UnexpectedEof) return null;
+      throw this.#failureOf(error);
+    }
+  }
+
+  write(bytes: Uint8Array): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.#failWrite = (error) => reject(this.#failureOf(error));
+      this.#writeAll(bytes).then(resolve, this.#failWrite);
+    });
+  }
+
+  close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#socket.close();
+    this.#failWrite?.(new Error("it is closed"));
+  }
+
+  async #writeAll(bytes: Uint8Array): Promise<void> {
+    for (let at = 0; at < bytes.length;) at += await this.#socket.write(bytes.subarray(at));
+    this.#failWrite = null;
+  }
+
+  #failureOf(error: unknown): NetworkError {
+    return networkErrorFrom(error, `Connection with ${this.remote} failed`);
+  }
+}

@@ -1,0 +1,69 @@
+/**
+ * Deno adds its root store to the CAs of every connection, so a public CA could vouch for a node of a private one. The
+ * `walrus` program therefore empties that store, and passes the default CAs explicitly where it wants them.
+ *
+ * @module
+ */
+
+const STORE_VARIABLE = "DENO_TLS_CA_STORE";
+const FILE_VARIABLES = ["DENO_CERT", "NODE_EXTRA_CA_CERTS"];
+const INVALID_STORE = "walrus-probe";
+
+/** `untouched` in a library or a worker. `loaded` if Deno has used the store first, to download dependencies. */
+type RootStoreState = "untouched" | "empty" | "loaded";
+
+let state: RootStoreState = "untouched";
+let defaults: string[] | undefined;
+
+/** The result of {@link emptyRootStore} in this thread. */
+export function rootStoreState(): RootStoreState {
+  return state;
+}
+
+/** Empties the root store of the process. Deno reads it from the environment once, so call this before any use of TLS. */
+export function emptyRootStore(): void {
+  if (state !== "untouched") return;
+  const saved = [STORE_VARIABLE, ...FILE_VARIABLES].map((name) => ({
+    name,
+    value: Deno.env.get(name),
+  }));
+  for (const name of FILE_VARIABLES) Deno.env.delete(name);
+  // An invalid name fails only if the store isn't loaded yet.
+  state = !tryLoad(INVALID_STORE) && tryLoad("") ? "empty" : "loaded";
+  for (const { name, value } of saved) {
+    if (value === undefined) Deno.env.delete(name);
+    else Deno.env.set(name, value);
+  }
+}
+
+function tryLoad(store: string): boolean {
+  Deno.env.set(STORE_VARIABLE, store);
+  try {
+    Deno.createHttpClient({}).close();
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** Returns the CAs that Deno trusts by default, in PEM format. Throws if the file in `DENO_CERT` is unreadable. */
+export function defaultAuthorities(): readonly string[] {
+  return defaults ??= loadDefaults();
+}
+
+function loadDefaults(): string[] {
+  const path = Deno.env.get("DENO_CERT");
+  const all = [...process.getBuiltinModule("node:tls").getCACertificates("default")];
+  if (path) all.push(Deno.readTextFileSync(path));
+  // Deno skips a malformed CA in its own store, but not in a connection's.
+  return areValid(all) ? all : all.filter((pem) => areValid([pem]));
+}
+
+function areValid(caCerts: string[]): boolean {
+  try {
+    Deno.createHttpClient({ caCerts }).close();
+    return true;
+  } catch {
+    return false;
+  }
+}
