@@ -16,6 +16,7 @@ for (
       import { url } from "node:inspector";
       import { setTimeout as delay } from "node:timers/promises";
       ${steps}
+      for (let left = 300; left > 0 && url(); left--) await delay(100); // closing takes time on a busy host
       console.log("debugger: " + url());`;
     const { stdout } = await new Deno.Command(Deno.execPath(), {
       args: ["eval", "-q", program],

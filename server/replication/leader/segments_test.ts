@@ -118,7 +118,7 @@ class Lone {
       limits: { entries: 1000, bytes: 1_000_000 },
       link,
       placeNext: (_, wanted) => {
-        const leader = wanted ?? lone.nextLeader;
+        const leader = wanted?.leader ?? lone.nextLeader;
         return { leader, replicas: [leader] };
       },
       isClusterDiskFull: () => false,

@@ -272,6 +272,7 @@ export class MemoryBroker implements Partial<Broker> {
       partitions: partitions.map((_, index) => ({
         index,
         leader: 1,
+        advertisedLeader: 1,
         leaderEpoch: EPOCH,
         replicas: [1],
         liveReplicas: [1],
