@@ -22,6 +22,7 @@ import {
   type Metadata,
   type MetadataState,
   newUserSecret,
+  publicAclsOf,
   requireFormat,
 } from "./metadata/mod.ts";
 import { QUOTA_RPC, StorageQuotas, UserQuotas } from "./quotas/mod.ts";
@@ -82,6 +83,7 @@ export class NodeAccess {
       storageQuotas: this.storageQuotas,
       auditLog: auditLogger && new AuditLog(auditLogger.child({ node: config.nodeId }), clock),
       users: () => state().users,
+      publicAcls: () => publicAclsOf(state()),
       hasLogins: () => this.#hasLogins || this.#sources !== "",
       verifier: () => this.#verifier,
       certificates: () => this.#certificates,

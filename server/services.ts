@@ -368,7 +368,7 @@ export class Services {
       takeovers,
       isolation,
       isUsable: (node: number) => usableNodes.has(node),
-      grantedAclsOf: (user: string) => grantedAclsOf(metadata.state.users, user),
+      grantedAclsOf: (user: string) => grantedAclsOf(metadata.state, user),
       broker: () => this.broker,
     };
     this.features = createFeatures(context, {

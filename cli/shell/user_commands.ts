@@ -5,7 +5,7 @@
  */
 
 import { type Command, InvalidArgumentError, Option } from "commander";
-import type { AclBinding, Quota, Session, User } from "../../server/protocols/http/api.ts";
+import type { AclBinding, Cluster, Quota, Session, User } from "../../server/protocols/http/api.ts";
 import { readLines } from "../../world/mod.ts";
 import { bytesBetween, FailureError, nearest, positiveInteger, UsageError } from "../common/mod.ts";
 import { NONE } from "./cluster_view.ts";
@@ -30,7 +30,7 @@ import {
   NO_QUOTA,
   OPERATIONS,
   PRINCIPAL_RULE,
-  PUBLIC_PRINCIPALS,
+  publicPrincipalsAt,
   RESOURCES,
   resourceWord,
   USER_NAME_RULE,
@@ -74,7 +74,8 @@ function usersCommand(deps: ShellDeps): Command {
   const users = shellCommand(deps, {
     name: "users",
     summary: "List, add and delete users.",
-    note: `Without a command, lists all users. The ACLs of "${EVERYONE}" apply to all clients,\n` +
+    note:
+      `Without a command, lists all users. The ACLs of "${EVERYONE}" apply to all authenticated clients,\n` +
       `and those of "${ANONYMOUS}" only to unauthenticated ones.`,
     examples: ["users", "users add alice"],
   }).option("--json", "print the list as JSON");
@@ -151,10 +152,11 @@ function addCommand(deps: ShellDeps): Command {
           `User ${name} already exists. To change the password, run: ${deps.prefix}users password ${name}`,
         );
       }
-      // ⛔ Advise from the cluster's state. With a cluster password, a grant to `*` would open the cluster.
+      // ⛔ Advise from the cluster's state. With a cluster password, a grant to `anonymous` would open the cluster.
       const { isClusterOpen } = await client.http<Session>("GET /v1/session");
       if (isClusterOpen) {
-        deps.warn(firstUserWarning(name, { users, deps }));
+        const { metadataVersion } = await client.http<Cluster>("GET /v1/cluster");
+        deps.warn(firstUserWarning(name, { users, deps, metadataVersion }));
         await requireConfirmation(deps, { question: `Add ${name} now?`, yes: flags.yes });
       }
       const password = await newPassword(name, flags, deps);
@@ -180,12 +182,18 @@ function ownerGrant({ prefix }: ShellDeps): string {
 /** Returns the warning that the first user revokes the access of unauthenticated clients. */
 function firstUserWarning(
   name: string,
-  { users, deps }: { users: readonly User[]; deps: ShellDeps },
+  { users, deps, metadataVersion }: {
+    users: readonly User[];
+    deps: ShellDeps;
+    metadataVersion: number;
+  },
 ): string {
-  const principals = users.filter((user) => PUBLIC_PRINCIPALS.includes(user.name));
+  const principals = users.filter((user) =>
+    publicPrincipalsAt(metadataVersion).includes(user.name)
+  );
   const remaining = aclsByResource(principals.flatMap(({ acls }) => acls));
   const names = principals.map((user) => user.name).join(" and ");
-  const grant = `${ownerGrant(deps)} '${EVERYONE}'`;
+  const grant = `${ownerGrant(deps)} ${ANONYMOUS}`;
   return `${name} will be the first user. Unauthenticated clients will then ` +
     (remaining.length === 0
       ? `be denied all access. To keep their access for now, first run: ${grant} read,write,create topic '*', ` +
@@ -295,7 +303,7 @@ function aclsCommand(deps: ShellDeps, name: "grant" | "revoke"): Command {
     note: isGrant
       ? `Operations: ${OPERATIONS.join(", ")}.\n` +
         "A name that ends with * is a prefix pattern. Quote it in the shell.\n" +
-        `The user '${EVERYONE}' is every client, including unauthenticated ones.\n` +
+        `The user '${EVERYONE}' is every authenticated client, and ${ANONYMOUS} every other client.\n` +
         "A token has the user oidc:<sub>, and the groups group:oidc:<name>.\n" +
         "A user with alter on the cluster is a superuser."
       : "Specify an ACL exactly as it was granted. Run users to list the ACLs.",

@@ -86,7 +86,7 @@ Deno.test("walrus cli users add warns that the first user enables authentication
     const [, , nothing] = await cli("users", "add", "alice", "--new-password-file", password);
     match(
       nothing,
-      /alice will be the first user.* denied all access\. .*grant '\*' read,write/,
+      /alice will be the first user.* denied all access\. .*grant anonymous read,write/,
     );
     const [, out, error] = await cli("users", "add", "bob", "--new-password-file", password);
     match(out, /^OK bob has no ACLs yet\. .*grant bob read,write topic <name>\n$/);
@@ -98,7 +98,7 @@ Deno.test("walrus cli users add warns that the first user enables authentication
     const [, , some] = await cli("users", "add", "alice", "--new-password-file", password);
     match(
       some,
-      /limited to the ACLs of \* and anonymous: write transactional-id app; read,write topic \*\n$/,
+      /limited to the ACLs of anonymous: read,write topic \*\n$/,
     );
   });
 });

@@ -26,7 +26,7 @@ export function UsersPage(): JSX.Element {
         !canLogIn && (
           <span class="quiet">
             {name === EVERYONE
-              ? "all clients, including unauthenticated ones"
+              ? "all authenticated clients"
               : name === ANONYMOUS
               ? "unauthenticated clients"
               : "no password"}

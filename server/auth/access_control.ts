@@ -18,6 +18,7 @@ import {
 } from "../../world/mod.ts";
 import type { Broker } from "../broker/mod.ts";
 import {
+  type AclBinding,
   type ExternalIdentity,
   type LoginThrottle,
   Passwords,
@@ -55,6 +56,8 @@ export interface AccessControlDeps {
   /** Returns the current broker. Called for each request, because the broker is replaced at startup and shutdown. */
   readonly broker: () => Broker;
   readonly users: () => UserTable;
+  /** Returns the ACLs of unauthenticated clients. */
+  readonly publicAcls: () => readonly AclBinding[];
   /** Whether the cluster has users or external logins, as far as this node knows. */
   readonly hasLogins: () => boolean;
   /** Returns the verifier of tokens, or `null` if the node has no issuer. It is final once the users are known. */

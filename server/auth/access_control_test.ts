@@ -18,10 +18,12 @@ import {
   EVERYONE,
   hasLogins,
   MetadataState,
+  publicAclsOf,
   type UserCommand,
 } from "../metadata/mod.ts";
 import { type Access, AccessControl, AuditLog, CLUSTER_OWNER, LOCAL_OWNER } from "./mod.ts";
 import { ScramClient } from "./scram.ts";
+import { grantedAclsOf } from "./callers.ts";
 
 const READ: AclBinding = { operation: "read", resource: "topic", name: "logs", isPrefix: false };
 const ALTER: AclBinding = { operation: "alter", resource: "cluster", name: "", isPrefix: false };
@@ -60,6 +62,7 @@ class World {
     this.control = new AccessControl({
       broker: () => this.broker,
       users: () => this.state.users,
+      publicAcls: () => publicAclsOf(this.state),
       hasLogins: () => hasLogins(this.state),
       clock: new SimClock(),
       logger: this.#logger,
@@ -416,5 +419,24 @@ Deno.test("The logs name the user of a failed login only if that user exists", a
       assert.doesNotMatch(world.log, /hunter2|wrong/);
       assert.equal(/"user":"alice".*"resource":"alice"/s.test(world.log), name === "alice");
     }
+  }
+});
+
+Deno.test("Metadata version 3 copies the ACLs of * to anonymous once, also for background work", () => {
+  for (const formats of [[3], [2, 3]]) {
+    const world = new World(), { state } = world;
+    const mayRead = () => grantedAclsOf(state, ANONYMOUS).may("read", "topic", "logs");
+    const write = { ...READ, operation: "write" } as const;
+    world.grant(EVERYONE, READ);
+    world.grant(ANONYMOUS, write);
+    for (const format of formats) {
+      assert.deepEqual(state.users.acls.get(ANONYMOUS), [write]);
+      assert.ok(mayRead());
+      state.apply({ kind: "raiseFormat", format }, []);
+    }
+    assert.deepEqual(state.users.acls, new Map([[EVERYONE, [READ]], [ANONYMOUS, [READ, write]]]));
+    world.apply({ kind: "alterAcls", user: ANONYMOUS, add: [], remove: [READ] });
+    state.apply({ kind: "raiseFormat", format: 3 }, []);
+    assert.ok(!mayRead());
   }
 });

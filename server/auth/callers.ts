@@ -15,6 +15,8 @@ import {
   ANONYMOUS,
   EVERYONE,
   hasPassword,
+  type MetadataState,
+  publicAclsOf,
   type UserInfo,
   type UserTable,
 } from "../metadata/mod.ts";
@@ -130,21 +132,26 @@ export class UserCaller extends BrokerCaller {
   }
 }
 
-/** Returns the ACLs of the principals, and those of everyone. */
+/** Returns the ACLs of an authenticated client: those of its principals, and those of `*`. */
 export function grantsOf({ acls }: UserTable, principals: readonly string[]): AclBinding[] {
   return [...principals, EVERYONE].flatMap((name) => acls.get(name) ?? []);
 }
 
 /** Returns the current ACLs of a `Caller.grantee`, for background work that has no caller. A removed user has none. */
-export function grantedAclsOf(users: UserTable, grantee: string): UserAcls {
+export function grantedAclsOf(
+  state: Pick<MetadataState, "format" | "users">,
+  grantee: string,
+): UserAcls {
+  if (grantee === ANONYMOUS) return new UserAcls(publicAclsOf(state));
+  const { users } = state;
   const principals = grantee.split(GRANTEE_SEPARATOR);
-  const exists = principals.length > 1 || grantee === ANONYMOUS || users.byName.has(grantee);
+  const exists = principals.length > 1 || users.byName.has(grantee);
   return new UserAcls(exists ? grantsOf(users, principals) : []);
 }
 
 /** Dependencies of {@link AnonymousCaller}. */
 export interface AnonymousCallerDeps {
-  readonly users: () => UserTable;
+  readonly publicAcls: () => readonly AclBinding[];
   readonly areUsersKnown: () => boolean;
   /** Whether authentication is disabled because the cluster has no users and no password. */
   readonly isOpen: () => boolean;
@@ -202,6 +209,6 @@ export class AnonymousCaller extends BrokerCaller {
   }
 
   protected grants(): readonly AclBinding[] {
-    return grantsOf(this.#deps.users(), [ANONYMOUS]);
+    return this.#deps.publicAcls();
   }
 }

@@ -11,7 +11,7 @@ import {
   GROUP_PREFIX,
   isPrincipal,
   PRINCIPAL_RULE,
-  PUBLIC_PRINCIPALS,
+  RESERVED_PRINCIPALS,
   UnauthenticatedError,
 } from "../common/mod.ts";
 import type { UserTable } from "../metadata/mod.ts";
@@ -51,7 +51,7 @@ export class CertificateLogins {
       GROUP_PREFIX,
       ...[...this.issuers, ...users.issuerKeys.keys()].map((issuer) => `${issuer}:`),
     ];
-    const isReserved = PUBLIC_PRINCIPALS.includes(name) ||
+    const isReserved = RESERVED_PRINCIPALS.includes(name) ||
       prefixes.some((prefix) => name.startsWith(prefix));
     return isReserved ? "that name is reserved: issue a certificate with another" : null;
   }

@@ -79,7 +79,7 @@ function writeAcl(name: string) {
 }
 
 for (const api of ["HTTP", "Kafka"]) {
-  Deno.test(`ACLs of * apply to all clients, and those of anonymous to no user (set over ${api})`, async () => {
+  Deno.test(`ACLs of * apply to all users, and those of anonymous to no user (set over ${api})`, async () => {
     await using node = await setUp();
     const { http, kafka } = node.root;
     const alter = async (change: "add" | "remove", user: string, topic: string) => {
@@ -113,9 +113,10 @@ for (const api of ["HTTP", "Kafka"]) {
     await guest.mustReachOnly("guests");
     await alter("add", "*", "all");
     await alice.mustReachOnly("own", "all");
-    await guest.mustReachOnly("guests", "all");
+    await guest.mustReachOnly("guests");
     await alter("remove", "anonymous", "guests");
-    await guest.mustReachOnly("all");
+    assert.equal((await guest.http("POST /topics/all/messages", { value: "v" })).status, 401);
+    await (await node.connect(null)).mustReachOnly();
     await alter("remove", "*", "all");
     await alice.mustReachOnly("own");
     assert.equal((await guest.http("POST /topics/all/messages", { value: "v" })).status, 401);

@@ -7,6 +7,7 @@
 import type { Random } from "../../world/mod.ts";
 import {
   type AclBinding,
+  EVERYONE,
   InvalidSettingError,
   isExternalPrincipal,
   isSaslText,
@@ -18,12 +19,15 @@ import {
   scramKeys,
   type ScramMechanism,
   type UserReport,
+  WILDCARD_LOGIN_FORMAT,
 } from "../common/mod.ts";
 import {
+  aclKeyOf,
   type CommandOf,
   EXTERNAL_LOGINS,
   type Metadata,
   newUserSecret,
+  publicAclsOf,
   requireFormat,
   type ScramCredential,
   type UserCommand,
@@ -177,6 +181,17 @@ export class UserAdmin implements UserApi {
     if (isExternalPrincipal(name) && metadata.state.format < EXTERNAL_LOGINS.format) {
       await metadata.refresh();
       requireFormat(metadata.state, EXTERNAL_LOGINS);
+    }
+    if (name === EVERYONE && metadata.state.format < WILDCARD_LOGIN_FORMAT) {
+      // ⛔ At this version, the ACL would also apply without a login. Accept it only if that opens nothing new.
+      await metadata.refresh();
+      const open = new Set(publicAclsOf(metadata.state).map(aclKeyOf));
+      if (add.some((acl) => !open.has(aclKeyOf(acl)))) {
+        requireFormat(metadata.state, {
+          name: `a new ACL for ${EVERYONE}`,
+          format: WILDCARD_LOGIN_FORMAT,
+        });
+      }
     }
     await metadata.propose({ kind: "alterAcls", user: name, add, remove });
     return this.#reportOf(name);

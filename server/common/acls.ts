@@ -49,10 +49,21 @@ export const RESOURCES = ["topic", "group", "cluster", "transactionalId"] as con
 export const ANONYMOUS = "anonymous";
 /** Kafka's name for {@link ANONYMOUS}. ⛔ No user can have it, or ACLs meant for that user would need no login. */
 export const KAFKA_ANONYMOUS = "ANONYMOUS";
-/** The principal whose ACLs apply to all clients, including unauthenticated ones. No user can have this name. */
+/** The principal whose ACLs apply to all authenticated clients. No user can have this name. */
 export const EVERYONE = "*";
-/** The principals whose ACLs apply to unauthenticated clients. */
-export const PUBLIC_PRINCIPALS: readonly string[] = [EVERYONE, ANONYMOUS];
+/** The principals that stand for a class of clients. Nobody can log in with these names. */
+export const RESERVED_PRINCIPALS: readonly string[] = [EVERYONE, ANONYMOUS];
+/** The first metadata version in which the ACLs of {@link EVERYONE} require a login. */
+export const WILDCARD_LOGIN_FORMAT = 3;
+
+/**
+ * Returns the principals whose ACLs apply to unauthenticated clients. ⛔ Until the upgrade from 0.2 is finalized, they
+ * include `*`. Otherwise a client's access would depend on the release of the node that it reaches.
+ */
+export function publicPrincipalsAt(format: number): readonly string[] {
+  return format < WILDCARD_LOGIN_FORMAT ? [EVERYONE, ANONYMOUS] : [ANONYMOUS];
+}
+
 /** The naming rule, for error messages. */
 export const USER_NAME_RULE =
   `a user name must have 1 to 128 ASCII characters, contain no spaces or ":", start with a letter, a digit or "_", ` +
@@ -83,7 +94,7 @@ export function isPrincipal(name: string): boolean {
 
 /** Whether `name` can only belong to an identity from outside the cluster. Such names need metadata version 2. */
 export function isExternalPrincipal(name: string): boolean {
-  return isPrincipal(name) && !isUserName(name) && !PUBLIC_PRINCIPALS.includes(name);
+  return isPrincipal(name) && !isUserName(name) && !RESERVED_PRINCIPALS.includes(name);
 }
 
 /** Quotes a principal for a suggested command. */

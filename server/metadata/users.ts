@@ -16,6 +16,7 @@ import {
   isUserName,
   NO_QUOTA,
   PRINCIPAL_RULE,
+  publicPrincipalsAt,
   type Quota,
   USER_NAME_RULE,
 } from "../common/mod.ts";
@@ -46,6 +47,14 @@ export function hasLogins(
 ): boolean {
   return users.byName.size > 0 || users.hasExternalLogins ||
     nodes.values().some(({ settings }) => settings?.[LOGIN_SOURCES] !== undefined);
+}
+
+/** Returns the ACLs of unauthenticated clients. */
+export function publicAclsOf(
+  { format, users }: { format: number; users: UserTable },
+): AclBinding[] {
+  const all = publicPrincipalsAt(format).flatMap((name) => users.acls.get(name) ?? []);
+  return [...new Map(all.map((acl) => [aclKeyOf(acl), acl])).values()];
 }
 
 /** Returns a candidate for {@link UserTable.secret}. */
@@ -122,6 +131,17 @@ export class UserTable {
     const user = "user" in command ? command.user : "name" in command ? command.name : EVERYONE;
     if (problem === null) changes.push({ kind: "user", user });
     return problem;
+  }
+
+  /**
+   * Grants `anonymous` all that unauthenticated clients may do at a metadata version, before the cluster leaves that
+   * version. ⛔ An upgrade locks nobody out, so this may exceed {@link ACLS_MAX}.
+   */
+  retainPublicAcls(format: number, changes: Change[]): void {
+    const acls = publicAclsOf({ format, users: this });
+    if (acls.length === 0) return;
+    this.acls.set(ANONYMOUS, acls);
+    changes.push({ kind: "user", user: ANONYMOUS });
   }
 
   #apply(command: UserCommand): string | null {

@@ -6,14 +6,16 @@
  * @module
  */
 
-import { RejectedError } from "../common/mod.ts";
+import { RejectedError, WILDCARD_LOGIN_FORMAT } from "../common/mod.ts";
 import { type NodeInfo, validateFormat } from "./command.ts";
 import type { Change } from "./outcome.ts";
+import type { UserTable } from "./users.ts";
 
 /** The part of the metadata state that versions depend on. */
 export interface VersionedState {
   readonly nodes: ReadonlyMap<number, NodeInfo>;
   readonly declaredLost: ReadonlySet<number>;
+  readonly users: UserTable;
   format: number;
 }
 
@@ -73,7 +75,11 @@ export function raiseFormat(
     const names = older.map(({ id }) => `node ${id}`).join(", ");
     return `metadata version ${format} is not supported by ${names}: upgrade or remove each of them first`;
   }
+  const previous = state.format;
   state.format = validateFormat(format, "log");
+  if (previous < WILDCARD_LOGIN_FORMAT && format >= WILDCARD_LOGIN_FORMAT) {
+    state.users.retainPublicAcls(previous, changes);
+  }
   // The new version may have additional registration fields, so nodes may need to register again.
   for (const id of state.nodes.keys()) changes.push({ kind: "node", id });
   return null;

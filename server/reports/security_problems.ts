@@ -4,18 +4,22 @@
  * @module
  */
 
-import { PUBLIC_PRINCIPALS } from "../common/mod.ts";
-import { LOGIN_SOURCES, type MetadataState } from "../metadata/mod.ts";
+import { aclsText, ANONYMOUS, EVERYONE, publicPrincipalsAt, resourceText } from "../common/mod.ts";
+import { LOGIN_SOURCES, type MetadataState, publicAclsOf } from "../metadata/mod.ts";
 import { type ClusterProblem, listNames, NAMED_MAX, spanText } from "./problem.ts";
 
 const DAY_MS = 86_400_000;
 /** Remaining validity below which a certificate is reported. The alert `WalrusCertificateExpiring` uses the same. */
 const CERTIFICATE_LEFT_MS_MIN = 21 * DAY_MS;
+/** Maximum number of resources that the note about unauthenticated access names. */
+const PUBLIC_RESOURCES_MAX = 20;
 
 /** Access that is usually meant to last only for a migration or a password rotation. */
 export interface AccessReport {
   /** The principals whose ACLs currently give access to unauthenticated clients. */
   readonly publicPrincipals: readonly string[];
+  /** Their ACLs as text, one entry for each resource. Any client can read them in its session. Absent before 0.3. */
+  readonly publicAcls?: { readonly first: readonly string[]; readonly total: number };
   /** Number of users whose old password is still valid. */
   readonly oldPasswords: number;
   /** The first few of those users. Empty if the caller may not see user names. */
@@ -29,12 +33,17 @@ export interface AccessReport {
 }
 
 /** Builds the report. */
-export function accessReport({ nodes, users }: MetadataState): AccessReport {
+export function accessReport({ format, nodes, users }: MetadataState): AccessReport {
   const { acls, byName } = users;
   const bySources = Map.groupBy(nodes.values(), ({ settings }) => settings?.[LOGIN_SOURCES] ?? "");
   const rotating = byName.values().filter(({ old }) => old !== null).toArray();
+  const open = Map.groupBy(publicAclsOf({ format, users }), resourceText);
   return {
-    publicPrincipals: PUBLIC_PRINCIPALS.filter((name) => acls.has(name)),
+    publicPrincipals: publicPrincipalsAt(format).filter((name) => acls.has(name)),
+    publicAcls: {
+      first: open.values().take(PUBLIC_RESOURCES_MAX).map(aclsText).toArray(),
+      total: open.size,
+    },
     loginSources: Array.from(
       bySources,
       ([sources, all]) => ({ sources, nodes: all.map(({ id }) => id) }),
@@ -45,16 +54,25 @@ export function accessReport({ nodes, users }: MetadataState): AccessReport {
   };
 }
 
-/** Returns notes for the ACLs of `*` and `anonymous`, and for unfinished password rotations. */
+/** Returns notes for access without a login, and for unfinished password rotations. */
 export function accessProblems(report: AccessReport): ClusterProblem[] {
   const { oldPasswords: total, oldPasswordUsers: names } = report;
   const problems: ClusterProblem[] = [];
-  for (const principal of report.publicPrincipals) {
+  const { publicAcls = { first: [], total: 0 }, publicPrincipals } = report;
+  if (publicPrincipals.length > 0) {
+    const principals = publicPrincipals.join(" and ");
+    const open = listNames(publicAcls.first, {
+      max: PUBLIC_RESOURCES_MAX,
+      total: publicAcls.total,
+    });
+    const finalize = publicPrincipals.includes(EVERYONE)
+      ? `Run walrus cli upgrade finalize, which copies the ACLs of ${EVERYONE} to ${ANONYMOUS}. `
+      : "";
     problems.push({
       severity: "note",
-      text: `unauthenticated clients have access through the ACLs of ${principal}`,
-      advice:
-        `When all clients authenticate, list the ACLs with walrus cli users, and remove them with walrus cli revoke '${principal}'`,
+      text: `unauthenticated clients have access through the ACLs of ${principals}: ${open}`,
+      advice: finalize +
+        `When all clients authenticate, list the ACLs with walrus cli users, and remove them with walrus cli revoke ${ANONYMOUS}`,
     });
   }
   if (total > 0) {

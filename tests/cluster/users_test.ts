@@ -39,13 +39,13 @@ Deno.test("Authentication is enabled on an open cluster without downtime, and th
         usersBy(old).setPassword("mallory", "x"),
         /the first user must be created on a node's host/,
       );
-      await usersBy(owner).grant("*", USE);
+      for (const name of ["anonymous", "*"]) await usersBy(owner).grant(name, USE);
       await usersBy(owner).setPassword("billing", "sesame");
       await old.put("logs", "without a login");
       await using billing = await connect({ user: "billing", password: "sesame" });
       await billing.put("logs", "with the ACLs of *");
       await usersBy(owner).grant("billing", USE);
-      await usersBy(owner).revoke("*", USE);
+      for (const name of ["anonymous", "*"]) await usersBy(owner).revoke(name, USE);
       await until("clients must log in", async () => {
         await using stranger = await connect();
         return await stranger.put("logs", "x").then(() => false, () => true);
@@ -73,9 +73,11 @@ Deno.test("Authentication is enabled on an open cluster without downtime, and th
         [
           ["anonymous", "create topic", "logs", "success"],
           ["anonymous", "alter user", "mallory", "failure"],
+          ["@local", "grant", "anonymous", "success"],
           ["@local", "grant", "*", "success"],
           ["@local", "alter user", "billing", "success"],
           ["@local", "grant", "billing", "success"],
+          ["@local", "revoke", "anonymous", "success"],
           ["@local", "revoke", "*", "success"],
           ["billing", "delete topic", "logs", "failure"],
           ["@local", "alter user", "billing", "success"],

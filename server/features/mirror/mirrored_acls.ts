@@ -6,13 +6,16 @@
 
 import {
   type AclBinding,
+  EVERYONE,
   forEachConcurrently,
   GROUP_PREFIX,
   isExternalPrincipal,
   isUserName,
+  KAFKA_ANONYMOUS,
   type Operation,
   OPERATIONS,
   type Resource,
+  WILDCARD_LOGIN_FORMAT,
 } from "../../common/mod.ts";
 import { aclKeyOf, isValidAcl } from "../../metadata/mod.ts";
 import { COMMAND_LIMIT } from "./context.ts";
@@ -46,8 +49,8 @@ export interface MirroredAcls {
   readonly omitted: Map<string, Set<string>>;
 }
 
-/** Translates all ACLs of a source. */
-export function mirroredAclsOf(acls: readonly SourceAcl[]): MirroredAcls {
+/** Translates all ACLs of a source. `format` is this cluster's metadata version. */
+export function mirroredAclsOf(acls: readonly SourceAcl[], format: number): MirroredAcls {
   const { allowed = [], denied = [] } = Object.groupBy(
     acls,
     ({ permissionType }) => permissionType === ALLOW ? "allowed" : "denied",
@@ -57,14 +60,22 @@ export function mirroredAclsOf(acls: readonly SourceAcl[]): MirroredAcls {
     denied,
     ({ principal }) => principal.startsWith("User:") ? principal : "User:*",
   );
+  // ⛔ `User:*` includes every denied user, except the anonymous one.
+  const loginDenies = denied.filter(({ principal }) => principal !== `User:${KAFKA_ANONYMOUS}`);
+  const deniesOf = (principal: string) =>
+    principal === "User:*"
+      ? [loginDenies]
+      : [principal, "User:*"].map((each) => denies.get(each) ?? []);
   const keys = new Set(allowed.map(keyOf)),
     result: MirroredAcls = { byUser: new Map(), omitted: new Map() };
   for (const acl of allowed) {
     // Here, `describe` and `write` include these two.
     if (acl.operation === DESCRIBE_CONFIGS || acl.operation === IDEMPOTENT_WRITE) continue;
-    const isDenied = [acl.principal, "User:*"].map((principal) => denies.get(principal) ?? [])
+    const isDenied = deniesOf(acl.principal)
       .some((rules) => rules.length > DENIES_MAX || rules.some((rule) => overlaps(rule, acl)));
-    const bindings = isDenied ? "a deny rule overlaps them" : bindingsOf(acl, keys);
+    const bindings = isDenied
+      ? "a deny rule overlaps them"
+      : bindingsOf(acl, { allowed: keys, format });
     if (typeof bindings === "string") {
       result.omitted.getOrInsert(bindings, new Set()).add(acl.principal);
     } else result.byUser.getOrInsert(acl.principal.slice("User:".length), []).push(...bindings);
@@ -73,14 +84,21 @@ export function mirroredAclsOf(acls: readonly SourceAcl[]): MirroredAcls {
 }
 
 /** Returns the bindings, or the reason why there are none. */
-function bindingsOf(acl: SourceAcl, allowed: ReadonlySet<string>): AclBinding[] | string {
+function bindingsOf(
+  acl: SourceAcl,
+  { allowed, format }: { allowed: ReadonlySet<string>; format: number },
+): AclBinding[] | string {
   const { host, operation: code, patternType, principal, resourceName } = acl,
     resource = RESOURCES[acl.resourceType];
-  if (principal === "User:*" || principal === "User:ANONYMOUS") {
-    return "they would need no login here";
-  }
   const name = principal.startsWith("User:") ? principal.slice("User:".length) : "";
-  if (!(isUserName(name) || isExternalPrincipal(name)) || name.startsWith(GROUP_PREFIX)) {
+  if (name === KAFKA_ANONYMOUS) return "they would need no login here";
+  if (name === EVERYONE && format < WILDCARD_LOGIN_FORMAT) {
+    return "they would need no login here until the upgrade is finalized";
+  }
+  if (
+    !(name === EVERYONE || isUserName(name) || isExternalPrincipal(name)) ||
+    name.startsWith(GROUP_PREFIX)
+  ) {
     return "their principal is no valid user name";
   }
   if (host !== "*") return "they name a host";
@@ -134,7 +152,8 @@ function keyOf(
 export async function syncAcls(
   { context: { metadata }, source, spec }: MirrorSession,
 ): Promise<MirroredAcls> {
-  const wanted = mirroredAclsOf(await source.acls() ?? []), { mirrors, users } = metadata.state;
+  const wanted = mirroredAclsOf(await source.acls() ?? [], metadata.state.format);
+  const { mirrors, users } = metadata.state;
   const copied = mirrors.get(spec.name)?.acls ?? new Map<string, AclBinding[]>();
   const includes = (all: readonly AclBinding[] = [], some: readonly AclBinding[] = []) =>
     new Set(all.map(aclKeyOf)).isSupersetOf(new Set(some.map(aclKeyOf)));

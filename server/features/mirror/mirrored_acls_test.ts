@@ -15,7 +15,7 @@ const READ = {
 const DENY = { permissionType: 2 }, PREFIX = { patternType: 4, resourceName: "lo" };
 
 function granted(...acls: Partial<SourceAcl>[]): string {
-  const { byUser } = mirroredAclsOf(acls.map((acl) => ({ ...READ, ...acl })));
+  const { byUser } = mirroredAclsOf(acls.map((acl) => ({ ...READ, ...acl })), 3);
   return [...new Set([...byUser.values()].flat().map((acl) => aclsText([acl])))].join();
 }
 
@@ -35,14 +35,27 @@ Deno.test("mirroredAclsOf() copies the rules that mean the same here", () => {
 Deno.test("mirroredAclsOf() never grants more than the source", () => {
   const wider: Partial<SourceAcl>[][] = [
     [PREFIX, DENY],
+    ...["User:eve", "User:*", "Group:staff"].map((
+      principal,
+    ) => [{ principal: "User:*" }, { ...DENY, principal }]),
     [{}, { ...DENY, ...PREFIX, principal: "User:*", host: "10.0.0.1", operation: 8 }],
     [{}, { ...DENY, resourceName: "*", principal: "Group:staff" }],
     [{ host: "10.0.0.1" }],
-    ["User:*", "User:ANONYMOUS", "User:anonymous", "Group:bob", "User:group:oidc:a", "User:@local"]
+    ["User:ANONYMOUS", "User:anonymous", "Group:bob", "User:group:oidc:a", "User:@local"]
       .map((principal) => ({ principal })),
     [{ resourceType: 4, resourceName: "kafka-cluster", operation: 7 }],
     [{ operation: 7 }],
     [{ ...PREFIX, resourceName: "" }, { patternType: 9 }],
   ];
   for (const acls of wider) assert.equal(granted(...acls), "", JSON.stringify(acls));
+});
+
+Deno.test("mirroredAclsOf() copies the ACLs of User:* once they require a login", () => {
+  const acls = [
+    { ...READ, principal: "User:*" },
+    { ...READ, ...DENY, principal: "User:ANONYMOUS" },
+    { ...READ, ...DENY, resourceName: "other" },
+  ];
+  assert.deepEqual([...mirroredAclsOf(acls, 3).byUser.keys()], ["*"]);
+  assert.equal(mirroredAclsOf(acls, 2).byUser.size, 0);
 });

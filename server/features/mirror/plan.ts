@@ -58,7 +58,7 @@ export async function planOf(
   });
   const differences = [
     ...settingDifferences(described),
-    ...await clientDifferences(source, spec),
+    ...await clientDifferences(source, { ...spec, format: metadata.state.format }),
     ...ALWAYS_DIFFERENT,
   ];
   if (topics.length + sync.skipped.length === 0) {
@@ -131,9 +131,12 @@ export function aclDifferences({ omitted }: MirroredAcls): string[] {
   );
 }
 
-async function clientDifferences(source: Source, { copiesAcls }: MirrorSpec): Promise<string[]> {
+async function clientDifferences(
+  source: Source,
+  { copiesAcls, format }: { copiesAcls: boolean; format: number },
+): Promise<string[]> {
   const texts = copiesAcls
-    ? aclDifferences(mirroredAclsOf(await source.acls() ?? []))
+    ? aclDifferences(mirroredAclsOf(await source.acls() ?? [], format))
     : ["ACLs are copied only with --acls."];
   if (copiesAcls) texts.push("The Describe right on a topic or group also shows its settings.");
   const groups = await source.groups().catch((error) =>

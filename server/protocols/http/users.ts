@@ -76,7 +76,7 @@ export const USER_ROUTES: readonly Route[] = [
   route("GET /v1/users", {
     summary: "List users by name",
     description:
-      "The ACLs of `*` apply to all clients, and those of `anonymous` only to unauthenticated ones.",
+      "The ACLs of `*` apply to all authenticated clients, and those of `anonymous` only to unauthenticated ones.",
     query: PageQuery,
     response: jsonOf(UserPage, "A page"),
   }, async ({ broker, query }) => {

@@ -37,6 +37,7 @@ function stranger(): Stranger {
   const control = new AccessControl({
     broker: () => unavailableBroker("not needed"),
     users: () => new UserTable(),
+    publicAcls: () => [],
     hasLogins: () => false,
     clock,
     logger: silentLogger,

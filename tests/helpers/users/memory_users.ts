@@ -8,7 +8,13 @@ import { silentLogger } from "../../../world/mod.ts";
 import { RealClock, RealRandom } from "../../../world/real/mod.ts";
 import type { Broker } from "../../../server/broker/mod.ts";
 import { LoginThrottle, Passwords, RejectedError } from "../../../server/common/mod.ts";
-import { type Change, hasLogins, MetadataState } from "../../../server/metadata/mod.ts";
+import {
+  type Change,
+  hasLogins,
+  METADATA_FORMAT,
+  MetadataState,
+  publicAclsOf,
+} from "../../../server/metadata/mod.ts";
 import { UserAdmin } from "../../../server/broker/mod.ts";
 import { AccessControl } from "../../../server/auth/mod.ts";
 
@@ -19,6 +25,7 @@ export function memoryUsers(
   { isReplyLost = false } = {},
 ): { users: UserAdmin; control: AccessControl } {
   const state = new MetadataState();
+  state.format = METADATA_FORMAT;
   const random = new RealRandom();
   const clock = new RealClock();
   const users = new UserAdmin({
@@ -38,6 +45,7 @@ export function memoryUsers(
   const control = new AccessControl({
     broker: () => broker() as Broker,
     users: () => state.users,
+    publicAcls: () => publicAclsOf(state),
     hasLogins: () => hasLogins(state),
     clock,
     logger: silentLogger,

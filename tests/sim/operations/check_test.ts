@@ -170,7 +170,7 @@ Deno.test("check notes the ACLs of anonymous and old passwords, until they are r
   byName.set("alice", { name: "alice", credentials: [], version: 2, quota: NO_QUOTA, old });
   assert.match(
     await check(),
-    /^note .* ACLs of anonymous.*\nnote .* password alice --discard-old$/,
+    /^note .* ACLs of anonymous: read topic t\b.*\nnote .* password alice --discard-old$/,
   );
   const limited = fake<Authorizer>({
     canDescribeTopic: () => false,
@@ -182,7 +182,7 @@ Deno.test("check notes the ACLs of anonymous and old passwords, until they are r
   byName.set("alice", { ...byName.get("alice")!, old: null });
   assert.equal(await check(), "");
   await call(({ users }) => users.alterAcls("*", { add: acls }));
-  assert.match(await check(), /^note .* ACLs of \*.* revoke '\*'$/);
+  assert.equal(await check(), "");
   finish();
 });
 

@@ -153,9 +153,9 @@ Deno.test("A token has the ACLs of its issuer's principal and groups, and of no 
   const text = await cluster.connect("n1");
   assert.equal(await text(`AUTH @token ${await member}`), "OK");
   assert.equal(await text("GET t"), "EMPTY");
-  const { users } = cluster.machines[0]!.node!.inspect().metadata;
+  const { metadata } = cluster.machines[0]!.node!.inspect();
   const mayDeadLetter = () =>
-    grantedAclsOf(users, "oidc:billing\ngroup:oidc:Sales Team").may("read", "topic", "t");
+    grantedAclsOf(metadata, "oidc:billing\ngroup:oidc:Sales Team").may("read", "topic", "t");
   assert.ok(mayDeadLetter());
   await administer(({ users }) => users.remove("group:oidc:Sales Team"));
   assert.match(await text("GET t"), /not authorized/);

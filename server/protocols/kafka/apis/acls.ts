@@ -8,7 +8,7 @@
  * | `User:alice` | the user alice |
  * | `IdempotentWrite` on the cluster | `write` on the cluster, with no effect: any producer may be idempotent |
  * | `Group:oidc:admins` | `group:oidc:admins`: a group in the tokens of the issuer `oidc` |
- * | `User:*` | `*`: all clients, including unauthenticated ones |
+ * | `User:*` | `*`: all authenticated clients |
  * | `User:ANONYMOUS` | `anonymous`: only unauthenticated clients |
  * | `Deny`, and hosts other than `*` | rejected: ACLs only allow, and apply to all hosts |
  *
