@@ -121,6 +121,7 @@ export class NodeAccess {
       http,
       jobs,
       metadata,
+      passwords: this.passwords,
       random,
       readConfigFile,
     });

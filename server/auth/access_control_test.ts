@@ -24,6 +24,7 @@ import {
 import { type Access, AccessControl, AuditLog, CLUSTER_OWNER, LOCAL_OWNER } from "./mod.ts";
 import { ScramClient } from "./scram.ts";
 import { grantedAclsOf } from "./callers.ts";
+import { clientKeyOf, proofOf } from "./scram.ts";
 
 const READ: AclBinding = { operation: "read", resource: "topic", name: "logs", isPrefix: false };
 const ALTER: AclBinding = { operation: "alter", resource: "cluster", name: "", isPrefix: false };
@@ -439,4 +440,24 @@ Deno.test("Metadata version 3 copies the ACLs of * to anonymous once, also for b
     state.apply({ kind: "raiseFormat", format: 3 }, []);
     assert.ok(!mayRead());
   }
+});
+
+Deno.test("Stored SCRAM keys forge no session, and a recovered client key ends with its password", async () => {
+  const world = new World(), { users } = world.state;
+  await world.put("alice", "sesame");
+  const credential = users.byName.get("alice")!.credentials[0]!;
+  const encode = (data: Uint8Array) => data.toBase64({ alphabet: "base64url", omitPadding: true });
+  const forge = (key: Uint8Array) => {
+    const payload = `1000.${encode(bytes("alice"))}`;
+    const proof = proofOf(credential, key, `session ${payload} ${users.secret.toBase64()}`);
+    return world.control.callerWithToken(`${payload}.${encode(proof)}`, 0);
+  };
+  for (const key of [credential.storedKey, credential.serverKey, users.secret]) {
+    assert.equal(await forge(key), null);
+  }
+  // The stored key and one recorded login reveal this key (RFC 5802, section 9).
+  const clientKey = await clientKeyOf(credential, bytes("sesame"));
+  assert.ok(await forge(clientKey));
+  await world.put("alice", "another");
+  assert.equal(await forge(clientKey), null);
 });

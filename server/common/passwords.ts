@@ -52,6 +52,11 @@ export class Passwords {
     return isAccepted;
   }
 
+  /** Returns a function for each password, in the order of {@link keys}, that reports whether it has been removed. */
+  watch(): (() => boolean)[] {
+    return this.#accepted.map((password) => () => !this.accepts(password));
+  }
+
   /**
    * Returns the keys derived from the passwords, in the same order. They are identical on all nodes, and replace the
    * passwords in node handshakes and browser sessions. Deriving one key takes about 100 ms.

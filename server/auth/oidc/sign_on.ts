@@ -8,7 +8,8 @@
  * | `flow` | `state`, `nonce`, `verifier`, and the console's `page` | {@link FLOW_MS} |
  * | `session` | the principal's `name` and `groups` | `SignOnConfig.sessionMs` |
  *
- * ⛔ Their key derives from the cluster secret, which no backup contains. A rotation of it ends all sessions.
+ * ⛔ Their key derives from the cluster secret, which no backup contains, and from the cluster password, which no data
+ * directory contains. Replacing either one ends all sessions.
  *
  * @module
  */
@@ -25,6 +26,8 @@ import {
 } from "../../../world/mod.ts";
 import {
   type ExternalIdentity,
+  GROUP_PREFIX,
+  type Passwords,
   SIGN_ON_CALLBACK_PATH,
   type SignOnConfig,
   UnauthenticatedError,
@@ -44,12 +47,20 @@ const NETWORK_EXCHANGES_MAX = 8;
 
 type Flow = Record<"nonce" | "page" | "state" | "verifier", string>;
 
+/** A key that signs cookies. */
+interface CookieKey {
+  readonly bytes: Uint8Array;
+  /** Whether its cluster secret or its password has been replaced. */
+  readonly isRevoked: () => boolean;
+}
+
 /** Dependencies of {@link SignOn}. */
 export interface SignOnDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly metadata: Pick<Metadata, "state">;
   readonly clusterSecret: () => string;
+  readonly passwords: Passwords;
   readonly keys: IssuerKeys;
   readonly verifyIdToken: (token: string) => Promise<ExternalIdentity>;
 }
@@ -95,8 +106,8 @@ export class SignOn {
     query: URLSearchParams,
     { flowToken, network }: { flowToken: string; network: string },
   ): Promise<{ name: string; page: string; sessionToken: string }> {
-    const flow = await this.#verify<Flow>("flow", flowToken);
-    if (flow === null) {
+    const flow = (await this.#verify<Flow>("flow", flowToken))?.claims;
+    if (flow === undefined) {
       throw new UnauthenticatedError(
         "the sign-on has expired, was used, or began in another browser: start again",
       );
@@ -120,13 +131,18 @@ export class SignOn {
 
   /** Returns the identity of a session, or `null` if its token is invalid or expired. */
   async resume(sessionToken: string): Promise<ExternalIdentity | null> {
-    const claims = await this.#verify<Pick<ExternalIdentity, "groups" | "name">>(
+    const session = await this.#verify<Pick<ExternalIdentity, "groups" | "name">>(
       "session",
       sessionToken,
     );
-    if (claims === null) return null;
-    const endMs = claims.exp! * 1000;
-    return { method: "sign-on", name: claims.name, groups: claims.groups, expiryMs: endMs, endMs };
+    if (session === null) return null;
+    const { claims: { exp, groups, name }, isRevoked } = session, endMs = exp! * 1000;
+    const { clockSkewMs, name: issuer } = this.#deps.keys.provider.config;
+    // ⛔ Accept only what `finish()` can issue, so that a leaked key can't pose as a local user.
+    const isValid = name.startsWith(`${issuer}:`) &&
+      groups.every((group) => group.startsWith(`${GROUP_PREFIX}${issuer}:`)) &&
+      endMs <= this.#deps.clock.wallMs() + this.#config.sessionMs + clockSkewMs;
+    return isValid ? { method: "sign-on", name, groups, expiryMs: endMs, endMs, isRevoked } : null;
   }
 
   /** Returns the ID token for a code. The provider accepts each code once. */
@@ -199,31 +215,49 @@ export class SignOn {
     );
   }
 
-  #sign(aud: string, claims: JWTPayload, lifetimeMs: number): Promise<string> {
+  async #sign(aud: string, claims: JWTPayload, lifetimeMs: number): Promise<string> {
     const exp = Math.floor((this.#deps.clock.wallMs() + lifetimeMs) / 1000);
+    const [key] = await this.#cookieKeys();
     return new SignJWT({ ...claims, aud, exp }).setProtectedHeader({ alg: "HS256" }).sign(
-      this.#key,
+      key!.bytes,
     );
   }
 
-  #verify<Claims>(audience: string, token: string): Promise<Claims & JWTPayload | null> {
+  async #verify<Claims>(
+    audience: string,
+    token: string,
+  ): Promise<{ claims: Claims & JWTPayload; isRevoked: () => boolean } | null> {
     const options = {
       algorithms: ["HS256"],
       audience,
       currentDate: new Date(this.#deps.clock.wallMs()),
     };
-    return jwtVerify<Claims>(token, this.#key, options).then(({ payload }) => payload, () => null);
+    for (const { bytes, isRevoked } of await this.#cookieKeys()) {
+      const verified = await jwtVerify<Claims>(token, bytes, options).catch(() => null);
+      if (verified !== null) return { claims: verified.payload, isRevoked };
+    }
+    return null;
   }
 
   get #callbackUrl(): string {
     return this.#config.consoleUrl + SIGN_ON_CALLBACK_PATH;
   }
 
-  get #key(): Uint8Array {
-    const secret = this.#deps.clusterSecret(), { name, url } = this.#deps.keys.provider.config;
+  /** Returns one key for each cluster password. The first signs and all verify, as in the handshake between nodes. */
+  async #cookieKeys(): Promise<CookieKey[]> {
+    const { clusterSecret, keys, passwords } = this.#deps;
+    const secret = clusterSecret(), { name, url } = keys.provider.config;
     if (secret === "") throw new UnavailableError("the node has not joined a cluster yet: retry");
-    return Uint8Array.fromHex(
-      sha256Of(new TextEncoder().encode(`sign-on ${name} ${url} ${secret}`)),
+    const keyOf = (material: string, isRemoved = () => false): CookieKey => ({
+      bytes: Uint8Array.fromHex(
+        sha256Of(new TextEncoder().encode(`sign-on ${name} ${url} ${material}`)),
+      ),
+      isRevoked: () => clusterSecret() !== secret || isRemoved(),
+    });
+    if (!passwords.areNeeded) return [keyOf(secret)];
+    const removals = passwords.watch();
+    return (await passwords.keys()).map(({ serverKey }, index) =>
+      keyOf(`${secret} ${serverKey.toHex()}`, removals[index])
     );
   }
 }

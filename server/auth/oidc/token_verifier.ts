@@ -28,7 +28,10 @@ const QUOTED_CHARS_MAX = 200;
 
 /** Dependencies of {@link TokenVerifier}. */
 export interface TokenVerifierDeps
-  extends ProviderDeps, Omit<IssuerKeysDeps, "job">, Pick<SignOnDeps, "clusterSecret" | "random"> {
+  extends
+    ProviderDeps,
+    Omit<IssuerKeysDeps, "job">,
+    Pick<SignOnDeps, "clusterSecret" | "passwords" | "random"> {
   readonly jobs: BackgroundJobs;
 }
 
