@@ -114,6 +114,18 @@ Deno.test("A mirror revokes only the ACLs that it has granted", async () => {
   pair.finish();
 });
 
+Deno.test("A mirror copies the ACLs of *, but not those of anonymous", async () => {
+  const pair = await ClusterPair.start("wildcard"), { source, target } = pair;
+  const add = [{ operation: "read", resource: "topic", name: "t", isPrefix: false } as const];
+  for (const name of ["*", "anonymous"]) {
+    await source.administer(({ users }) => users.alterAcls(name, { add }));
+  }
+  await pair.startMirror({ copiesAcls: true });
+  await target.clock.runFor(6000);
+  assert.deepEqual(target.machines[0]!.node!.inspect().metadata.users.acls, new Map([["*", add]]));
+  pair.finish();
+});
+
 Deno.test("A promotion waits for a leader that is cut off from the Raft leader", async () => {
   const pair = await ClusterPair.start("stale leader", { nodes: 3, partitions: 3 });
   const { administer, clock, network } = pair.target, partitions = ["t", "t/1", "t/2"];
