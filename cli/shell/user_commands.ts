@@ -75,8 +75,8 @@ function usersCommand(deps: ShellDeps): Command {
     name: "users",
     summary: "List, add and delete users.",
     note:
-      `Without a command, lists all users. The ACLs of "${EVERYONE}" apply to all authenticated clients,\n` +
-      `and those of "${ANONYMOUS}" only to unauthenticated ones.`,
+      `Without a command, lists all users. The ACLs of "${EVERYONE}" apply to all authenticated\n` +
+      `clients, and those of "${ANONYMOUS}" only to unauthenticated ones.`,
     examples: ["users", "users add alice"],
   }).option("--json", "print the list as JSON");
   const commands = [
