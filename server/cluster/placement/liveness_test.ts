@@ -151,10 +151,14 @@ Deno.test("Placer assigns the next segment to the next available node, skipping 
   goneMs.set(2, 0);
   const info = state.partitions.get("t")!;
   assert.equal(openSegmentOf(info).leader, 1);
-  assert.deepEqual(placer.placeNext(info), { leader: 3, replicas: [3, 4, 1] });
+  assert.deepEqual(placer.placeNext(info, { leadership: "rotate" }), {
+    leader: 3,
+    replicas: [3, 4, 1],
+    advertisedLeader: 1,
+  });
   assert.deepEqual(placer.placeNext(info, { leader: 4 }), { leader: 4, replicas: [4, 1, 3] });
   assert.deepEqual(
-    placer.placeNext(info, { leader: 2 }),
+    placer.placeNext(info, { leader: 2, leadership: "leave" }),
     { leader: 3, replicas: [3, 4, 1] },
     "it stops, too",
   );

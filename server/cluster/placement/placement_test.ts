@@ -84,7 +84,9 @@ Deno.test("Placer spreads the segments of a single partition evenly", () => {
   const partition = state.partitions.get("t")!;
   const sets: { replicas: readonly number[] }[] = [];
   for (let i = 0; i < 2000; i++) {
-    const { leader: nextLeader, replicas: nextReplicas } = placer.placeNext(partition);
+    const { leader: nextLeader, replicas: nextReplicas } = placer.placeNext(partition, {
+      leadership: "rotate",
+    });
     sets.push({ replicas: nextReplicas });
     const { leaderNodeEpoch: expectedNodeEpoch, number } = openSegmentOf(partition);
     assert.ok(

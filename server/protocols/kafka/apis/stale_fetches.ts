@@ -12,7 +12,13 @@
  */
 
 import type { Broker } from "../../../broker/mod.ts";
-import type { FetchRound } from "./fetch_round.ts";
+import type { PartitionResult } from "./fetch_schema.ts";
+
+/** See `FetchRound`. */
+interface Round {
+  readonly filled: readonly { partition: string; result: PartitionResult }[];
+  readonly targets: readonly { partition: string }[];
+}
 
 /** Withholds records from the fetches of one connection. */
 export class StaleFetches {
@@ -23,7 +29,7 @@ export class StaleFetches {
 
   /** Called with the last round of each fetch. Removes the records of partitions that another node leads. */
   maybeWithhold(
-    { filled, targets }: Pick<FetchRound, "filled" | "targets">,
+    { filled, targets }: Round,
     { broker, hasWaited }: { broker: Pick<Broker, "isLedByPeer">; hasWaited: boolean },
   ): void {
     this.#followsLeaders ||= targets.some(({ partition }) => !broker.isLedByPeer(partition));
