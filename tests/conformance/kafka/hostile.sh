@@ -16,7 +16,9 @@ for client; do
     sarama | *-go) tools=go ready='go_driver hostile' run=("$CACHE/go-hostile/hostile" "$client") ;;
     *) tools=python3 ready=python_ready run=("$CACHE/venv/bin/python" "$HERE/clients/hostile.py" "$client") ;;
   esac
-  [ "$client" = kafka-go ] && flags=(--not-idempotent)
+  # This consumer retries a fetch at the old leader for 3 s, and delivers that response too. On Kafka 4.4 it also repeats
+  # messages if the old leader is reachable again in time. A Kafka broker takes longer than that to restart.
+  [ "$client" = platformatic ] && flags=(--repeats-after-kill)
   # shellcheck disable=SC2086
   if why=$(missing_tool $tools); then
     report SKIP "$client" 0 "$why"

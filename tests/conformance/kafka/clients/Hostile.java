@@ -33,7 +33,7 @@ class Hostile {
   }
 
   static void produce(String name) throws InterruptedException {
-    System.out.println("opened " + name);
+    System.out.println("opened " + name + " idempotent");
     try (var producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer())) {
       for (int n = 0; n < MESSAGES_PER_PRODUCER; n++) {
         var value = name + ":" + n;

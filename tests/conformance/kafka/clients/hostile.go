@@ -37,7 +37,7 @@ type producer struct {
 }
 
 type library struct {
-	open    func(report reporter) producer
+	open    func(report reporter, isIdempotent bool) producer
 	consume func(offset int64)
 }
 
@@ -59,7 +59,7 @@ func franzClient(options ...kgo.Opt) *kgo.Client {
 	return must(kgo.NewClient(append(options, kgo.SeedBrokers(nodes...), kgo.MetadataMinAge(refresh), kgo.MetadataMaxAge(refresh))...))
 }
 
-func franzOpen(report reporter) producer {
+func franzOpen(report reporter, _ bool) producer {
 	client := franzClient()
 	return producer{func(topic string, value string) {
 		client.Produce(ctx, &kgo.Record{Topic: topic, Value: []byte(value)}, func(r *kgo.Record, err error) {
@@ -82,7 +82,7 @@ func franzConsume(offset int64) {
 }
 
 // kafka-go has no idempotent producer. MetadataTTL keeps its default, because it is also the timeout of the request.
-func kafkaGoOpen(report reporter) producer {
+func kafkaGoOpen(report reporter, _ bool) producer {
 	transport := &kafka.Transport{}
 	writer := &kafka.Writer{
 		Addr: kafka.TCP(nodes...), Transport: transport, RequiredAcks: kafka.RequireAll, Async: true, BatchTimeout: sendInterval,
@@ -120,14 +120,17 @@ func saramaConfig() *sarama.Config {
 	config := sarama.NewConfig()
 	config.Metadata.RefreshFrequency = refresh
 	config.Consumer.Return.Errors, config.Producer.Return.Successes = true, true
-	// Sarama's idempotence requires one request in flight per connection.
-	config.Producer.Idempotent, config.Producer.RequiredAcks, config.Net.MaxOpenRequests = true, sarama.WaitForAll, 1
 	return config
 }
 
-func saramaOpen(report reporter) producer {
-	async, err := sarama.NewAsyncProducer(nodes, saramaConfig())
-	for ; err != nil; async, err = sarama.NewAsyncProducer(nodes, saramaConfig()) {
+func saramaOpen(report reporter, isIdempotent bool) producer {
+	config := saramaConfig()
+	if isIdempotent {
+		// Sarama's idempotence requires one request in flight per connection.
+		config.Producer.Idempotent, config.Producer.RequiredAcks, config.Net.MaxOpenRequests = true, sarama.WaitForAll, 1
+	}
+	async, err := sarama.NewAsyncProducer(nodes, config)
+	for ; err != nil; async, err = sarama.NewAsyncProducer(nodes, config) {
 		fmt.Println("error", err)
 		time.Sleep(refresh)
 	}
@@ -164,8 +167,12 @@ func saramaConsume(offset int64) {
 	}
 }
 
-func produce(client library, name string) {
-	fmt.Println("opened", name)
+func produce(client library, name string, isIdempotent bool) {
+	if isIdempotent {
+		fmt.Println("opened", name, "idempotent")
+	} else {
+		fmt.Println("opened", name, "plain")
+	}
 	var pending sync.WaitGroup
 	producer := client.open(func(value []byte, topic string, offset int64, err error) {
 		if err != nil {
@@ -174,7 +181,7 @@ func produce(client library, name string) {
 			fmt.Printf("acked %s %s %d\n", value, topic, offset)
 		}
 		pending.Done()
-	})
+	}, isIdempotent)
 	for n := range messagesPerProducer {
 		pending.Add(1)
 		producer.send(topics[n%len(topics)], fmt.Sprintf("%s:%d", name, n))
@@ -199,9 +206,11 @@ func main() {
 		client.consume(must(strconv.ParseInt(os.Args[4], 10, 64)))
 	} else {
 		for loop := range loops {
+			// Only franz-go is idempotent by default.
+			isIdempotent := os.Args[1] == "franz-go" || (os.Args[1] == "sarama" && loop%2 == 0)
 			go func() {
 				for number := 0; ; number++ {
-					produce(client, fmt.Sprintf("%d-%d", loop, number))
+					produce(client, fmt.Sprintf("%d-%d", loop, number), isIdempotent)
 				}
 			}()
 		}

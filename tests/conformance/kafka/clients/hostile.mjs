@@ -37,9 +37,9 @@ function kafkajs() {
   const { Kafka, logLevel, Partitioners } = require("kafkajs");
   const kafka = new Kafka({ brokers, logLevel: logLevel.NOTHING });
   return {
-    async open() {
+    async open(idempotent) {
       const producer = kafka.producer({
-        idempotent: true,
+        idempotent,
         metadataMaxAge: REFRESH_MS,
         createPartitioner: Partitioners.DefaultPartitioner,
       });
@@ -83,8 +83,8 @@ async function platformatic() {
   const { Consumer, Producer } = await import(require.resolve("@platformatic/kafka"));
   const options = { clientId: "hostile", bootstrapBrokers: brokers, metadataMaxAge: REFRESH_MS };
   return {
-    open() {
-      const producer = new Producer({ ...options, idempotent: true });
+    open(idempotent) {
+      const producer = new Producer({ ...options, idempotent });
       return {
         async send(topic, value) {
           const messages = [{ topic, value: Buffer.from(value) }];
@@ -102,14 +102,7 @@ async function platformatic() {
       });
       // An error ends the stream, so the application starts another consumer.
       for (let life = 0;; life++) {
-        // The settings of docs/reference/kafka-compatibility.md. After a retry or a metadata refresh, the library
-        // would fetch one partition from two nodes, and deliver both responses.
-        const consumer = new Consumer({
-          ...options,
-          groupId: `from-${start}-${life}`,
-          retries: 0,
-          metadataMaxAge: Infinity,
-        });
+        const consumer = new Consumer({ ...options, groupId: `from-${start}-${life}` });
         const crash = new Promise((_, reject) => fail = reject);
         crash.catch(() => {});
         try {
@@ -152,10 +145,11 @@ async function sendAll(producer, id, topic) {
 }
 
 async function produceForever(loop) {
+  const isIdempotent = loop % 2 === 0;
   for (let number = 0;; number++) {
     const id = `${loop}-${number}`;
-    console.log("opened", id);
-    const producer = await library.open();
+    console.log("opened", id, isIdempotent ? "idempotent" : "plain");
+    const producer = await library.open(isIdempotent);
     await Promise.all(TOPICS.map((topic) => sendAll(producer, id, topic)));
     await producer.close();
     console.log("closed", id);

@@ -28,14 +28,14 @@ class ConfluentKafka:
     settings = {"bootstrap.servers": bootstrap, "topic.metadata.refresh.interval.ms": 50 if role == "consume" else 500,
                 "error_cb": lambda error: tell("error", error)}
 
-    def produce(self, name):
+    def produce(self, name, is_idempotent):
         from confluent_kafka import Producer
 
         def on_delivery(error, message):
             value, offset = message.value().decode(), message.offset()
             tell("failed", value, error) if error else tell("acked", value, message.topic(), -1 if offset is None else offset)
 
-        producer = Producer({**self.settings, "enable.idempotence": True})
+        producer = Producer({**self.settings, "enable.idempotence": is_idempotent})
         for n, (value, topic) in enumerate(messages_of(name)):
             producer.produce(topic, value, on_delivery=on_delivery)
             # Until the producer is connected, it would collect all messages in one batch per topic.
@@ -55,7 +55,7 @@ class ConfluentKafka:
 class Aiokafka:
     settings = {"bootstrap_servers": bootstrap, "metadata_max_age_ms": REFRESH_MS}
 
-    def produce(self, name):
+    def produce(self, name, is_idempotent):
         from aiokafka import AIOKafkaProducer
         from aiokafka.errors import KafkaError
 
@@ -70,7 +70,7 @@ class Aiokafka:
 
         async def run():
             while True:
-                producer = AIOKafkaProducer(**self.settings, enable_idempotence=True)
+                producer = AIOKafkaProducer(**self.settings, enable_idempotence=is_idempotent)
                 try:
                     await producer.start()
                     # A topic that is already in the metadata is not tracked on send, and a later refresh drops it.
@@ -109,10 +109,10 @@ class Aiokafka:
 class KafkaPython:
     settings = {"bootstrap_servers": bootstrap.split(","), "metadata_max_age_ms": REFRESH_MS}
 
-    def produce(self, name):
+    def produce(self, name, is_idempotent):
         from kafka import KafkaProducer
         from kafka.errors import KafkaError
-        producer, results = KafkaProducer(**self.settings, enable_idempotence=True), []
+        producer, results = KafkaProducer(**self.settings, enable_idempotence=is_idempotent), []
         for value, topic in messages_of(name):
             results.append((value, topic, producer.send(topic, value.encode())))
             time.sleep(SEND_INTERVAL_S)
@@ -140,11 +140,12 @@ class KafkaPython:
 
 
 def produce_forever(loop):
+    is_idempotent = loop % 2 == 0 or client == "kafka-python"  # Only kafka-python is idempotent by default.
     try:
         for number in itertools.count():
             name = f"{loop}-{number}"
-            tell("opened", name)
-            library.produce(name)
+            tell("opened", name, "idempotent" if is_idempotent else "plain")
+            library.produce(name, is_idempotent)
             tell("closed", name)
     except BaseException:
         traceback.print_exc()

@@ -5,13 +5,14 @@
  *
  * - The role `produce` runs four loops. Each creates a producer, sends {@link MESSAGES_PER_PRODUCER} messages 10 ms
  *   apart, waits for their results, closes the producer, and repeats. Message N has the value `PRODUCER:N`, and goes
- *   to the topic at index N modulo 3 of {@link TOPICS}.
+ *   to the topic at index N modulo 3 of {@link TOPICS}. Two loops enable idempotence if the library has it, and two use
+ *   the library's default.
  * - The role `consume OFFSET` reads all topics from that offset. It reads one byte from stdin before it reports a
  *   message, so that the harness sets its pace. After the end of stdin, it runs at full speed.
  *
  * | line on stdout | meaning |
  * | -------------- | ------- |
- * | `opened PRODUCER` | the driver creates a producer |
+ * | `opened PRODUCER KIND` | the driver creates a producer, which is `idempotent` or `plain` |
  * | `acked VALUE TOPIC OFFSET` | a message is acknowledged; the offset is negative if the library reports none |
  * | `failed VALUE TEXT` | the outcome of a message is unknown |
  * | `closed PRODUCER` | the driver has reported all messages of this producer |
@@ -21,7 +22,7 @@
  * @module
  */
 
-/** Each topic has one partition, because only then does its leader rotate. The drivers have the same constant. */
+/** Each topic has one partition, because only then can `PUT` rotate its leader. The drivers have the same constant. */
 export const TOPICS = ["orders-0", "orders-1", "orders-2"];
 /** Number of messages that each producer sends. The drivers have the same constant. */
 export const MESSAGES_PER_PRODUCER = 24;
@@ -74,13 +75,16 @@ export class ProducerHistory extends History {
   closedCount = 0;
   /** The values that were acknowledged or have failed. */
   readonly #reported: Set<string> = new Set();
+  /** The producers that are not idempotent. */
+  readonly #plain: Set<string> = new Set();
 
-  protected record(kind: string, [name, topic, offset]: readonly string[]): boolean {
-    if (kind === "opened") this.open.add(name!);
+  protected record(kind: string, [name, ...details]: readonly string[]): boolean {
+    if (kind === "opened") this.#open(name!, { isPlain: details[0] === "plain" });
     else if (kind === "closed") this.#close(name!);
     else if (kind === "acked" || kind === "failed") this.#reported.add(name!);
     else return false;
     if (kind === "acked") {
+      const [topic, offset] = details;
       this.acknowledged.push({
         partition: TOPICS.indexOf(topic!),
         offset: Number(offset),
@@ -88,6 +92,11 @@ export class ProducerHistory extends History {
       });
     }
     return true;
+  }
+
+  #open(producer: string, { isPlain }: { isPlain: boolean }): void {
+    this.open.add(producer);
+    if (isPlain) this.#plain.add(producer);
   }
 
   #close(producer: string): void {
@@ -112,9 +121,9 @@ export class ProducerHistory extends History {
 
   /**
    * Returns the duplicates, reorderings and gaps in the log. Only a message that has failed may be missing before a
-   * later one of its producer.
+   * later one of its producer. A kill causes retries, so only idempotent producers are checked after one.
    */
-  checkSequences(log: Log): string[] {
+  checkSequences(log: Log, { isAfterKill = false } = {}): string[] {
     const acknowledged = new Set(this.acknowledged.map(({ value }) => value));
     const hasFailed = (value: string) => this.#reported.has(value) && !acknowledged.has(value);
     const problems: string[] = [];
@@ -123,6 +132,7 @@ export class ProducerHistory extends History {
       for (const [offset, value] of values.entries()) {
         const [producer, number] = value.split(":") as [string, string?];
         if (number === undefined) continue; // The harness wrote this message.
+        if (isAfterKill && this.#plain.has(producer)) continue;
         let expected = next.get(producer) ?? partition;
         while (expected < Number(number) && hasFailed(`${producer}:${expected}`)) {
           expected += TOPICS.length;
@@ -142,6 +152,8 @@ export class ConsumerHistory extends History {
   readonly consumed: Placed[] = [];
   /** The next expected offset of each partition. */
   readonly positions: number[];
+  /** Whether the consumer may deliver an offset again. It must never skip one. */
+  mayRepeat = false;
 
   constructor(startOffset: number) {
     super();
@@ -151,11 +163,12 @@ export class ConsumerHistory extends History {
   protected record(kind: string, words: readonly string[]): boolean {
     if (kind !== "consumed") return false;
     const partition = TOPICS.indexOf(words[0]!), offset = Number(words[1]);
-    const expected = this.positions[partition];
-    if (offset !== expected) {
+    const expected = this.positions[partition]!;
+    const isAllowedRepeat = this.mayRepeat && offset < expected;
+    if (offset !== expected && !isAllowedRepeat) {
       this.violations.push(`received ${partition}/${offset}, expected offset ${expected}`);
     }
-    this.positions[partition] = offset + 1;
+    if (!isAllowedRepeat) this.positions[partition] = offset + 1;
     this.consumed.push({ partition, offset, value: words[2]! });
     return true;
   }

@@ -25,6 +25,15 @@ Deno.test("ProducerHistory.checkSequences() allows a gap only for a failed messa
   assert.equal(countOf("a:0", "a:6", "a:3"), 1);
 });
 
+Deno.test("ProducerHistory.checkSequences() exempts only plain producers, after a kill", () => {
+  const history = withLines(new ProducerHistory(), "opened a plain", "opened b idempotent");
+  const log = [["a:3", "a:0", "b:0", "b:0"]];
+  assert.equal(history.checkSequences(log).length, 3);
+  assert.deepEqual(history.checkSequences(log, { isAfterKill: true }), [
+    "0/3 is b:0, expected b:3",
+  ]);
+});
+
 Deno.test("ConsumerHistory finds skipped, repeated and changed messages, and truncations", () => {
   const history = withLines(new ConsumerHistory(1), "consumed orders-0 1 b", "error disconnected");
   assert.deepEqual([...history.problems(), ...history.compare([["a", "b"]])], []);
@@ -40,4 +49,11 @@ Deno.test("ConsumerHistory finds skipped, repeated and changed messages, and tru
     "received 0/3, expected offset 2",
     "error LogTruncationException",
   ]);
+});
+
+Deno.test("ConsumerHistory finds a skipped message even if repeats are allowed", () => {
+  const history = new ConsumerHistory(0);
+  history.mayRepeat = true;
+  withLines(history, ...[0, 1, 0, 2, 4].map((offset) => `consumed orders-0 ${offset} a`));
+  assert.deepEqual(history.problems(), ["received 0/4, expected offset 3"]);
 });

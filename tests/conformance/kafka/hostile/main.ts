@@ -1,9 +1,13 @@
 /**
- * Runs one client library against three distant nodes: `main.ts [--not-idempotent] -- DRIVER…`. `../hostile.sh` calls it.
+ * Runs one client library against three distant nodes: `main.ts [--repeats-after-kill] -- DRIVER…`. `../hostile.sh` calls it.
  *
- * New producers write all the time, and fill a segment about twice per second. One consumer stays many segments
- * behind, and one reads at the tail. In the first phase no node fails, and the library must report no error. In the
- * second, partition leaders are killed. The last line of the output has the counts, or the reason for the failure.
+ * One consumer stays many segments behind, and one reads at the tail. There are three phases:
+ *
+ * 1. The harness writes with `PUT`, so the leaders rotate.
+ * 2. New producers write all the time, and fill a segment about twice per second. All must keep their order.
+ * 3. Partition leaders are killed. Only now may the library report errors.
+ *
+ * The last line of the output has the counts, or the reason for the failure.
  *
  * @module
  */
@@ -32,6 +36,9 @@ const ONE_WAY_DELAY_MS = 50;
 const SEGMENT_ENTRIES = 16;
 /** Number of messages in each partition before the drivers start. The lagging consumer stays this far behind. */
 const BACKLOG_ENTRIES = 60 * SEGMENT_ENTRIES;
+/** Number of messages that `PUT` adds to each partition while the tail consumer reads. */
+const PUT_ENTRIES = 10 * SEGMENT_ENTRIES;
+const PUT_INTERVAL_MS = 20;
 /** Number of producers that finish before the first kill. */
 const PRODUCERS_BEFORE_KILLS = 20;
 /** Number of producers that finish after each restart. */
@@ -45,19 +52,25 @@ const PROBLEMS_SHOWN_MAX = 3;
 const ENVIRONMENT = {
   WALRUS_MAX_SEGMENT_ENTRIES: `${SEGMENT_ENTRIES}`,
   WALRUS_GROUP_INITIAL_REBALANCE_DELAY_MS: "0",
-  // A restarted node soon leads again.
   WALRUS_MONITOR_CHECK_MS: "500",
-  WALRUS_BALANCE_AFTER_MS: "1000",
+  // No balancing: as on Kafka, a leader move can reorder the messages of a producer that is not idempotent.
+  WALRUS_BALANCE_AFTER_MS: "3600000",
 };
 
-/** Owns the three drivers of one client, and takes them through both phases. */
+/** Owns the three drivers of one client, and takes them through all phases. */
 class Scenario {
   readonly #running: RunningCluster;
   readonly #proxies: readonly DelayingProxy[];
-  readonly #producer: Driver<ProducerHistory>;
+  /** The command of a driver, without its role. */
+  readonly #command: readonly string[];
+  readonly #produced = new ProducerHistory();
   readonly #lagging: Driver<ConsumerHistory>;
   readonly #tail: Driver<ConsumerHistory>;
   readonly #pacer: ReturnType<typeof setInterval>;
+  /** `null` in the first phase. */
+  #producer: Driver<ProducerHistory> | null = null;
+  /** Number of messages written with `PUT`, in all partitions. */
+  #putCount = 0;
   #kills = 0;
 
   constructor(
@@ -66,33 +79,40 @@ class Scenario {
   ) {
     this.#running = running;
     this.#proxies = proxies;
-    const prefix = [...command, proxies.map(({ port }) => `127.0.0.1:${port}`).join(",")];
+    this.#command = [...command, proxies.map(({ port }) => `127.0.0.1:${port}`).join(",")];
     const consumeFrom = (offset: number) =>
-      new Driver([...prefix, "consume", `${offset}`], new ConsumerHistory(offset));
-    this.#producer = new Driver([...prefix, "produce"], new ProducerHistory());
+      new Driver([...this.#command, "consume", `${offset}`], new ConsumerHistory(offset));
     this.#lagging = consumeFrom(0);
     this.#tail = consumeFrom(BACKLOG_ENTRIES);
     this.#tail.allowAll();
     // The lagging consumer gets one message for each acknowledged one, so its lag is the same on any host.
     let allowed = 0;
     this.#pacer = setInterval(() => {
-      const { length } = this.#producer.history.acknowledged;
+      const { length } = this.#produced.acknowledged;
       this.#lagging.allow(length - allowed);
       allowed = length;
     }, PACE_INTERVAL_MS);
   }
 
   get #drivers() {
-    return Object.entries({ producer: this.#producer, lagging: this.#lagging, tail: this.#tail });
+    return Object.entries({
+      ...this.#producer && { producer: this.#producer },
+      lagging: this.#lagging,
+      tail: this.#tail,
+    });
   }
 
-  /** Runs both phases, and compares the reports with the log. @throws if the client or the cluster fails. */
-  async run({ isIdempotent }: { isIdempotent: boolean }): Promise<void> {
+  /** Runs all phases, and compares the reports with the log. @throws if the client or the cluster fails. */
+  async run({ repeatsAfterKill }: { repeatsAfterKill: boolean }): Promise<void> {
+    await this.#writeWithPut();
+    this.#producer = new Driver([...this.#command, "produce"], this.#produced);
     await this.#until(
-      "both consumers receive a message",
-      () => [this.#lagging, this.#tail].every(({ history }) => history.consumed.length > 0),
+      "the lagging consumer receives a message",
+      () => this.#lagging.history.consumed.length > 0,
     );
     await this.#untilProgress(PRODUCERS_BEFORE_KILLS);
+    requireNone(labeled("before any kill", this.#produced.checkSequences(await this.#readLog())));
+    for (const { history } of [this.#tail, this.#lagging]) history.mayRepeat = repeatsAfterKill;
     for (let round = 0; round < KILLS; round++) {
       await this.#killLeader(TOPICS[(round + 1) % TOPICS.length]!);
       await this.#untilProgress(PRODUCERS_PER_KILL);
@@ -113,7 +133,7 @@ class Scenario {
     requireNone([
       ...this.#problems(),
       ...this.#drivers.flatMap(([role, { history }]) => labeled(role, history.compare(log))),
-      ...isIdempotent ? this.#producer.history.checkSequences(log) : [],
+      ...this.#produced.checkSequences(log, { isAfterKill: true }),
     ]);
   }
 
@@ -121,7 +141,7 @@ class Scenario {
   async describe(): Promise<string> {
     const port = this.#running.clientPorts[0]!;
     const states = await Promise.all(TOPICS.map((name) => stateOf(port, name)));
-    const { acknowledged, closedCount } = this.#producer.history;
+    const { acknowledged, closedCount } = this.#produced;
     return Object.entries({
       acknowledged: acknowledged.length,
       lagging: this.#lagging.history.consumed.length,
@@ -155,9 +175,25 @@ class Scenario {
     requireNone(this.#problems());
   }
 
+  /** Fills several segments of each topic while the tail consumer waits for messages. */
+  async #writeWithPut(): Promise<void> {
+    await using client = await WalrusClient.connect(this.#running.cluster.addresses, LONG_TIMEOUT);
+    const putToAll = () =>
+      Promise.all(TOPICS.map((topic) => client.put(topic, `put/${this.#putCount++}`)));
+    const untilReceived = () =>
+      this.#until(
+        "the tail consumer receives each PUT",
+        () => this.#tail.history.consumed.length >= this.#putCount,
+      );
+    await putToAll();
+    await untilReceived();
+    for (let n = 0; n < PUT_ENTRIES; n++) await Promise.all([putToAll(), pause(PUT_INTERVAL_MS)]);
+    await untilReceived();
+  }
+
   /** Waits until the open producers have finished, and `count` in total. Then waits for the tail consumer. */
   async #untilProgress(count: number): Promise<void> {
-    const { history } = this.#producer;
+    const history = this.#produced;
     const open = [...history.open], first = history.closedCount;
     // Each step has its own timeout, so that only a stall fails the test, and a slow host does not.
     for (let closed = first + 1; closed <= first + count; closed++) {
@@ -167,7 +203,7 @@ class Scenario {
     const { length } = history.acknowledged;
     await this.#until(
       "the tail consumer catches up",
-      () => this.#tail.history.consumed.length >= length,
+      () => this.#tail.history.consumed.length >= this.#putCount + length,
     );
   }
 
@@ -175,7 +211,7 @@ class Scenario {
   async #killLeader(partition: string): Promise<void> {
     const { clientPorts, nodes } = this.#running;
     // Most drivers send their first batches to the other partitions right after the first acknowledgement.
-    const { acknowledged } = this.#producer.history, seen = acknowledged.length;
+    const { acknowledged } = this.#produced, seen = acknowledged.length;
     await this.#until(
       "a new producer is connected",
       () => acknowledged.slice(seen).some(({ value }) => value.endsWith(":0")),
@@ -231,7 +267,7 @@ async function writeBacklog({ clientPorts, cluster }: RunningCluster): Promise<v
 
 const { positionals: command, values: flags } = parseArgs({
   allowPositionals: true,
-  options: { "not-idempotent": { type: "boolean" } },
+  options: { "repeats-after-kill": { type: "boolean" } },
 });
 const proxies = findFreePorts(LOCAL_NODES).map((port) =>
   new DelayingProxy(port, { delayMs: ONE_WAY_DELAY_MS })
@@ -246,7 +282,7 @@ try {
     await writeBacklog(running);
     scenario = new Scenario(running, { command, proxies });
     try {
-      await scenario.run({ isIdempotent: !flags["not-idempotent"] });
+      await scenario.run({ repeatsAfterKill: flags["repeats-after-kill"] === true });
     } finally {
       await scenario.stop();
       counts = await scenario.describe().catch(() => "");
