@@ -5,7 +5,7 @@
  */
 
 import { type Address, type Connection, type Network, NetworkError } from "../world/network.ts";
-import { connectSecurely, decryptIdentity } from "../world/real/outbound_tls.ts";
+import { decryptIdentity, TlsDialer } from "../world/real/outbound_tls.ts";
 import { connectSocket } from "../world/real/socket_connection.ts";
 
 /** Maximum number of received bytes to buffer before applying backpressure. */
@@ -40,6 +40,7 @@ export interface ClientTls {
  */
 export class NodeNetwork implements Pick<Network, "connect"> {
   readonly #authorities: readonly string[] | null;
+  readonly #dialer = new TlsDialer();
   readonly #identity: ClientTls["identity"];
 
   /** @param tls TLS options, or `null` for plaintext TCP. */
@@ -53,7 +54,7 @@ export class NodeNetwork implements Pick<Network, "connect"> {
     const options = { timeoutMs, unreadBytesMax: UNREAD_BYTES_MAX };
     if (authorities === null) return await connectSocket(address, { ...options, tls: null });
     const tls = { authorities, ...this.#identity && { identity: loadIdentity(this.#identity) } };
-    return await connectSecurely(address, { ...options, tls });
+    return await this.#dialer.connect(address, { ...options, tls });
   }
 }
 

@@ -172,6 +172,8 @@ const STATELESS_CLASSES: readonly string[] = [
 function noModuleState(context: Deno.lint.RuleContext): Deno.lint.LintVisitor {
   // Tests and scripts are never imported.
   if (/(_test|(^|\/)main)\.tsx?$/.test(context.filename)) return {};
+  // The runtime has one root store for the whole process.
+  if (context.filename === "world/real/root_store.ts") return {};
   const report = (node: Node, what: string) =>
     context.report({
       node,

@@ -19,7 +19,7 @@ import {
 } from "../network.ts";
 import { READ_BYTES_MAX } from "./ciphertext_stream.ts";
 import { HandshakeQueue } from "./handshake_queue.ts";
-import { connectOutboundTls, connectSecurely } from "./outbound_tls.ts";
+import { TlsDialer } from "./outbound_tls.ts";
 import { ProxiedListener, type TrustedProxies } from "./proxies.ts";
 import {
   secureContextOf,
@@ -54,6 +54,7 @@ export class RealNetwork implements Network {
   #tls: TlsSettings | null;
   /** Created from the identity on first use. */
   #contexts: Record<"forClients" | "forNodes", Context> | null = null;
+  readonly #dialer = new TlsDialer();
   readonly #queue = new HandshakeQueue();
   readonly #proxies: TrustedProxies | null;
 
@@ -136,7 +137,7 @@ export class RealNetwork implements Network {
   connect(address: Address, options: ConnectOptions): Promise<Connection> {
     if (this.#tls === null || options.isPlain) return this.#tcp.connect(address, options);
     const { authorities } = this.#tls;
-    return connectSecurely(address, {
+    return this.#dialer.connect(address, {
       ...options,
       tls: { authorities },
       unreadBytesMax: UNREAD_BYTES_MAX,
@@ -144,7 +145,7 @@ export class RealNetwork implements Network {
   }
 
   connectTls(address: Address, options: OutboundTls & { timeoutMs: number }): Promise<Connection> {
-    return connectOutboundTls(address, { ...options, unreadBytesMax: UNREAD_BYTES_MAX });
+    return this.#dialer.connectOutbound(address, { ...options, unreadBytesMax: UNREAD_BYTES_MAX });
   }
 }
 

@@ -19,31 +19,58 @@ import { connectSocket, type SocketOptions, type TlsOptions } from "./socket_con
 /** Matches the failures that a listener without TLS causes. */
 const NO_TLS = /does not use TLS|during the TLS handshake|ECONNRESET/;
 
-/**
- * Addresses whose last attempt has timed out. Deno's own socket stays open until the peer answers its handshake, so each
- * attempt at a paused server would leak one.
- */
-const silentAddresses = new Set<string>();
+/** Opens all TLS connections of a network. */
+export class TlsDialer {
+  /**
+   * Addresses whose last attempt has timed out. Deno's own socket stays open until the peer answers its handshake, so each
+   * attempt at a paused server would leak one.
+   */
+  readonly #silentAddresses = new Set<string>();
 
-/** Connects, and lets the runtime's TLS library verify the server. @throws {NetworkError} */
-export async function connectSecurely(
-  address: Address,
-  options: SocketOptions & { tls: TlsOptions },
-): Promise<Connection> {
-  if (!("Deno" in globalThis)) return await connectSocket(address, options);
-  const name = formatAddress(address);
-  if (silentAddresses.has(name)) await probe(address, options);
-  silentAddresses.delete(name);
-  try {
-    return await connectDenoTls(address, options);
-  } catch (refusal) {
-    if ((refusal as NetworkError).code === "Timeout") silentAddresses.add(name);
-    if (options.tls.authorities.length === 0 || !mayBePinned(String(refusal))) throw refusal;
-    return await connectSocket(address, options).catch((error: NetworkError) => {
-      if (isUnpinned(error.cause)) throw refusal;
-      const isWrongHost = error.message.includes("does not match certificate");
-      throw isWrongHost ? new NetworkError("PeerCertificate", error.message) : error;
-    });
+  /** Connects, and lets the runtime's TLS library verify the server. @throws {NetworkError} */
+  async connect(
+    address: Address,
+    options: SocketOptions & { tls: TlsOptions },
+  ): Promise<Connection> {
+    if (!("Deno" in globalThis)) return await connectSocket(address, options);
+    const name = formatAddress(address);
+    if (this.#silentAddresses.has(name)) await probe(address, options);
+    this.#silentAddresses.delete(name);
+    try {
+      return await connectDenoTls(address, options);
+    } catch (refusal) {
+      if ((refusal as NetworkError).code === "Timeout") this.#silentAddresses.add(name);
+      if (options.tls.authorities.length === 0 || !mayBePinned(String(refusal))) throw refusal;
+      return await connectSocket(address, options).catch((error: NetworkError) => {
+        if (isUnpinned(error.cause)) throw refusal;
+        const isWrongHost = error.message.includes("does not match certificate");
+        throw isWrongHost ? new NetworkError("PeerCertificate", error.message) : error;
+      });
+    }
+  }
+
+  /** See `Network.connectTls`. */
+  async connectOutbound(
+    address: Address,
+    { authorities, identity, verifiesHost, ...options }: OutboundTls & {
+      timeoutMs: number;
+      unreadBytesMax: number;
+    },
+  ): Promise<Connection> {
+    const tls = {
+      authorities,
+      verifiesHost,
+      ...identity && { identity: decryptIdentity(identity) },
+    };
+    try {
+      return await this.connect(address, { ...options, tls });
+    } catch (error) {
+      if (!(error instanceof NetworkError) || !NO_TLS.test(error.message)) throw error;
+      throw new NetworkError(
+        "NoTls",
+        `${formatAddress(address)} did not complete the TLS handshake.`,
+      );
+    }
   }
 }
 
@@ -53,26 +80,6 @@ async function probe(address: Address, options: SocketOptions): Promise<void> {
     (await connectSocket(address, options)).close();
   } catch (error) {
     if ((error as NetworkError).code === "Timeout") throw error;
-  }
-}
-
-/** See `Network.connectTls`. */
-export async function connectOutboundTls(
-  address: Address,
-  { authorities, identity, verifiesHost, ...options }: OutboundTls & {
-    timeoutMs: number;
-    unreadBytesMax: number;
-  },
-): Promise<Connection> {
-  const tls = { authorities, verifiesHost, ...identity && { identity: decryptIdentity(identity) } };
-  try {
-    return await connectSecurely(address, { ...options, tls });
-  } catch (error) {
-    if (!(error instanceof NetworkError) || !NO_TLS.test(error.message)) throw error;
-    throw new NetworkError(
-      "NoTls",
-      `${formatAddress(address)} did not complete the TLS handshake.`,
-    );
   }
 }
 

@@ -59,7 +59,7 @@ export interface SocketOptions {
 }
 
 /**
- * ⛔ On Deno, it accepts only a certificate that is itself among the authorities. See `connectSecurely()`.
+ * ⛔ On Deno, it accepts only a certificate that is itself among the authorities. See `TlsDialer`.
  *
  * @throws {NetworkError} on any failure, including an untrusted certificate or a host name mismatch.
  */
