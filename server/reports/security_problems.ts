@@ -72,7 +72,7 @@ export function accessProblems(report: AccessReport): ClusterProblem[] {
       severity: "note",
       text: `unauthenticated clients have access through the ACLs of ${principals}: ${open}`,
       advice: finalize +
-        `When all clients authenticate, list the ACLs with walrus cli users, and remove them with walrus cli revoke ${ANONYMOUS}`,
+        `When all clients authenticate, list the ACLs with walrus cli users, and remove each, as in: walrus cli revoke ${ANONYMOUS} read topic NAME`,
     });
   }
   if (total > 0) {

@@ -99,11 +99,11 @@ async function putObject(port: number, trustedPath: string): Promise<void> {
 /** Runs a path against a server that presents the chains in turns. */
 async function attempt(path: Path, ...chains: Chain[]) {
   const sockets: Socket[] = [];
-  let hasSent = false;
-  const servers = chains.map(({ cert, key }) =>
+  let receiver = null as Chain | null;
+  const servers = chains.map(({ cert, key }, index) =>
     createTlsServer({ cert, key }, (socket) => {
       socket.on("error", () => {}).once("data", () => {
-        hasSent = true;
+        receiver = chains[index]!;
         socket.end(FORBIDDEN);
       });
     })
@@ -120,7 +120,7 @@ async function attempt(path: Path, ...chains: Chain[]) {
   );
   for (const socket of sockets) socket.destroy();
   await once(front.close(), "close");
-  return { connections: sockets.length, error, hasSent };
+  return { connections: sockets.length, error, hasSent: receiver !== null, receiver };
 }
 
 async function assertTable(path: Path, chains: Chains, verifiesHost: boolean): Promise<void> {
@@ -144,6 +144,18 @@ Deno.test("Only a server with a valid certificate receives anything", (t) =>
     for (const [name, path] of Object.entries(pathsOf(chains))) {
       await t.step(`from ${name}`, () => assertTable(path, chains, name !== WITHOUT_HOST_CHECK));
     }
+    await t.step(
+      "a connection with a client certificate moves only to the same server",
+      async () => {
+        const path = pathsOf(chains)["a mirror with a certificate"]!;
+        const valid = chains.good["signed by the CA"]!;
+        const same = { ...valid };
+        assert.equal((await attempt(path, valid, same)).receiver, same);
+        for (const [name, chain] of Object.entries(chains.bad)) {
+          assert.equal((await attempt(path, valid, chain)).receiver, valid, name);
+        }
+      },
+    );
     await t.step("a private CA replaces the default ones, which apply without it", async () => {
       const { foreign, foreignPath, trustedPath } = chains;
       const defaults = [

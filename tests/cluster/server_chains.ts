@@ -81,8 +81,13 @@ class Issuer {
 
 /** The TLS library can't parse the result, but more lenient parsers can. */
 function withExtraByte(issued: Issued): Issued {
-  const text = Uint8Array.of(...new X509Certificate(issued.cert).raw, 0).toBase64();
-  return { ...issued, cert: `-----BEGIN CERTIFICATE-----\n${text}\n-----END CERTIFICATE-----\n` };
+  return { ...issued, cert: pemOf([...new X509Certificate(issued.cert).raw, 0]) };
+}
+
+function pemOf(der: number[]): string {
+  return `-----BEGIN CERTIFICATE-----\n${
+    Uint8Array.from(der).toBase64()
+  }\n-----END CERTIFICATE-----\n`;
 }
 
 /** Creates the chains in `folder`. */
@@ -114,12 +119,15 @@ export async function makeChains(folder: string): Promise<Chains> {
     "pinned, with CA:FALSE": pins.leaf,
   };
   const foreign = await issuer.issue(twin, SERVER);
+  const old = await issuer.issue(twin, [], { name: "localhost" });
   const bad: Record<string, BadChain> = {
     ...await badLeaves(issuer, root),
     ...await badIntermediates(issuer, { root, twin }),
     "another CA of the same name": { ...foreign, advice: /trusted CA/ },
-    "version 1, from that CA": {
-      ...await issuer.issue(twin, [], { name: "localhost" }),
+    "version 1, from that CA": { ...old, advice: /version 3/ },
+    "version 1, followed by junk": {
+      ...old,
+      cert: old.cert + pemOf([0x30, 3, 2, 1, 1]),
       advice: /version 3/,
     },
     "self-signed": { ...decoy, advice: /trusted CA/ },
@@ -144,6 +152,7 @@ async function badLeaves(issuer: Issuer, root: Issued): Promise<Record<string, B
     "another name": await wrongName(["subjectAltName=DNS:other.example"]),
     "only a CN": await wrongName([]),
     "a URI with a comma": await wrongName(["subjectAltName=@names", "[names]", uri]),
+    "a URI with a quote": await wrongName(['subjectAltName=URI:a:\\"']),
     "expired": { ...await issuer.issue(root, SERVER, { flags: "-days -1" }), advice: /Renew/ },
     "only for clients": {
       ...await issuer.issue(root, [...SERVER, "extendedKeyUsage=clientAuth"]),

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { X509Certificate } from "node:crypto";
 import {
   type Address,
   type Connection,
@@ -13,7 +14,11 @@ import {
 } from "../network.ts";
 import { errorMessage } from "../printable.ts";
 import { defaultAuthorities, rootStoreState } from "./root_store.ts";
-import { isCertificateRefusal, withCertificateAdvice } from "./server_certificates.ts";
+import {
+  certificatesIn,
+  isCertificateRefusal,
+  withCertificateAdvice,
+} from "./server_certificates.ts";
 import { CLOSED_EARLY, NO_TLS, type TlsOptions } from "./socket_connection.ts";
 import { networkErrorFrom } from "./tcp_network.ts";
 
@@ -21,7 +26,7 @@ import { networkErrorFrom } from "./tcp_network.ts";
 export function connectDenoTls(
   address: Address,
   { timeoutMs, tls }: { timeoutMs: number; tls: TlsOptions },
-): Promise<Connection> {
+): Promise<DenoTlsConnection> {
   const remote = formatAddress(address);
   const action = `Can't connect to ${remote}`;
   const deadline = new AbortController();
@@ -73,12 +78,18 @@ async function openSocket(
 }
 
 function authoritiesOf({ authorities, verifiesHost }: TlsOptions): readonly string[] {
-  if (authorities.length === 0) return rootStoreState() === "empty" ? defaultAuthorities() : [];
-  if (verifiesHost !== false || rootStoreState() !== "loaded") return authorities;
+  const isDefault = authorities.length === 0;
+  if (isDefault && rootStoreState() !== "empty") return [];
   // ⛔ Any certificate of any public CA would pass.
-  throw new Error(
-    "this process has downloaded its dependencies, and must verify host names: restart it",
-  );
+  if (verifiesHost === false && rootStoreState() === "loaded") {
+    throw new Error(
+      "this process has downloaded its dependencies, and must verify host names: restart it",
+    );
+  }
+  const usable = isDefault ? defaultAuthorities() : certificatesIn(authorities).map(String);
+  // ⛔ Without a CA, the runtime may panic.
+  if (usable.some((pem) => pem.includes("BEGIN CERTIFICATE"))) return usable;
+  throw new Error('no CA is trusted: specify a PEM file with a valid "BEGIN CERTIFICATE" block');
 }
 
 /** Before the handshake, a refusal concerns this side's certificate. */
@@ -101,7 +112,8 @@ function handshakeErrorOf(cause: unknown, action: string): NetworkError {
   return networkErrorOf(action, { reason }, { cause });
 }
 
-class DenoTlsConnection implements Connection {
+/** A connection to a verified server. */
+export class DenoTlsConnection implements Connection {
   readonly remote: string;
   readonly #socket: Deno.TlsConn;
   #isClosed = false;
@@ -111,6 +123,17 @@ class DenoTlsConnection implements Connection {
   constructor(socket: Deno.TlsConn, remote: string) {
     this.#socket = socket;
     this.remote = remote;
+  }
+
+  /** The server's certificate in PEM format, or `null` if the runtime doesn't reveal it. That is no public API. */
+  get serverCertificate(): string | null {
+    try {
+      const { getPeerCertificate } = Reflect.get(Deno, Reflect.get(Deno, "internal"));
+      const { raw } = Reflect.get(this.#socket, getPeerCertificate).call(this.#socket);
+      return new X509Certificate(raw).toString();
+    } catch {
+      return null;
+    }
   }
 
   async read(into: Uint8Array): Promise<number | null> {

@@ -15,7 +15,12 @@ import type { PeerCertificate } from "node:tls";
 import { ByteWriter } from "../bytes.ts";
 import { withoutUrlSecrets } from "../printable.ts";
 import { defaultAuthorities } from "./root_store.ts";
-import { isUnpinned, mayBePinned, pinErrorOf } from "./server_certificates.ts";
+import {
+  isUnpinned,
+  mayBePinned,
+  pinErrorOf,
+  tolerateMalformedChains,
+} from "./server_certificates.ts";
 
 /** A request body is sent in chunks of this size, in bytes. */
 export const CHUNK_BYTES = 256 * 1024;
@@ -97,11 +102,18 @@ export class Transport {
   async #sendByNode(url: URL, request: HttpRequest): Promise<Response> {
     const { body = new Uint8Array(0), method, onProgress, signal } = request;
     const https = await import("node:https");
-    const { checkServerIdentity } = await import("node:tls");
+    const { checkServerIdentity, TLSSocket } = await import("node:tls");
+    // The agent doesn't expose the socket in a proxy's tunnel before its handshake.
+    tolerateMalformedChains(TLSSocket.prototype);
+    // The agent would validate a proxy with `node:tls`, and send it the proxy's password.
+    const variables = Object.entries(Deno.env.toObject()).filter(([, value]) =>
+      !/^https:/i.test(value)
+    );
     const options = {
       ca: this.#caBundle,
       keepAlive: true,
-      proxyEnv: Deno.env.toObject(),
+      proxyEnv: Object.fromEntries(variables),
+      rejectUnauthorized: true,
       // A resumed session would skip the check.
       maxCachedSessions: 0,
       checkServerIdentity: (host: string, peer: PeerCertificate) =>
@@ -113,6 +125,10 @@ export class Transport {
     if (method === "PUT" || method === "POST") headers["content-length"] = `${body.length}`;
     const incoming = await new Promise<IncomingMessage>((resolve, reject) => {
       const outgoing = https.request(url, { agent, headers, method, signal }, resolve);
+      // A request that waits for its proxy emits no error when it is aborted.
+      const onAbort = () => reject(signal.reason);
+      signal.addEventListener("abort", onAbort);
+      outgoing.once("close", () => signal.removeEventListener("abort", onAbort));
       outgoing.on("error", (error) => reject(signal.aborted ? signal.reason : error));
       const writeFrom = (at: number) => {
         if (at >= body.length) return void outgoing.end();

@@ -110,6 +110,7 @@ export class RealNetwork implements Network {
     const listener = new SecuredListener(tcp, { context, queue: this.#queue });
     const client = connect({
       ...tcp.address,
+      ca: certificate, // without any CA, Deno ignores `rejectUnauthorized`
       cert: forgeryOf(certificate),
       key,
       rejectUnauthorized: false,

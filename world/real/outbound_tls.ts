@@ -12,7 +12,7 @@ import {
   NetworkError,
   type OutboundTls,
 } from "../network.ts";
-import { connectDenoTls } from "./deno_tls.ts";
+import { connectDenoTls, type DenoTlsConnection } from "./deno_tls.ts";
 import { isUnpinned, mayBePinned } from "./server_certificates.ts";
 import { connectSocket, type SocketOptions, type TlsOptions } from "./socket_connection.ts";
 
@@ -37,7 +37,8 @@ export class TlsDialer {
     if (this.#silentAddresses.has(name)) await probe(address, options);
     this.#silentAddresses.delete(name);
     try {
-      return await connectDenoTls(address, options);
+      const verified = await connectDenoTls(address, options);
+      return options.tls.identity ? await withoutNagle(verified, address, options) : verified;
     } catch (refusal) {
       if ((refusal as NetworkError).code === "Timeout") this.#silentAddresses.add(name);
       if (options.tls.authorities.length === 0 || !mayBePinned(String(refusal))) throw refusal;
@@ -71,6 +72,27 @@ export class TlsDialer {
         `${formatAddress(address)} did not complete the TLS handshake.`,
       );
     }
+  }
+}
+
+/**
+ * With a client certificate, Deno's socket can't disable Nagle's algorithm, which delays a large request by 40 ms. This
+ * replaces it by a `node:tls` socket, if that gets the very certificate that the library has just validated.
+ */
+async function withoutNagle(
+  verified: DenoTlsConnection,
+  address: Address,
+  options: SocketOptions & { tls: TlsOptions },
+): Promise<Connection> {
+  const pin = verified.serverCertificate;
+  if (pin === null) return verified;
+  try {
+    const tls = { ...options.tls, pins: [pin], verifiesHost: false };
+    const replacement = await connectSocket(address, { ...options, tls });
+    verified.close();
+    return replacement;
+  } catch {
+    return verified; // a load balancer may have chosen another server
   }
 }
 

@@ -54,6 +54,8 @@ test("RealNetwork.connectTls() verifies both identities, and ignores the node's 
       );
       assert.equal(await outcome({}, "localhost"), "PeerCertificate");
       assert.equal(await outcome({ verifiesHost: false }, "localhost"), "ok");
+      const unusable = [authorities[0]!.replaceAll(" CERT", " TRUSTED CERT")];
+      assert.equal(await outcome({ authorities: unusable, verifiesHost: false }), "Other");
       for (const authorities of [[], [read(foreign.certificate)]]) {
         assert.equal(await outcome({ authorities }), "PeerCertificate");
         assert.equal(

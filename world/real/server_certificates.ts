@@ -8,7 +8,7 @@
  */
 
 import { generateKeyPairSync, X509Certificate } from "node:crypto";
-import type { PeerCertificate } from "node:tls";
+import type { PeerCertificate, TLSSocket } from "node:tls";
 
 const PEM_BLOCKS = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
 const REFUSAL = "invalid peer certificate";
@@ -56,11 +56,11 @@ export function mayBePinned(reason: string): boolean {
 
 /** Returns an error unless the server's certificate is identical to one of `authorities`, which are in PEM format. */
 export function pinErrorOf(
-  { raw }: Pick<PeerCertificate, "raw">,
+  { raw }: Partial<PeerCertificate>,
   authorities: readonly string[],
 ): Error | undefined {
-  const pins = authorities.flatMap((text) => text.match(PEM_BLOCKS) ?? []);
-  if (pins.some((pem) => isIdentical(pem, raw) && isParsedByLibrary(pem))) return undefined;
+  const pin = certificatesIn(authorities).find((each) => raw && each.raw.equals(raw));
+  if (pin && isParsedByLibrary(pin.toString())) return undefined;
   const error = new Error(`${REFUSAL}: CaUsedAsEndEntity`);
   return Object.assign(error, { code: "CERT_REJECTED" });
 }
@@ -70,12 +70,28 @@ export function isUnpinned(error: unknown): boolean {
   return /^(?!ERR_).*CERT|^UNABLE_TO_VERIFY/.test((error as { code?: string })?.code ?? "");
 }
 
-function isIdentical(pem: string, der: Uint8Array): boolean {
-  try {
-    return new X509Certificate(pem).raw.equals(der);
-  } catch {
-    return false;
+/** Returns the certificates in PEM texts, without the malformed ones. */
+export function certificatesIn(texts: readonly string[]): X509Certificate[] {
+  return texts.flatMap((text) => text.match(PEM_BLOCKS) ?? []).flatMap((pem) => {
+    try {
+      return [new X509Certificate(pem)];
+    } catch {
+      return [];
+    }
+  });
+}
+
+/** ⛔ Deno's `node:tls` parses the peer's chain in an event handler, so a malformed certificate would end the process. */
+export function tolerateMalformedChains(socket: Pick<TLSSocket, "getPeerCertificate">): void {
+  const original: (isDetailed?: boolean) => object = socket.getPeerCertificate;
+  function getOrEmpty(this: TLSSocket, isDetailed?: boolean): object {
+    try {
+      return original.call(this, isDetailed);
+    } catch {
+      return {};
+    }
   }
+  if (original.name !== getOrEmpty.name) Object.assign(socket, { getPeerCertificate: getOrEmpty });
 }
 
 /** ⛔ For any other certificate, `node:tls` doesn't verify that the server has the key. */

@@ -5,7 +5,7 @@
  */
 
 import { connect, isIP, type Socket } from "node:net";
-import { connect as connectTls, type TLSSocket } from "node:tls";
+import { checkServerIdentity, connect as connectTls } from "node:tls";
 import {
   type Address,
   type Connection,
@@ -13,7 +13,7 @@ import {
   NetworkError,
   networkErrorOf,
 } from "../network.ts";
-import { pinErrorOf } from "./server_certificates.ts";
+import { pinErrorOf, tolerateMalformedChains } from "./server_certificates.ts";
 
 /**
  * Idle time before TCP keepalive probes start, in milliseconds. Load balancers and firewalls drop connections that are
@@ -44,6 +44,8 @@ export interface TlsOptions {
   authorities: readonly string[];
   /** The client certificate and its unencrypted key, in PEM format. */
   identity?: { cert: string; key: string };
+  /** The only certificates that `node:tls` accepts on Deno. Default: `authorities`. */
+  pins?: readonly string[];
   /** Default: true. */
   verifiesHost?: boolean;
 }
@@ -59,7 +61,7 @@ export interface SocketOptions {
 }
 
 /**
- * ⛔ On Deno, it accepts only a certificate that is itself among the authorities. See `TlsDialer`.
+ * ⛔ On Deno, it accepts only a certificate that is among the pins. See `TlsDialer`.
  *
  * @throws {NetworkError} on any failure, including an untrusted certificate or a host name mismatch.
  */
@@ -83,9 +85,6 @@ export function connectSocket(address: Address, options: SocketOptions): Promise
     for (const layer of new Set([tcp, socket])) layer.on("error", fail);
     socket.once("close", () => fail(new Error(CLOSED_EARLY)));
     socket.once(socket === tcp ? "connect" : "secureConnect", () => {
-      const error = tls && "Deno" in globalThis &&
-        pinErrorOf((socket as TLSSocket).getPeerCertificate(), tls.authorities);
-      if (error) return void socket.destroy(error);
       clearTimeout(timer);
       const remote = formatAddress(address);
       resolve(new SocketConnection(socket, { remote, unreadBytesMax, tcp }));
@@ -93,19 +92,22 @@ export function connectSocket(address: Address, options: SocketOptions): Promise
   });
 }
 
-function securedSocket(
-  tcp: Socket,
-  host: string,
-  { authorities, identity, verifiesHost }: TlsOptions,
-): Socket {
-  return connectTls({
+function securedSocket(tcp: Socket, host: string, tls: TlsOptions): Socket {
+  const { authorities, identity, pins = authorities, verifiesHost = true } = tls;
+  const socket = connectTls({
     ...identity,
-    ...(verifiesHost === false && { checkServerIdentity: () => undefined }),
     socket: tcp,
     host,
     ...(isIP(host) === 0 && { servername: host }),
     ...(authorities.length > 0 && { ca: [...authorities] }),
+    rejectUnauthorized: true,
+    checkServerIdentity(name, peer) {
+      const pinError = "Deno" in globalThis ? pinErrorOf(peer, pins) : undefined;
+      return pinError ?? (verifiesHost ? checkServerIdentity(name, peer) : undefined);
+    },
   });
+  tolerateMalformedChains(socket);
+  return socket;
 }
 
 /** {@link Connection} over a connected socket. A TLS socket may still be in its handshake. */
