@@ -399,7 +399,7 @@ export class Services {
     });
     this.broker = new ClusterBroker({
       ...context,
-      isImpaired: base.isImpaired,
+      isUnfit: (id) => base.isImpaired(id) || liveness.hasWithdrawn(id),
       catchUp,
       laggingNodes,
       history,

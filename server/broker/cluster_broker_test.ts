@@ -85,7 +85,7 @@ class StaleNode {
       settings: new NodeSettings(config as NodeConfig, metadata),
       store: { list: () => [] },
       isolation: new IsolationDetector(node),
-      isImpaired: () => false,
+      isUnfit: () => false,
       isUsable: node.isLive,
       placer: {
         placeFirst: ({ partitions }: { partitions: number }) =>

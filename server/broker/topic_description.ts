@@ -22,8 +22,8 @@ export interface TopicView {
   readonly state: ClusterNodes;
   readonly topicId: string;
   readonly isUsable: (node: number) => boolean;
-  /** See `NodeHealth.impaired`. */
-  readonly isImpaired: (node: number) => boolean;
+  /** Whether the node must not be advertised in place of the leader: it is impaired, stopping or restarting. */
+  readonly isUnfit: (node: number) => boolean;
   /** See `LaggingNodes`. */
   readonly isLagging: (node: number, partition: string) => boolean;
   /** See `IsolationDetector`. */
@@ -33,7 +33,7 @@ export interface TopicView {
 /** Returns the client-facing description of a topic. */
 export function topicDescriptionOf(
   topic: TopicInfo,
-  { fallbackLeader, isImpaired, isLagging, isUsable, state, topicId }: TopicView,
+  { fallbackLeader, isUnfit, isLagging, isUsable, state, topicId }: TopicView,
 ): TopicDescription {
   return {
     name: topic.name,
@@ -49,7 +49,7 @@ export function topicDescriptionOf(
         index: partition.index,
         leader: fallbackLeader ?? (isUsable(leader) ? leader : null),
         advertisedLeader: fallbackLeader ??
-          (isUsable(leader) ? advertisedLeaderOf(partition, { isImpaired, isUsable }) : null),
+          (isUsable(leader) ? advertisedLeaderOf(partition, { isUnfit, isUsable }) : null),
         leaderEpoch: leaderEpochOf(partition),
         replicas,
         liveReplicas,
@@ -65,11 +65,11 @@ export function topicDescriptionOf(
 /** Returns the node to which Kafka clients should send their requests. See `PartitionInfo.advertisedLeader`. */
 export function advertisedLeaderOf(
   partition: PartitionInfo,
-  { isImpaired, isUsable }: Pick<TopicView, "isImpaired" | "isUsable">,
+  { isUnfit, isUsable }: Pick<TopicView, "isUnfit" | "isUsable">,
 ): number {
   const { advertisedLeader } = partition;
   if (
-    advertisedLeader !== undefined && isUsable(advertisedLeader) && !isImpaired(advertisedLeader)
+    advertisedLeader !== undefined && isUsable(advertisedLeader) && !isUnfit(advertisedLeader)
   ) return advertisedLeader;
   return openSegmentOf(partition).leader;
 }

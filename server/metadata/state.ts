@@ -263,8 +263,20 @@ export class MetadataState {
     const activeCount = this.nodes.size - this.draining.size;
     if (!registered) this.expectedNodes = Math.max(this.expectedNodes, activeCount);
     changes.push({ kind: "node", id: node.id });
-    if (registered?.nodeEpoch !== node.nodeEpoch) this.#resumeSoleReplicas(node, changes);
+    if (registered?.nodeEpoch !== node.nodeEpoch) {
+      this.#resumeSoleReplicas(node, changes);
+      this.#stopAdvertising(node.id, changes);
+    }
     return null;
+  }
+
+  /** Kafka clients have left a node that restarts. If it stayed their advertised leader, they would move again. */
+  #stopAdvertising(node: number, changes: Change[]): void {
+    for (const partition of this.partitions.values()) {
+      if (partition.advertisedLeader !== node) continue;
+      delete partition.advertisedLeader;
+      changes.push({ kind: "partition", partition: partition.name, segment: null });
+    }
   }
 
   /**

@@ -4,11 +4,13 @@
  * A restarted node initially leads nothing, so after a rolling restart one node leads almost all partitions. A
  * segment roll can pick a new leader (`leader_balance.ts`), which reduces the imbalance, but that can take days.
  *
+ * A partition counts for its advertised leader. A rotation changes no count, so it never causes a transfer.
+ *
  * @module
  */
 
 import type { Clock } from "../../../world/mod.ts";
-import type { MetadataState } from "../../metadata/mod.ts";
+import { type LeaderCounts, type MetadataState, openSegmentOf } from "../../metadata/mod.ts";
 import { isOverloadedLeader, LeaderMoves } from "./leader_moves.ts";
 import { type Liveness, type LivenessDeps, preferHealthy } from "./liveness.ts";
 import { FREE_RATIO_MIN, type Topology } from "./topology.ts";
@@ -26,7 +28,7 @@ const TARGET_FREE_RATIO_MIN = 1.5 * FREE_RATIO_MIN;
 /** Dependencies of {@link LeaderBalancer}. */
 export interface LeaderBalancerDeps extends Pick<LivenessDeps, "isImpaired"> {
   nodeId: number;
-  metadata: () => Pick<MetadataState, "nodes" | "draining" | "leads">;
+  metadata: () => Pick<MetadataState, "nodes" | "draining" | "leads" | "partitions">;
   liveness: Pick<Liveness, "availableNodes" | "isLost" | "isLongUnavailable">;
   topology: () => Topology;
   clock: Pick<Clock, "nowMs">;
@@ -61,7 +63,7 @@ export class LeaderBalancer {
    */
   plan(): LeaderMoves | null {
     const { afterMs, clock, liveness, metadata, nodeId: node, topology } = this.#deps;
-    const { draining, leads, nodes } = metadata();
+    const { draining, nodes } = metadata();
     const available = preferHealthy(liveness.availableNodes(), this.#deps);
     const nowMs = clock.nowMs();
     const isGone = (id: number) => liveness.isLost(id) || liveness.isLongUnavailable(id);
@@ -78,7 +80,8 @@ export class LeaderBalancer {
     if (![...nodes.keys()].every((id) => available.includes(id) || isGone(id))) return null;
     const receivers = topology().leadersAmong(available, TARGET_FREE_RATIO_MIN);
     const leaders = available.filter((id) => id === node || receivers.includes(id));
-    // Leaders of busy single-partition topics change constantly, so only sustained overload counts.
+    const leads = this.#advertisedLeads(available);
+    // Before metadata version 3, each rotation changes the counts, so only sustained overload counts.
     if (!isOverloadedLeader(node, { available: leaders, leads })) {
       this.#overloadedSinceMs = Infinity;
     } else this.#overloadedSinceMs = Math.min(this.#overloadedSinceMs, nowMs);
@@ -95,5 +98,18 @@ export class LeaderBalancer {
       isCrossTopic,
       movesMax,
     });
+  }
+
+  /** Returns the number of partitions that each node leads, as Kafka clients see it. */
+  #advertisedLeads(available: readonly number[]): LeaderCounts {
+    const { leads, partitions } = this.#deps.metadata();
+    const counts = leads.copy();
+    for (const partition of partitions.values()) {
+      const { advertisedLeader } = partition;
+      if (advertisedLeader === undefined || !available.includes(advertisedLeader)) continue;
+      counts.add(openSegmentOf(partition).leader, -1);
+      counts.add(advertisedLeader, 1);
+    }
+    return counts;
   }
 }

@@ -14,7 +14,7 @@ import {
 
 /**
  * Tolerated leader imbalance, as in Kafka. A node is overloaded if it exceeds the average by this fraction plus one
- * partition. Smaller differences are transient, because single-partition topics change leaders with each segment.
+ * partition. A smaller difference does not justify moving clients.
  */
 const EXCESS_MAX = 0.1;
 
@@ -34,7 +34,7 @@ export interface LeaderMovesDeps {
   available: readonly number[];
   /** The available nodes that are eligible to lead, including this one. Default: all. */
   leaders?: readonly number[];
-  /** Number of partitions that each node leads, across all topics. */
+  /** Number of partitions of each advertised leader, across all topics. */
   leads: LeaderCounts;
   /** Whether to also balance the totals across all topics. Otherwise each topic is balanced separately. */
   isCrossTopic: boolean;
@@ -91,7 +91,7 @@ export class LeaderMoves {
       const transferred = this.#transfers.filter(({ next }) => next === node);
       const lost = transferred.filter(({ partition, segment }) => {
         const { leader, number } = openSegmentOf(partition);
-        return leader !== node && number > segment + 1;
+        return (partition.advertisedLeader ?? leader) !== node && number > segment + 1;
       });
       return 2 * lost.length > transferred.length;
     });
@@ -99,12 +99,15 @@ export class LeaderMoves {
 
   /** Returns the partition's new leader, or `null` if leadership stays on this node. */
   nextLeaderOf(partition: PartitionInfo): number | null {
-    const { topic } = partition;
-    const { isCrossTopic, node } = this.#deps;
+    const { advertisedLeader, topic } = partition;
+    const { available, isCrossTopic, node } = this.#deps;
     // Do not move internal topics, because their leaders are group coordinators.
     if (this.#movesLeft === 0 || isInternal(topic.name)) return null;
     if (partition.assigned !== undefined) {
       return this.#returnToAssigned(partition, partition.assigned);
+    }
+    if (advertisedLeader !== undefined && available.includes(advertisedLeader)) {
+      return this.#returnToAdvertised(partition, advertisedLeader);
     }
     if (topic.partitions.length === 1 && !isCrossTopic) return null;
     const ofTopic = this.#topics.get(topic) ?? { counts: topic.leads, hasTransferred: false };
@@ -140,6 +143,26 @@ export class LeaderMoves {
     return isOnTarget ? null : this.#transfer(partition, first);
   }
 
+  /**
+   * Returns a partition to its advertised leader if that node must balance it, because only a leader can transfer a
+   * partition. Kafka clients see no change. A topic that has gained partitions no longer rotates, so it always returns.
+   */
+  #returnToAdvertised(partition: PartitionInfo, advertised: number): number | null {
+    const { leads } = this.#deps, available = this.#leaders;
+    if (!available.includes(advertised)) return null;
+    const mustReturn = partition.topic.partitions.length > 1 ||
+      (this.#leadsMost(advertised, leads) && isOverloadedLeader(advertised, { available, leads }));
+    return mustReturn ? this.#transfer(partition, advertised) : null;
+  }
+
+  /** Whether the node has the highest count. The lowest id wins a tie. */
+  #leadsMost(node: number, counts: LeaderCounts): boolean {
+    const count = counts.of(node);
+    return this.#leaders.every((id) =>
+      counts.of(id) < count || (counts.of(id) === count && id >= node)
+    );
+  }
+
   #transfer(partition: PartitionInfo, next: number): number {
     this.#movesLeft--;
     this.#transfers.push({ partition, segment: openSegmentOf(partition).number, next });
@@ -153,9 +176,7 @@ export class LeaderMoves {
   ): number | null {
     const { node } = this.#deps;
     const count = counts.of(node);
-    const leadsMost = this.#others.every((id) =>
-      counts.of(id) < count || (counts.of(id) === count && id > node)
-    );
+    const leadsMost = this.#leadsMost(node, counts);
     if (!leadsMost && !(hasTransferred && count - 1 >= meanOf(counts, this.#leaders))) return null;
     const order = (a: number, b: number) =>
       counts.of(a) - counts.of(b) || this.#all.counts.of(a) - this.#all.counts.of(b);

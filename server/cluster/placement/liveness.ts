@@ -88,6 +88,15 @@ export class Liveness {
     return isImpaired?.(node) === true && !this.availableNodes().every(isImpaired);
   }
 
+  /** Whether the node has announced that it is unavailable, or has restarted and is not registered yet. */
+  hasWithdrawn(node: number): boolean {
+    const { metadata, nodeId, own, peers, unavailableNodes } = this.#deps;
+    if (node === nodeId) return own.isLeaving;
+    const info = metadata().nodes.get(node);
+    return info === undefined || unavailableNodes.has(info) ||
+      (peers.isConnected(node) && !peers.isConnectedTo(node, info.nodeEpoch));
+  }
+
   /** Whether the node is connected and has had recent contact. It may be draining or stopping. */
   isLive(node: number): boolean {
     const { nodeId, peers, timeouts } = this.#deps;

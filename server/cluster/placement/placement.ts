@@ -128,12 +128,22 @@ export class Placer {
     { leader = null, leadership = "keep" }: Succession = {},
   ): Placement {
     const nodes = this.#nodes();
-    const isWanted = leader !== null && nodes.available.includes(leader);
-    const isSingle = partition.topic.partitions.length === 1;
+    if (leader !== null && nodes.available.includes(leader)) {
+      return this.#placeAfter(partition, { leader, nodes, advertised: [] });
+    }
+    const { advertisedLeader, topic } = partition;
+    const isSingle = topic.partitions.length === 1;
+    if (leadership === "return") {
+      const leaders = nodes.topology.leadersAmong(preferHealthy(nodes.available, this.#deps));
+      const next = leaders.find((id) => id === advertisedLeader) ??
+        this.#nextLeader(partition, { ...nodes, mayStay: true });
+      return this.#placeAfter(partition, { leader: next, nodes, advertised: [] });
+    }
     const mayStay = leadership === "keep" || !isSingle;
-    const next = isWanted ? leader : this.#nextLeader(partition, { ...nodes, mayStay });
-    const isRotation = leadership === "rotate" && isSingle;
-    return this.#placeAfter(partition, { leader: next, nodes, isRotation });
+    const next = this.#nextLeader(partition, { ...nodes, mayStay });
+    const advertised = [advertisedLeader];
+    if (leadership === "rotate" && isSingle) advertised.push(openSegmentOf(partition).leader);
+    return this.#placeAfter(partition, { leader: next, nodes, advertised });
   }
 
   /**
@@ -149,7 +159,8 @@ export class Placer {
       const others = available.filter((id) => id !== leader);
       const leaders = others.length > 0 ? others : available;
       const next = this.#nextLeader(partition, { available: leaders, topology, mayStay: false });
-      return this.#placeAfter(partition, { leader: next, nodes, isRotation: false });
+      const advertised = [partition.advertisedLeader];
+      return this.#placeAfter(partition, { leader: next, nodes, advertised });
     };
   }
 
@@ -182,15 +193,20 @@ export class Placer {
   /** Places the next segment. The hash includes the segment number, so even one partition spreads over all nodes. */
   #placeAfter(
     partition: PartitionInfo,
-    { isRotation, leader, nodes }: { isRotation: boolean; leader: number; nodes: Nodes },
+    { advertised, leader, nodes }: {
+      /** Candidates for the advertised leader. The first healthy one is chosen, or else `leader`. */
+      advertised: readonly (number | undefined)[];
+      leader: number;
+      nodes: Nodes;
+    },
   ): Placement {
     const { assigned, name, topic: { replicationFactor } } = partition;
     const open = openSegmentOf(partition);
     const key = { partition: name, segment: open.number + 1 };
     const replicas = placeReplicas(leader, { ...nodes, assigned, replicationFactor }, key);
     const healthy = preferHealthy(nodes.available, this.#deps);
-    const advertisedLeader = healthy.find((id) => id === partition.advertisedLeader) ??
-      (isRotation && healthy.includes(open.leader) ? open.leader : leader);
+    const advertisedLeader = advertised.find((id) => id !== undefined && healthy.includes(id)) ??
+      leader;
     if (advertisedLeader === leader || assigned !== undefined) return { leader, replicas };
     return { leader, replicas, advertisedLeader };
   }

@@ -385,9 +385,10 @@ export class OpenSegment {
     });
   }
 
-  #nextLeadership(): "keep" | "rotate" | "leave" {
+  #nextLeadership(): "keep" | "rotate" | "leave" | "return" {
     if (this.writer.isSealedEarly) return "leave";
     // Kafka's producers stay on one node, so after a rotation it would have to forward all their batches.
+    if (this.#batches?.producers === "kafka") return "return";
     return this.#batches?.producers === "others" ? "rotate" : "keep";
   }
 

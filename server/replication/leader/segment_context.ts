@@ -53,13 +53,14 @@ export interface Placement {
 
 /** A leader's wishes for the next segment. */
 export interface Succession {
-  /** The preferred leader, which is used if it is available. */
+  /** The preferred leader, which is used if it is available. Kafka clients move to it. */
   leader?: number | null;
   /**
    * For a topic with one partition. `rotate`: the next node leads, and Kafka clients stay on their node. `leave`: they
-   * move too. Default: `keep`, so their node leads.
+   * move too. `return`: their node leads if it can, and otherwise they move. Default: `keep`, which prefers their node
+   * but doesn't move them.
    */
-  leadership?: "keep" | "rotate" | "leave";
+  leadership?: "keep" | "rotate" | "leave" | "return";
 }
 
 /** A clock with an optional `earliestWallMs`, a lower bound of the time for computing ages (`cluster_clock.ts`). */

@@ -27,6 +27,27 @@ async function kafkaCluster(seed: string, shape: Partial<Shape> = {}) {
       );
       return topics[0]!.partitions[0]!.leaderId;
     },
+    /** Returns the advertised leaders of topics with one partition. */
+    async advertisedOf(names: readonly string[]): Promise<number[]> {
+      using client = await connect(1);
+      const request = { topics: names.map((name) => ({ name })) };
+      const { topics } = await clock.settle(client.ask("Metadata", 12, request));
+      return topics.map(({ partitions }) => partitions[0]!.leaderId);
+    },
+    /** Creates topics with one partition, and returns their names. */
+    async register(count: number): Promise<string[]> {
+      const names = Array.from({ length: count }, (_, i) => `topic-${i}`);
+      for (const name of names) assert.match(await cluster.ask(`REGISTER ${name}`), /^OK/);
+      return names;
+    },
+    /** Writes one segment as a text client does. */
+    async rotate(topic = "t"): Promise<void> {
+      const { broker } = machines.find(({ state }) => state === "up")!.node!;
+      for (let i = 0; i < ENTRIES_PER_SEGMENT; i++) {
+        await clock.settle(broker.put(topic, [Uint8Array.of(1)]));
+      }
+      await clock.runFor(100);
+    },
     /** Writes one segment, and returns the leader of the next. */
     async fill(write: () => Promise<unknown>): Promise<number> {
       for (let i = 0; i < ENTRIES_PER_SEGMENT; i++) await clock.settle(write());
@@ -125,6 +146,134 @@ Deno.test("After a leader has moved, only one of two waiting fetches gets a mess
     ["a"],
     "a client that stays is served",
   );
+  cluster.finish();
+});
+
+Deno.test("Rotations never make the balancer move an advertised leader", async () => {
+  const cluster = await kafkaCluster("churn", { balanceAfterMs: 500, monitorCheckMs: 200 });
+  const random = new SeededRandom("churn");
+  const topics = await cluster.register(17);
+  const before = await cluster.advertisedOf(topics);
+  for (let i = 0; i < 40; i++) {
+    await cluster.rotate(random.pick(topics.slice(8)));
+    await cluster.wait(1200);
+    assert.deepEqual(await cluster.advertisedOf(topics), before);
+  }
+  cluster.finish();
+});
+
+for (const load of ["idle", "busy"]) {
+  Deno.test(`The advertised leaders of ${load} rotating topics are balanced after a restart`, async () => {
+    const cluster = await kafkaCluster("balance", { balanceAfterMs: 5000, monitorCheckMs: 500 });
+    const topics = ["t", ...await cluster.register(17)];
+    const rotateAll = async () => {
+      for (const topic of topics) await cluster.rotate(topic);
+    };
+    cluster.machines[2]!.stop();
+    await cluster.wait(4000);
+    await cluster.start();
+    await rotateAll();
+    assert.ok(!(await cluster.advertisedOf(topics)).includes(3));
+    for (let i = 0; i < 8; i++) await (load === "busy" ? rotateAll() : cluster.wait(2000));
+    const leaders = await cluster.advertisedOf(topics);
+    for (const led of Map.groupBy(leaders, (id) => id).values()) {
+      assert.ok(led.length <= 7, `${leaders}`);
+    }
+    await rotateAll();
+    await cluster.wait(12_000);
+    assert.deepEqual(await cluster.advertisedOf(topics), leaders);
+    cluster.finish();
+  });
+}
+
+Deno.test("A topic with a queue returns to its advertised leader only when a Kafka client writes", async () => {
+  const cluster = await kafkaCluster("queue");
+  const first = cluster.leader().nodeId;
+  await cluster.rotate();
+  await cluster.take("w");
+  await cluster.rotate();
+  assert.notEqual(cluster.leader().nodeId, first);
+  assert.equal(await cluster.fill(() => cluster.clientOf(first).produce("t", batchOf())), first);
+  assert.equal(await cluster.advertisedAt(first), first);
+  cluster.finish();
+});
+
+Deno.test("Kafka producers move to the leader if their node is too low on space to lead", async () => {
+  const cluster = await kafkaCluster("low space");
+  const first = cluster.leader().nodeId;
+  await cluster.rotate();
+  for (const machine of cluster.machines) {
+    machine.volumeBytes = 1e12;
+    machine.freeBytes = machine.nodeId === first ? 5e10 : 9e11;
+  }
+  await cluster.wait(2000);
+  const leader = await cluster.fill(() => cluster.clientOf(first).produce("t", batchOf()));
+  assert.notEqual(leader, first);
+  assert.equal(await cluster.advertisedAt(first), leader);
+  cluster.finish();
+});
+
+for (const rack of ["", "elsewhere"]) {
+  Deno.test(`A connection's first fetch, with rack "${rack}", gets nothing from a leader that has since moved`, async () => {
+    const cluster = await kafkaCluster("move", { balanceAfterMs: 1000 });
+    const { clientOf, clock } = cluster;
+    const old = cluster.leader().nodeId;
+    const next = old % 3 + 1;
+    const fetchAt = (node: number) => clientOf(node).fetch("t", 0, { waitMs: 5000, rack });
+    await cluster.wait(5000);
+    const stale = fetchAt(old);
+    await cluster.wait(10);
+    const assignments = [{ index: 0, nodes: [next, next % 3 + 1, old] }];
+    await cluster.call((broker) => broker.reassign("t", { replicationFactor: 3, assignments }));
+    await clock.runUntil(() => cluster.leader().nodeId === next, { maxMs: STEP_MS_MAX });
+    const waiting = Promise.all([stale, fetchAt(next)]);
+    await cluster.wait(20);
+    assert.equal(await cluster.ask("PUT t a"), "OK");
+    assert.deepEqual((await clock.settle(waiting)).map(({ values }) => values), [[], ["a"]]);
+    cluster.finish();
+  });
+}
+
+Deno.test("A node withholds nothing of a partition that it has never led", async () => {
+  const cluster = await kafkaCluster("load balancer");
+  const { nodeId } = cluster.leader();
+  const client = cluster.clientOf(nodeId);
+  await cluster.ask("REGISTER u");
+  assert.notDeepEqual(await cluster.advertisedOf(["u"]), [nodeId]);
+  await cluster.clock.settle(client.fetch("t", 0));
+  const waiting = client.fetch("u", 0, { waitMs: 4000 });
+  await cluster.wait(100);
+  assert.equal(await cluster.ask("PUT u a"), "OK");
+  assert.deepEqual((await cluster.clock.settle(waiting)).values, ["a"]);
+  cluster.finish();
+});
+
+Deno.test("Kafka clients don't return to an advertised leader that restarts without a rollover", async () => {
+  const cluster = await kafkaCluster("restart");
+  const first = cluster.leader();
+  await cluster.rotate();
+  const { nodeId } = cluster.leader();
+  first.kill();
+  await cluster.wait(8000);
+  first.start();
+  for (let i = 0; i < 200; i++) {
+    assert.equal(await cluster.advertisedAt(nodeId), nodeId);
+    await cluster.wait(5);
+  }
+  assert.equal(await cluster.advertisedAt(first.nodeId), nodeId);
+  cluster.finish();
+});
+
+Deno.test("A stopping node is no longer advertised while it still serves clients", async () => {
+  const cluster = await kafkaCluster("stopping");
+  const first = cluster.leader();
+  await cluster.rotate();
+  const { nodeId } = cluster.leader();
+  await cluster.clock.settle(cluster.clientOf(first.nodeId).produce("t", batchOf()));
+  first.stop();
+  await cluster.wait(5);
+  assert.equal(await cluster.advertisedAt(nodeId), nodeId);
+  assert.notEqual(first.state, "off");
   cluster.finish();
 });
 

@@ -19,6 +19,8 @@ export const Fetch = api(FETCH, async (request, call) => {
   if (typeof session === "number") return { errorCode: session, responses: [] };
   const zone = request.rackId === "" ? null : broker.zoneFetch(request.rackId);
   const idle = new IdlePartitions(broker, zone), state = { request, call, idle, zone };
+  // A consumer in this node's zone reads from a follower on purpose.
+  const staleFetches = zone?.isLocal ? null : call.staleFetches;
   let last: FetchRound;
   let hasWaited = false;
   const poll = async () =>
@@ -28,6 +30,7 @@ export const Fetch = api(FETCH, async (request, call) => {
     memory: call.memory,
     waitMs: Math.min(request.maxWaitMs, WAIT_MS_MAX),
     startWait: (targets, waitMs) => {
+      if (!hasWaited) staleFetches?.observe(targets, broker);
       // Without targets, it waits only for reads of existing records.
       hasWaited ||= targets.length > 0;
       if (session !== null) last.arrivals.add(session.changed);
@@ -43,8 +46,7 @@ export const Fetch = api(FETCH, async (request, call) => {
   if (round.lowerBounds.length > 0) await broker.raiseLowerBounds(round.lowerBounds);
   if (idle.needsConfirmation) await idle.confirm(round);
   zone?.countSent(round.bytes);
-  // A consumer with a rack reads from followers on purpose.
-  if (zone === null) call.staleFetches.maybeWithhold(round, { broker, hasWaited });
+  staleFetches?.maybeWithhold(round, { broker, hasWaited });
   const responses = session?.respond(round.responses, request, call) ?? round.responses;
   return { errorCode: ERROR_CODES.NONE, sessionId: session?.id ?? 0, responses };
 });

@@ -14,6 +14,9 @@
 import type { Broker } from "../../../broker/mod.ts";
 import type { PartitionResult } from "./fetch_schema.ts";
 
+/** Maximum number of partition names that one connection remembers. */
+const PARTITIONS_MAX = 128;
+
 /** See `FetchRound`. */
 interface Round {
   readonly filled: readonly { partition: string; result: PartitionResult }[];
@@ -22,22 +25,33 @@ interface Round {
 
 /** Withholds records from the fetches of one connection. */
 export class StaleFetches {
-  /** Whether the client has fetched a partition that this node led. Otherwise it doesn't choose nodes by leader. */
-  #followsLeaders = false;
+  /** The partitions that the client has fetched while this node led them. `all` replaces a set that is too large. */
+  #ledHere: Set<string> | "all" = new Set();
   /** The next response is complete, so a client whose fetches always wait still makes progress. */
   #hasWithheld = false;
 
-  /** Called with the last round of each fetch. Removes the records of partitions that another node leads. */
+  /** Remembers which of the partitions this node leads. Call it before a wait, during which a leader may move. */
+  observe(targets: Round["targets"], broker: Pick<Broker, "isLedByPeer">): void {
+    for (const { partition } of targets) {
+      if (this.#ledHere === "all") return;
+      if (this.#ledHere.has(partition) || broker.isLedByPeer(partition)) continue;
+      if (this.#ledHere.size < PARTITIONS_MAX) this.#ledHere.add(partition);
+      else this.#ledHere = "all";
+    }
+  }
+
+  /** Called with the last round of each fetch. Removes the records of partitions whose leader has moved away. */
   maybeWithhold(
     { filled, targets }: Round,
     { broker, hasWaited }: { broker: Pick<Broker, "isLedByPeer">; hasWaited: boolean },
   ): void {
-    this.#followsLeaders ||= targets.some(({ partition }) => !broker.isLedByPeer(partition));
-    const mayWithhold = hasWaited && this.#followsLeaders && !this.#hasWithheld;
+    this.observe(targets, broker);
+    const mayWithhold = hasWaited && !this.#hasWithheld;
     this.#hasWithheld = false;
     if (!mayWithhold) return;
     for (const { partition, result } of filled) {
-      if (!broker.isLedByPeer(partition)) continue;
+      const wasLedHere = this.#ledHere === "all" || this.#ledHere.has(partition);
+      if (!wasLedHere || !broker.isLedByPeer(partition)) continue;
       Object.assign(result, { records: [], abortedTransactions: [] });
       this.#hasWithheld = true;
     }
