@@ -15,8 +15,14 @@ import type { LogStore } from "../../../storage/mod.ts";
 import { Backoff, type Clock, type Logger, sleep } from "../../../world/mod.ts";
 import { counted } from "../../../world/units.ts";
 import { withLimit } from "../../common/mod.ts";
-import { type Metadata, segmentOf } from "../../metadata/mod.ts";
-import { logNameOf, type Replicas, targetOf } from "../../replication/mod.ts";
+import { segmentOf } from "../../metadata/mod.ts";
+import {
+  beginSeal,
+  logNameOf,
+  type RecoveryDeps,
+  type Replicas,
+  targetOf,
+} from "../../replication/mod.ts";
 
 /** Time without progress after which a lagging node reports ready, in milliseconds. */
 export const CATCH_UP_STALL_MS = 30_000;
@@ -29,11 +35,10 @@ const PROBING_FORMAT_MIN = 3;
 const RECOVERIES_PER_PASS = 1024;
 
 /** Dependencies of {@link LocalCatchUp}. */
-export interface LocalCatchUpDeps {
+export interface LocalCatchUpDeps extends Pick<RecoveryDeps, "events" | "metadata"> {
   readonly nodeId: number;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly metadata: Pick<Metadata, "propose" | "state">;
   readonly raft: Pick<RaftNode, "status">;
   readonly store: Pick<LogStore, "get">;
   readonly isUsable: (node: number) => boolean;
@@ -151,7 +156,7 @@ export class LocalCatchUp {
       return isOlderLeader && isEmpty && info.replicas.every(isUsable);
     });
     const seals = unprobed.slice(0, RECOVERIES_PER_PASS).map(({ partition, segment }) =>
-      metadata.propose({ kind: "beginSeal", partition, segment })
+      beginSeal(this.#deps, { partition, segment })
     );
     await Promise.all(seals).catch((error) => {
       logger.log("debug", "failed to start a recovery; retrying", { error: String(error) });

@@ -92,8 +92,7 @@ export interface SealDecision {
  */
 export async function recoverSegment(deps: RecoveryDeps, target: SegmentTarget): Promise<void> {
   const { metadata } = deps;
-  emitterOf(deps.events, target)?.({ kind: "startRecovery" });
-  if (!await beginSeal(metadata, target)) return;
+  if (!await beginSeal(deps, target)) return;
   const partition = metadata.state.partitions.get(target.partition);
   const info = partition && openSegmentOf(partition);
   if (info?.number !== target.segment) return;
@@ -303,7 +302,11 @@ export function neededResponses(replicas: number): number {
 }
 
 /** Commits `beginSeal`, which stops the old leader. Returns false if the segment is already sealed. */
-async function beginSeal(metadata: Metadata, target: SegmentTarget): Promise<boolean> {
+export async function beginSeal(
+  { events, metadata }: Pick<RecoveryDeps, "events" | "metadata">,
+  target: SegmentTarget,
+): Promise<boolean> {
+  emitterOf(events, target)?.({ kind: "startRecovery" });
   const partition = metadata.state.partitions.get(target.partition);
   // A retry needs no new Raft entry.
   if (partition && segmentOf(partition, target.segment)?.isSealing) return true;
