@@ -13,6 +13,7 @@ import { type Broker, localReadsOnlyBroker, unavailableBroker } from "./broker/m
 import {
   BackgroundJobs,
   CLIENT_DRAIN_TIMEOUT_MS,
+  COORDINATOR_MOVE_MS,
   DirectoryRejectedError,
   DRAIN_TIMEOUT_MS,
   type FailureTimeouts,
@@ -702,12 +703,14 @@ export class RunningNode implements Node {
   /** Controlled shutdown: transfers leadership to other nodes, if there are any, while still serving clients. */
   async #handOver(): Promise<void> {
     if (!this.#services || !this.#hasAvailablePeer) return;
-    await this.#services.availability.announceStop();
     const { clock } = this.#world;
+    const lingerUntilMs = clock.nowMs() + COORDINATOR_MOVE_MS;
+    await this.#services.availability.announceStop();
     const isDone = await withLimit(clock, HANDOVER_TIMEOUT_MS, this.#services.segments.handOver());
     if (!isDone) this.#logger.log("warn", "leadership transfer timed out; stopping anyway");
     await this.#services.raftLeadership.transfer();
-    await this.#clients?.dismiss(CLIENT_DRAIN_TIMEOUT_MS);
+    const lingerMs = Math.max(0, lingerUntilMs - clock.nowMs());
+    await this.#clients?.dismiss(CLIENT_DRAIN_TIMEOUT_MS, { lingerMs });
   }
 
   /** Transfers the leadership that this node gained while it drained its clients. */

@@ -233,6 +233,12 @@ export const SET_AVAILABILITY_TIMEOUT_MS = 500;
 export const HANDOVER_TIMEOUT_MS = 2000;
 /** Step 3: timeout for transferring Raft leadership, in milliseconds. */
 export const TRANSFER_TIMEOUT_MS = 1000;
+/**
+ * Time from the start of the shutdown until step 4 for transactional Kafka producers, in milliseconds. They use the
+ * time that steps 1 to 3 leave over to find the new coordinator.
+ */
+export const COORDINATOR_MOVE_MS = SET_AVAILABILITY_TIMEOUT_MS + HANDOVER_TIMEOUT_MS +
+  TRANSFER_TIMEOUT_MS;
 /** Step 4: maximum wait for a gap between the requests of Kafka producers, in milliseconds. */
 export const CLIENT_DRAIN_TIMEOUT_MS = 200;
 /**

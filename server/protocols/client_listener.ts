@@ -203,17 +203,19 @@ export class ClientListener {
   /**
    * Stops accepting connections and closes Kafka connections between requests, so that their clients refresh metadata
    * from another node. Resolves when all are closed or after `limitMs`, because a busy producer is never idle.
+   * Sessions with `mustLinger` are first served for another `lingerMs`.
    */
-  async dismiss(limitMs: number): Promise<void> {
+  async dismiss(limitMs: number, { lingerMs }: { lingerMs: number }): Promise<void> {
     this.#stopAccepting();
     const kafkaSessions = [...this.#sessions].filter(([{ protocol }]) => protocol === "kafka");
-    this.#forEachSession((session) => session.finishWhenIdle(), kafkaSessions);
-    await withLimit(
-      this.#deps.clock,
-      limitMs,
-      Promise.all(kafkaSessions.map(([, { ended }]) => ended)),
-    );
-    if (kafkaSessions.length > 0) await sleep(this.#deps.clock, CLIENTS_MOVE_MS);
+    const { clock } = this.#deps;
+    await Promise.all(kafkaSessions.map(async (entry) => {
+      const [{ mustLinger }, { ended }] = entry;
+      if (mustLinger && await withLimit(clock, lingerMs, ended)) return;
+      this.#forEachSession((session) => session.finishWhenIdle(), [entry]);
+      await withLimit(clock, limitMs, ended);
+    }));
+    if (kafkaSessions.length > 0) await sleep(clock, CLIENTS_MOVE_MS);
   }
 
   #stopAccepting(): void {

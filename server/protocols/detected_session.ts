@@ -132,6 +132,10 @@ export class DetectedSession implements Session {
     this.#session?.finishWhenIdle?.();
   }
 
+  get mustLinger(): boolean {
+    return this.#session?.mustLinger ?? false;
+  }
+
   /** Before detection, sends the reason as a text response. Clients of other protocols read it as an invalid length. */
   end(reason: string, options?: EndOptions): void {
     if (this.#session !== null) return this.#session.end(reason, options);

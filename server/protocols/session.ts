@@ -45,6 +45,8 @@ export interface Session {
   finish(): void;
   /** Like {@link finish}, but waits until no request is in flight. For clients that switch nodes on disconnect. */
   finishWhenIdle?(): void;
+  /** Whether a stopping node delays `finishWhenIdle`, so that the client can find the new coordinator first. */
+  readonly mustLinger?: boolean;
   /** Ends the requests of a login that is no longer valid. For protocols that authenticate each request. */
   onLoggedOut?(): void;
   /** Closes the connection, after sending the reason to the client if possible. */

@@ -125,7 +125,10 @@ export async function underLoad(
   for (const topic of OUTPUTS) await client.register(topic, { partitions: 2 });
   const inputs: string[] = [], jobs: string[] = [], errors: unknown[] = [];
   const onError = (error: unknown) => void errors.push(error);
-  await using kafka = startKafkaClients(addresses, onError);
+  // Tests with the last release's client also restart its nodes. A 0.2.0 node disconnects transactional producers at
+  // once, which can hang librdkafka (see `KafkaSession.mustLinger`). Remove the setting after the next release.
+  const settings = clientRoot === WORKING_TREE ? [] : ["metadata.recovery.strategy=none"];
+  await using kafka = startKafkaClients(addresses, { onError, settings });
   const { history, load } = await loadTopics(clientPorts, ["text"], { pauseMs: FEED_MS });
   const feeding = new AbortController(), working = new AbortController();
   const fed = feed(client, { inputs, signal: feeding.signal }).catch(onError);
@@ -173,9 +176,13 @@ async function feed(
   }
 }
 
-function startKafkaClients(addresses: string, onError: (error: string) => void) {
+function startKafkaClients(
+  addresses: string,
+  { onError, settings }: { onError: (error: string) => void; settings: readonly string[] },
+) {
   const copies = new Copies(OUTPUTS), outcomes = new Map<string, "committed" | "aborted">();
-  const programs = [["copy", "copier", `${TRANSACTION_TIMEOUT_MS}`], ["read"]].map((args) =>
+  const copy = ["copy", "copier", `${TRANSACTION_TIMEOUT_MS}`, ...settings];
+  const programs = [copy, ["read"]].map((args) =>
     startProgram(
       [PYTHON, clientSource("copier.py"), addresses, ...args],
       ([what, name, ...rest]) => {

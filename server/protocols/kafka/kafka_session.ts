@@ -123,6 +123,8 @@ export class KafkaSession implements Session {
   #isFinishing = false;
   /** Whether to shut down as soon as no Produce request is in flight. */
   #finishesWhenIdle = false;
+  /** Whether the client has sent TxnOffsetCommit, and so may have cached this node as its group coordinator. */
+  #isCachedCoordinator = false;
   /** Whether the client was ever authenticated or allowed anonymous access. */
   #wasServed = false;
   /** The error that caused the node to close the connection. */
@@ -244,6 +246,18 @@ export class KafkaSession implements Session {
       if (this.#reads === reads) this.#client.connection.close();
     });
     this.#client.guard.detach(closed);
+  }
+
+  /**
+   * A transactional producer must get NOT_COORDINATOR before its connection closes, as it does from Kafka. It then
+   * connects to the new coordinator. Otherwise librdkafka 2.16 can hang in a rolling restart:
+   *
+   * 1. The other nodes restart. The client doesn't need them, so it doesn't reconnect and still counts them as down.
+   * 2. This connection closes. All brokers are now down, so the client discards them and bootstraps again.
+   * 3. Its coordinator cache still holds this node's discarded broker, for which the next TxnOffsetCommit waits.
+   */
+  get mustLinger(): boolean {
+    return this.#isCachedCoordinator;
   }
 
   /** Shuts down once no request is in flight. A producer would resend a dropped request only after a 0.1 s backoff. */
@@ -444,6 +458,7 @@ export class KafkaSession implements Session {
   }
 
   async #handleAfterProduces(request: Request): Promise<void> {
+    this.#isCachedCoordinator ||= request.api === "TxnOffsetCommit";
     if (this.#inFlight > 0) await this.#awaitInFlight();
     await this.#handle(request);
     if (this.#mustWait) await this.#awaitCapacity();

@@ -7,7 +7,7 @@
 
 import assert from "node:assert/strict";
 import { WalrusClient } from "../../../client/mod.ts";
-import { CLIENTS_MOVE_MS } from "../../../server/common/mod.ts";
+import { CLIENTS_MOVE_MS, COORDINATOR_MOVE_MS } from "../../../server/common/mod.ts";
 import { INTERNAL_OFFSETS_TOPIC } from "../../../server/features/groups/offsets/mod.ts";
 import { openSegmentOf } from "../../../server/metadata/mod.ts";
 import {
@@ -135,6 +135,36 @@ Deno.test("A stopping node closes a Kafka producer's connection between requests
   for (const id of [nodeId, ...topics[0]!.partitions.map(({ leaderId }) => leaderId)]) {
     assert.equal(machines[id - 1]?.state, "up");
   }
+  cluster.finish();
+});
+
+Deno.test("A stopping coordinator returns NOT_COORDINATOR to a transactional producer before it disconnects", async () => {
+  const cluster = await start("a transactional producer at a coordinator that stops");
+  const { clock, machines } = cluster;
+  const first = await connect(cluster, machines[0]!);
+  await clock.settle(first.ask("FindCoordinator", 3, { key: "g" }));
+  await clock.runFor(1000);
+  const stopping = leaderOf(cluster, INTERNAL_OFFSETS_TOPIC);
+  const producer = await connect(cluster, stopping), other = await connect(cluster, stopping);
+  const { producerEpoch, producerId } = await clock.settle(
+    other.ask("InitProducerId", 4, { transactionalId: "x", transactionTimeoutMs: 60_000 }),
+  );
+  const ids = { transactionalId: "x", groupId: "g", producerId, producerEpoch };
+  await clock.settle(other.ask("AddOffsetsToTxn", 0, ids));
+  const topics = [{ name: "t", partitions: [{ partitionIndex: 0, committedOffset: 0 }] }];
+  const commit = async () => {
+    const response = await clock.settle(producer.ask("TxnOffsetCommit", 3, { ...ids, topics }));
+    return response.topics[0]!.partitions[0]!.errorCode;
+  };
+  assert.equal(await commit(), ERROR_CODES.NONE);
+  stopping.stop();
+  await clock.runFor(COORDINATOR_MOVE_MS - 100);
+  await assert.rejects(clock.settle(other.ask("Metadata", 12, { topics: [] })));
+  assert.equal(await commit(), ERROR_CODES.NOT_COORDINATOR);
+  const { nodeId } = await clock.settle(producer.ask("FindCoordinator", 3, { key: "g" }));
+  assert.equal(machines[nodeId - 1]?.state, "up");
+  await clock.runFor(500);
+  assert.equal(stopping.state, "off");
   cluster.finish();
 });
 
