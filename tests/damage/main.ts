@@ -157,6 +157,7 @@ async function main(): Promise<number> {
     },
   });
   const [first = 1, last = first] = flags.cases.split("..").map(Number);
+  if (!(first <= last)) throw new Error(`--cases ${flags.cases}: expected a number, or FROM..TO`);
   const folder = resolve(flags.folder ?? await Deno.makeTempDir({ prefix: "walrus-damage-" }));
   const run = flags.cluster ? clusterRunner(flags.seed) : await singleNodeRunner(folder, flags);
   const results: Result[] = [];
