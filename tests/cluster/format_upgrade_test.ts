@@ -2,12 +2,7 @@
 import assert from "node:assert/strict";
 import { WalrusClient } from "../../client/mod.ts";
 import type { LocalNode } from "../../tools/local/mod.ts";
-import {
-  exportRelease,
-  FIRST_RELEASE,
-  WORKING_TREE,
-  writeNextBuild,
-} from "../compatibility/builds.ts";
+import { exportLastRelease, WORKING_TREE, writeNextBuild } from "../compatibility/builds.ts";
 import { NEXT_FORMAT } from "../compatibility/next_build.ts";
 import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { inFolder } from "../helpers/world/mod.ts";
@@ -154,8 +149,8 @@ Deno.test("A cluster under load is upgraded, rolled back, upgraded again and fin
   });
 });
 
-Deno.test("0.1.0 is upgraded, rolled back, upgraded and finalized, and each build restores the other's backup", async () => {
-  const release = exportRelease(FIRST_RELEASE);
+Deno.test("The last release is upgraded, rolled back, upgraded and finalized, and each build restores the other's backup", async () => {
+  const release = exportLastRelease();
   await withClusterOf(
     release,
     (running) =>

@@ -2,7 +2,12 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import type { LocalNode } from "../../tools/local/mod.ts";
-import { exportRelease, FIRST_RELEASE, WORKING_TREE } from "../compatibility/builds.ts";
+import {
+  exportLastRelease,
+  exportRelease,
+  FIRST_RELEASE,
+  WORKING_TREE,
+} from "../compatibility/builds.ts";
 import { serveTestIssuer } from "../helpers/users/test_issuer.ts";
 import { fetchTopic, stepsOf, until, walrus, withCluster } from "./mod.ts";
 import { install } from "./upgrades.ts";
@@ -52,10 +57,13 @@ Deno.test("New features ask for the finalization, and don't prevent a rollback t
     const read = async () =>
       (await fetch(`http://${node.clientAddress}/v1/topics/t/messages?offset=0`)).text();
     const roll = async (root: string, added = {}) => {
-      for (const each of nodes) {
-        await install(each, root);
-        each.options.environment = { ...environment, ...added };
-        await restart();
+      // Nodes may differ by only one version, so each direction passes through 0.2.
+      for (const build of [exportLastRelease(), root]) {
+        for (const each of nodes) {
+          await install(each, build);
+          each.options.environment = { ...environment, ...added };
+          await restart();
+        }
       }
     };
     const values = ["before", LOST, "after"];
