@@ -198,7 +198,7 @@ export class CommittedOffsets {
     if (!this.#isRewritten(segment, oldGeneration)) this.#salvaged.set(segment, newGeneration);
   }
 
-  /** A segment that predates the load has lost nothing since. Otherwise a slow load would restart for ever. */
+  /** A segment that predates the load has lost nothing since. Otherwise a slow load would restart indefinitely. */
   #isRewritten(segment: number, generation: number): boolean {
     return generation > this.#loadGeneration && generation !== this.#salvaged.get(segment);
   }
