@@ -14,7 +14,7 @@ import type {
   MirrorPromotion,
 } from "../../server/protocols/http/api.ts";
 import { listNames } from "../../server/reports/problem.ts";
-import { formatAddress } from "../../world/mod.ts";
+import { formatAddress, printableText } from "../../world/mod.ts";
 import { counted } from "../../world/units.ts";
 import { address, bytesBetween, FailureError, UsageError } from "../common/mod.ts";
 import { planLines, statusLines, totalsText } from "./mirror_view.ts";
@@ -91,7 +91,7 @@ function startCommand(deps: ShellDeps): Command {
     .option("--acls", "also follow the source's ACLs")
     .option("--no-acls", "stop following them")
     .option("--dry-run", "only show what would be copied")
-    .option("--all", "list all topics")
+    .option("--all", "shorten no list")
     .option("--json", "print JSON")
     .clientAction(async (client, flags: StartFlags) => {
       const { all, dryRun = false, json, name } = flags;
@@ -117,7 +117,7 @@ function statusCommand(deps: ShellDeps): Command {
     summary: "Show the lag and problems of mirrors.",
     examples: ["mirror status", "mirror status --name eu --all"],
   }).option("--name <name>", "only this mirror", mirrorName)
-    .option("--all", "list all topics and problems")
+    .option("--all", "shorten no list")
     .option("--json", "print JSON")
     .clientAction((client, flags: JsonFlag) => printStatus(deps, client, flags));
 }
@@ -243,9 +243,16 @@ function removeCommand(deps: ShellDeps): Command {
     .option("-y, --yes", "don't prompt for confirmation")
     .clientAction(async (client, { deleteTopics, keepTopics, name, yes }: RemoveFlags) => {
       const query = deleteTopics ? "?topics=delete" : keepTopics ? "?topics=keep" : "";
-      const question = async () => {
-        const { lagRecords, topics } = await mustFind(client, name);
-        if (query === "" || topics.length === 0) return null;
+      const { lagRecords, problems, state, topics } = await mustFind(client, name);
+      // Only the mirror knows where its copies have ended.
+      const unresolved = problems.filter(({ kind }) => kind === "diverged" || state === "promoted");
+      for (const { text } of unresolved) deps.output.out(`Warning: ${printableText(text)}\n`);
+      const question = () => {
+        if (query === "" || topics.length === 0) {
+          return unresolved.length === 0
+            ? null
+            : "This can't be determined again. Remove the mirror?";
+        }
         if (deleteTopics) return `Delete the mirrored topics (${totalsText(topics)})?`;
         const lag = lagRecords === null ? "unknown" : counted(lagRecords, "record");
         return `The lag is ${lag}. Stop copying ${counted(topics.length, "topic")} permanently?`;

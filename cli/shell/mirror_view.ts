@@ -5,7 +5,7 @@
  */
 
 import type { Mirror, MirrorPlan } from "../../server/protocols/http/api.ts";
-import { listNames } from "../../server/reports/problem.ts";
+import { shortenList } from "../../server/reports/problem.ts";
 import { printableText } from "../../world/mod.ts";
 import { bytesText, counted, durationText, grouped } from "../../world/units.ts";
 import { countText } from "./cluster_view.ts";
@@ -34,13 +34,13 @@ export function planLines(plan: MirrorPlan, options: ViewOptions): string[] {
     ? "size unknown"
     : bytesText(topics.reduce((sum, { bytes }) => sum + bytes!, 0));
   const reasons = [...Map.groupBy(skipped, ({ reason }) => reason)].map(([reason, same]) =>
-    `${listNames(same.map(({ topic }) => topic), options.all ? { max: Infinity } : {})}: ${reason}`
+    `${reason}: ${same.map(({ topic }) => topic).join(", ")}`
   );
   return paragraphs([
     [`Source cluster ${clusterId}: ${totalsText(topics)}, ${size}`],
     topicTable(["partitions", "records", "size"], { rows, ...options }),
-    bulletList("Not copied:", reasons),
-    bulletList("Differences:", differences),
+    bulletList("Not copied:", reasons.map((text) => listText(text, options))),
+    bulletList("Differences:", differences.map((text) => listText(text, options))),
   ]);
 }
 
@@ -62,7 +62,7 @@ export function statusLines(mirror: Mirror, options: ViewOptions): string[] {
     [
       ...shown.flatMap((
         { advice, kind, text },
-      ) => [`${kind.toUpperCase()} ${text}`, `  ${advice}`]),
+      ) => [`${kind.toUpperCase()} ${listText(text, options)}`, `  ${advice}`]),
       ...omittedLines(problems.length - shown.length, "problem"),
     ],
   ]);
@@ -107,6 +107,10 @@ function topicTable(
     ...alignedTable(["topic", ...right], shown, { columns, right }),
     ...omittedLines(rows.length - shown.length, "topic"),
   ];
+}
+
+function listText(text: string, { all }: ViewOptions): string {
+  return all ? text : shortenList(text, "--all");
 }
 
 function omittedLines(count: number, noun: string): string[] {

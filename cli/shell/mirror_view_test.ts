@@ -18,12 +18,12 @@ Deno.test("planLines() shows the largest topics, groups reasons and escapes the 
   assert.match(lines[0]!, /: 1,000 topics, 2,000 partitions, 10,000 records, 500 kB$/);
   assert.ok(!lines[0]!.includes("\x1b"));
   assert.match(lines[3]!, /^t999 /);
-  assert.deepEqual(lines.slice(23), [
+  assert.deepEqual(lines.slice(23, -1), [
     "… and 980 more topics. Use --all to list them.",
     "",
     "Not copied:",
-    "  - t0, t1, t2 and 997 more: it exists",
   ]);
+  assert.match(lines.at(-1)!, /^ {2}- it exists: t0, .* t116 and 883 more \(--all lists all\)$/);
 });
 
 Deno.test("statusLines() shows stopped topics first, then unknown and large lags", () => {

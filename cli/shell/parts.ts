@@ -122,7 +122,7 @@ export async function requireConfirmation(
   { confirm }: ShellDeps,
   { question, cancelMessage = "Nothing was changed.", yes }: YesFlag & {
     /** A function is called only if the user can be asked. It returns `null` if there is nothing to confirm. */
-    question: string | (() => Promise<string | null>);
+    question: string | (() => Promise<string | null> | string | null);
     cancelMessage?: string;
   },
 ): Promise<void> {

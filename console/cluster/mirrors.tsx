@@ -6,6 +6,7 @@
 
 import type { JSX } from "preact";
 import { useMemo, useRef } from "preact/hooks";
+import { shortenList } from "../../server/reports/problem.ts";
 import { apiPath, type Mirror, type MirrorList, useMay, usePolled } from "../api/mod.ts";
 import { bytesText, count, counted, durationText, linkTo, LongTable, Notice } from "../ui/mod.ts";
 
@@ -15,6 +16,7 @@ const SAMPLES_MAX = 15;
 /** A smaller lag is that of a live copy, in milliseconds. */
 const CAUGHT_UP_MS = 2000;
 const PROBLEMS_SHOWN_MAX = 5;
+const STATUS = "walrus cli mirror status --all";
 
 /** Shows each mirror to a superuser. */
 export function Mirrors(): JSX.Element {
@@ -52,8 +54,13 @@ function MirrorSection({ error, mirror }: { error: Error | null; mirror: Mirror 
         <progress aria-label="Copied records" value={copied} max={copied + lagRecords} />
       )}
       {problems.slice(0, PROBLEMS_SHOWN_MAX).map(({ advice, kind, text }) => (
-        <Notice key={text} isWarning={kind !== "waiting"}>{`${text}. ${advice}`}</Notice>
+        <Notice key={text} isWarning={kind !== "waiting"}>
+          {`${shortenList(text, STATUS)}. ${advice}`}
+        </Notice>
       ))}
+      {problems.length > PROBLEMS_SHOWN_MAX && (
+        <p>{`${STATUS} lists all ${count(problems.length)} problems.`}</p>
+      )}
       {rows.length > 0 && (
         <LongTable
           rows={rows}

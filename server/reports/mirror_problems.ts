@@ -4,17 +4,33 @@
  * @module
  */
 
-import { mirrorCommandOf, mostSevere, totalLag } from "../features/mirror/mod.ts";
-import type { NodeStatus } from "./node_status.ts";
-import { type ClusterProblem, NAMED_MAX, spanText } from "./problem.ts";
+import {
+  mirrorCommandOf,
+  type MirrorReport,
+  mostSevere,
+  totalLag,
+} from "../features/mirror/mod.ts";
+import { type ClusterProblem, NAMED_MAX, shortenList, spanText } from "./problem.ts";
 
 /** Time after which a retried failure fails `check`, in milliseconds. It exceeds a failover in the source. */
 const GRACE_MS = 15_000;
 /** Lag from which on it is noted, in milliseconds. */
 const NOTED_LAG_MS = 5000;
 
+/** Shortens a mirror's report for a node's status, which is polled. */
+export function briefReport(report: MirrorReport): MirrorReport {
+  const command = mirrorCommandOf(report.name, "status --all");
+  // One more than `check` shows, so that it refers to the rest.
+  const problems = mostSevere(report.problems.toSorted((a, b) => b.forMs - a.forMs))
+    .slice(0, NAMED_MAX + 1)
+    .map((problem) => ({ ...problem, text: shortenList(problem.text, command), names: [] }));
+  return { ...report, problems };
+}
+
 /** Returns the first problems of each mirror, and its lag. */
-export function mirrorProblems(statuses: readonly NodeStatus[]): ClusterProblem[] {
+export function mirrorProblems(
+  statuses: readonly { mirrors?: readonly MirrorReport[] }[],
+): ClusterProblem[] {
   const byName = Map.groupBy(statuses.flatMap(({ mirrors = [] }) => mirrors), ({ name }) => name);
   return [...byName].flatMap(([name, nodes]) => {
     const { isPaused } = nodes[0]!, { lagMs, lagRecords } = totalLag(nodes);
@@ -44,7 +60,7 @@ export function mirrorProblems(statuses: readonly NodeStatus[]): ClusterProblem[
       } behind`,
       advice: isPaused
         ? `To continue, run: ${mirrorCommandOf(name, "resume")}`
-        : `For all details, run: ${mirrorCommandOf(name, "status")}`,
+        : `For all details, run: ${mirrorCommandOf(name, "status --all")}`,
     }];
   });
 }

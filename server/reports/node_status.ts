@@ -38,6 +38,7 @@ import { type AccessReport, accessReport } from "./security_problems.ts";
 import { type TieredStorageReport, tieredStorageReport } from "./tiered_storage_report.ts";
 import type { WaitingPartition } from "./transactions_report.ts";
 import type { DamagedSegment } from "../features/salvage/mod.ts";
+import { briefReport } from "./mirror_problems.ts";
 import type { MirrorReport } from "../features/mirror/mod.ts";
 
 /** A node's bucket health, and the last backup status that it received. */
@@ -148,7 +149,7 @@ export async function nodeStatus(
     rebalance: deps.rebalance(),
     compaction: deps.compaction(),
     damage: deps.damage(),
-    mirrors: deps.mirrors(),
+    mirrors: deps.mirrors().map(briefReport),
     impaired: [...deps.impaired()].map(([node, reason]) => ({ node, reason })),
     hasRecentReadError: deps.hasRecentReadError(),
     openTransactions,

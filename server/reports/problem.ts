@@ -28,6 +28,17 @@ export function listNames(
   return total > max ? `${listed} and ${total - max} more ${noun}`.trimEnd() : listed;
 }
 
+/** Length from which a view cuts a sentence that ends with a list, in characters. */
+const LIST_CHARS_MAX = 600;
+
+/** Cuts a long sentence that ends with a list. `command` names what shows all of it. */
+export function shortenList(text: string, command: string): string {
+  const end = text.indexOf(", ", LIST_CHARS_MAX);
+  if (end < 0) return text;
+  const omitted = text.slice(end).split(", ").length - 1;
+  return `${text.slice(0, end)} and ${omitted} more (${command} lists all)`;
+}
+
 /** Gives each problem a runbook: its own, the page that its advice cites, or else `fallback`. */
 export function withRunbook(
   fallback: string,

@@ -39,7 +39,8 @@ export const EXEMPT_LOOPS: Readonly<Record<string, string>> = {
   "server/features/backup/scan_store.ts #read": CALLER_WAITS,
   "server/features/groups/offsets/offset_rewriter.ts #write": CALLER_WAITS,
   "server/features/mirror/copier.ts verify": CALLER_WAITS,
-  "server/features/mirror/promotion.ts #check": CALLER_WAITS,
+  "server/features/mirror/promotion.ts #compareCopies": CALLER_WAITS,
+  "server/features/mirror/promotion.ts #copyGroupsAndAcls": CALLER_WAITS,
   "server/features/mirror/promotion.ts #drain": CALLER_WAITS,
 
   "server/features/backup/survey.ts #runPass": CALLER_WAITS,

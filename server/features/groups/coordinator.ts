@@ -46,9 +46,11 @@ import {
 } from "./described_group.ts";
 import {
   type Group,
+  isNonMember,
   type MemberIdentity,
   memberLimit,
   type MemberOfGeneration,
+  NON_MEMBER,
   type Reply,
   type SaveCallback,
 } from "./group.ts";
@@ -80,9 +82,6 @@ const CHECK_MS = 1000;
 const TOMBSTONES = { owner: "", quotaOwner: PREPAID } as const;
 /** How {@link GroupCoordinator.list} reports a queue without members: as an empty share group. */
 const UNUSED_QUEUE = { kind: "share", protocolType: "share", state: "empty" } as const;
-
-/** The identity of a client outside the group, such as an admin tool or a consumer with manual assignment. */
-export const NON_MEMBER: MemberOfGeneration = { generation: -1, memberId: "", instanceId: null };
 
 /** Dependencies of a {@link GroupCoordinator}. */
 export interface GroupCoordinatorDeps
@@ -541,6 +540,11 @@ export class GroupCoordinator implements GroupApi {
     }, segment);
   }
 
+  /** Returns the topics that a group's members consume. Call it within `SegmentOwner.serve()`. */
+  subscribedTopicsOf(groupId: string): Iterable<string> {
+    return this.#groups.get(groupId)?.group.topics ?? [];
+  }
+
   /** See {@link GroupExpiry}. Called periodically. */
   async expire(): Promise<void> {
     if (this.#deps.routes.segments.leaderSegment(INTERNAL_OFFSETS_TOPIC) === undefined) return;
@@ -774,11 +778,6 @@ function entryOf(group: AnyGroup, charge: GroupCharge & { savedMs: number }): Lo
     timer: null,
     timerMs: Infinity,
   };
-}
-
-/** Whether the identity is {@link NON_MEMBER}. Any negative generation qualifies. */
-export function isNonMember({ generation, instanceId, memberId }: MemberOfGeneration): boolean {
-  return generation < 0 && memberId === "" && instanceId === null;
 }
 
 /** Returns the group if it is of the requested kind. @throws {GroupError} */

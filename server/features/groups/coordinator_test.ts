@@ -28,7 +28,8 @@ import {
 } from "../../metadata/mod.ts";
 import type { Attempt, Routes } from "../../partitions/mod.ts";
 import type { JoinRequest } from "./classic_group.ts";
-import { GroupCoordinator, NON_MEMBER } from "./coordinator.ts";
+import { GroupCoordinator } from "./coordinator.ts";
+import { NON_MEMBER } from "./group.ts";
 import { NAME_CHARS_MAX } from "./group_names.ts";
 import { GroupCalls, serveGroups } from "./group_calls.ts";
 import type { GroupProblem } from "./group_error.ts";

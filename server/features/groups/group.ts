@@ -162,3 +162,11 @@ export function mostFrequent(names: Iterable<string>): string | undefined {
   const votes = Map.groupBy(names, String);
   return [...votes].sort(([, a], [, b]) => b.length - a.length)[0]?.[0];
 }
+
+/** The identity of a client outside the group, such as an admin tool or a consumer with manual assignment. */
+export const NON_MEMBER: MemberOfGeneration = { generation: -1, memberId: "", instanceId: null };
+
+/** Whether the identity is {@link NON_MEMBER}. Any negative generation qualifies. */
+export function isNonMember({ generation, instanceId, memberId }: MemberOfGeneration): boolean {
+  return generation < 0 && memberId === "" && instanceId === null;
+}

@@ -24,7 +24,7 @@ const EMPTY_GROUP_MS = 60_000;
 /** Dependencies of {@link GroupExpiry}. */
 export interface GroupExpiryDeps {
   readonly clock: Clock;
-  readonly routes: Pick<Routes, "isDeleted">;
+  readonly routes: Pick<Routes, "isDeleted" | "partitionNow">;
   readonly table: OffsetTable;
   readonly writer: OffsetWriter;
   readonly retentionMs: () => number;
@@ -87,7 +87,10 @@ export class GroupExpiry {
       if (isGroupState(partition)) {
         return emptyMs > (records.size === 1 ? EMPTY_GROUP_MS : retentionMs);
       }
-      const ageMs = wallMs - (commitMetadata?.committedMs ?? Infinity);
+      // A mirror can't renew its offsets while it is paused or its source is down.
+      const isCopy = commitMetadata?.isMirrored &&
+        routes.partitionNow(partition.name)?.topic.mirror !== undefined;
+      const ageMs = isCopy ? 0 : wallMs - (commitMetadata?.committedMs ?? Infinity);
       // ⛔ A topic that is only missing from local metadata may be new.
       return Math.min(ageMs, emptyMs) > retentionMs ||
         routes.isDeleted({ partition: partition.name, topicEpoch: partition.topicEpoch });

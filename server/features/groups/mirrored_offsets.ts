@@ -4,45 +4,91 @@
  * @module
  */
 
+import { logStartOffsetOf, type PartitionInfo } from "../../metadata/mod.ts";
 import type { Routes } from "../../partitions/mod.ts";
 import type { GroupCoordinator } from "./coordinator.ts";
 import { validateNames } from "./group_names.ts";
-import type { OffsetCommit, OffsetTable, StoredGroup } from "./offsets/mod.ts";
-import { assertContained } from "../contract/mod.ts";
+import type { OffsetCommit, OffsetTable, StoredGroup, StoredOffset } from "./offsets/mod.ts";
 
-/** Whether a group has had a member or a commit in this cluster. Its records show that, also during a restart. */
-export function hasMoved(group: StoredGroup | undefined): boolean {
-  return group?.records.values().some(({ commitMetadata }) => !commitMetadata?.isMirrored) ?? false;
+type Partitions = Pick<Routes, "partitionNow">;
+
+/** Whether a mirror has stored this offset, and no client. */
+export function isMirrored({ commitMetadata }: StoredOffset): boolean {
+  return commitMetadata?.isMirrored ?? false;
 }
 
-/** Commits copied offsets of one group on the coordinator, unless the group has moved or the topic is promoted. */
+/** Returns a group's offsets by partition, without those of deleted topics. */
+function currentOffsetsOf(
+  group: StoredGroup | undefined,
+  routes: Partitions,
+): Map<PartitionInfo, StoredOffset> {
+  const offsets = new Map<PartitionInfo, StoredOffset>();
+  for (const stored of group?.offsets ?? []) {
+    const info = routes.partitionNow(stored.partition.name);
+    if (info?.topicEpoch === stored.partition.topicEpoch) offsets.set(info, stored);
+  }
+  return offsets;
+}
+
+/** Decides which of one group's offsets a mirror may change. It is valid until the next `await`. */
+export class MirroredGroup {
+  readonly offsets: ReadonlyMap<PartitionInfo, StoredOffset>;
+  /** The topics in which the group has a local commit or a subscribed member. */
+  readonly movedTopics: Set<string>;
+  readonly #hadMembers: boolean;
+
+  /** @param options.subscribed Only the coordinator knows these topics. */
+  constructor(
+    group: StoredGroup | undefined,
+    { routes, subscribed }: { routes: Partitions; subscribed: Iterable<string> },
+  ) {
+    this.offsets = currentOffsetsOf(group, routes);
+    this.#hadMembers = (group?.state ?? null) !== null;
+    this.movedTopics = new Set(subscribed);
+    for (const [info, stored] of this.offsets) {
+      if (!isMirrored(stored)) this.movedTopics.add(info.topic.name);
+    }
+  }
+
+  /** ⛔ MR9. Whether a mirror may store this offset, or delete the stored one if it is `null`. */
+  accepts(info: PartitionInfo, offset: number | null): boolean {
+    const old = this.offsets.get(info);
+    if (old === undefined) return offset !== null;
+    if (!isMirrored(old)) return false;
+    if (this.movedTopics.has(info.topic.name)) {
+      return offset !== null && offset <= Math.max(old.offset, logStartOffsetOf(info));
+    }
+    // A member that has received no message has committed nothing, so this offset is its position.
+    return offset !== null || !this.#hadMembers;
+  }
+}
+
+/** Commits copied offsets of one group on the coordinator, except in topics that are promoted or where it has moved. */
 export function storeMirroredOffsets(
-  { log, quotas, writer }: GroupCoordinator,
+  coordinator: GroupCoordinator,
   { commits, groupId, routes, segment, table }: {
     commits: readonly OffsetCommit[];
     groupId: string;
-    routes: Pick<Routes, "partitionNow">;
+    routes: Partitions;
     segment: number | null;
     table: OffsetTable;
   },
 ): Promise<void> {
+  const { log, quotas, writer } = coordinator;
   validateNames(groupId);
   return log.serve(() => {
     // ⛔ MR9. No `await` may separate these checks from the append.
-    if (writer.isWriting(groupId) || hasMoved(table.groups.get(groupId))) return;
-    const copies = commits.filter(({ partition }) =>
-      routes.partitionNow(partition.name)?.topic.mirror !== undefined
-    );
-    return quotas.write("", copies, () => {
-      const group = table.groups.get(groupId);
-      for (const { partition } of copies) {
-        const old = table.groups.offsetIn(group, partition);
-        assertContained(
-          old === undefined || old.commitMetadata?.isMirrored,
-          "MR9: a mirror never replaces a local commit",
-        );
-      }
-      return writer.appendCommits(copies, { owner: "", quotaOwner: "" });
+    const subscribed = coordinator.subscribedTopicsOf(groupId);
+    const group = new MirroredGroup(table.groups.get(groupId), { routes, subscribed });
+    const copies = commits.filter(({ offset, partition }) => {
+      const info = routes.partitionNow(partition.name);
+      return info?.topic.mirror !== undefined && info.topicEpoch === partition.topicEpoch &&
+        !writer.isInFlight({ kind: "offset", groupId, partition }) && group.accepts(info, offset);
     });
+    return quotas.write(
+      "",
+      copies,
+      () => writer.appendCommits(copies, { owner: "", quotaOwner: "" }),
+    );
   }, segment);
 }

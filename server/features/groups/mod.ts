@@ -13,7 +13,7 @@ export * from "./consumer_group.ts";
 export * from "./coordinator.ts";
 export * from "./coordinator_calls.ts";
 export * from "./described_group.ts";
-export type { MemberOfGeneration, Reply } from "./group.ts";
+export { isNonMember, type MemberOfGeneration, NON_MEMBER, type Reply } from "./group.ts";
 export * from "./group_error.ts";
 export * from "./member_report.ts";
 export * from "./rebalance_log.ts";

@@ -37,6 +37,8 @@ export interface MirrorContext extends
 /** Limit of concurrent metadata commands. They share the syncs of the Raft log. */
 export const COMMAND_LIMIT = { concurrency: 16 } as const;
 
+const NAME_CHARS_MAX = 1000;
+
 /** Returns how to reach a mirror's source. */
 export function addressOf(
   { clusterId, spec }: Pick<MirrorInfo, "clusterId" | "spec">,
@@ -77,8 +79,11 @@ export function explain(error: string): string {
     : error;
 }
 
-/** Lists the first names, as in `a, b, c and 7 more`. They may be a stranger's input. */
-export function sampleOf(names: readonly string[]): string {
-  const shown = names.slice(0, 3).map((name) => name.slice(0, 500).replace(/\p{C}/gu, "?"));
-  return shown.join(", ") + (names.length > 3 ? ` and ${names.length - 3} more` : "");
+/** ⛔ Ends a sentence with all names, which may be a stranger's input. Only a view shortens it (`shortenList`). */
+export function listing(
+  sentence: string,
+  all: Iterable<string>,
+): { text: string; names: string[] } {
+  const names = Array.from(all, (name) => name.slice(0, NAME_CHARS_MAX).replace(/\p{C}/gu, "?"));
+  return { text: `${sentence}: ${names.join(", ")}`, names };
 }

@@ -23,6 +23,23 @@ const LOADS_MAX = 4;
 /** Maximum wait for the fetches that verify all copies, and the interval of its checks, in milliseconds. */
 const VERIFY_MS = { max: 2000, step: 25 } as const;
 
+/** The high watermark of a copy. */
+export interface VerifiedEnd {
+  readonly partition: string;
+  readonly topicEpoch: number;
+  readonly offset: number;
+}
+
+/** What a leader knows about one of its copies. */
+export interface CopyReport extends VerifiedEnd {
+  /** When the copy was last known to be a part of the source's log, relative to the request. It may be negative. */
+  readonly verifiedAfterMs: number | null;
+  /** Whether it is neither stopped nor failing. */
+  readonly isFetching: boolean;
+  /** Whether its last batch was found equal to the source's. `null` if the leader runs 0.2, which can't compare. */
+  readonly isCompared: boolean | null;
+}
+
 /** Owns the copies of the partitions that this node leads, and one fetcher for each of their source brokers. */
 export class Copier {
   readonly copies: Map<string, PartitionCopy> = new Map();
@@ -34,10 +51,13 @@ export class Copier {
   /** `Infinity` during a request. */
   #metadataMs = -Infinity;
   #loads = 0;
+  /** Wall-clock time. */
+  readonly #startMs: number;
 
   constructor(context: MirrorContext, { source, spec }: { source: Source; spec: MirrorSpec }) {
     const { clock, metadata } = context;
     this.#name = spec.name;
+    this.#startMs = clock.wallMs();
     const rate = this.rate = new CopyRate(
       clock,
       () => spec.bytesPerSecond / metadata.state.nodes.size || Infinity,
@@ -64,10 +84,14 @@ export class Copier {
         ? undefined
         : routes.partitionNow(name);
       if (info?.topic.mirror?.name !== this.#name || segment.number < info.topicEpoch) continue;
-      this.copies.set(name, new PartitionCopy(this.#deps.context, info, segment));
+      this.copies.set(
+        name,
+        new PartitionCopy(this.#deps.context, { info, segment, copierStartMs: this.#startMs }),
+      );
     }
     const copies = [...this.copies.values()];
-    const unsettled = copies.filter(({ end, isStopped }) => end === null || isStopped);
+    if (this.#deps.isPaused()) { for (const copy of copies) copy.onPaused(); }
+    const unsettled = copies.filter(({ isLoaded, isStopped }) => !isLoaded || isStopped);
     if (unsettled.length > 0 && this.#loads < LOADS_MAX) {
       this.#loads++;
       forEachConcurrently(unsettled, (copy) => copy.maintain(), COMMAND_LIMIT).finally(() =>
@@ -84,17 +108,28 @@ export class Copier {
     }
   }
 
-  /** ⛔ MR8. Returns the copies whose ends the source has accepted in a fetch that was sent after this call. */
-  async verify(): Promise<PartitionCopy[]> {
-    const { clock } = this.#deps.context, startMs = clock.nowMs();
-    const isVerified = ({ verifiedMs }: PartitionCopy) => verifiedMs > startMs;
-    const isPending = (copy: PartitionCopy) => !isVerified(copy) && !copy.isStopped;
+  /** ⛔ MR8. Reports all copies. It first waits briefly for the source to accept a fetch that is sent after this call. */
+  async verify(compared: readonly string[]): Promise<CopyReport[]> {
+    const { clock } = this.#deps.context;
+    const startMs = clock.nowMs();
+    for (const name of compared) {
+      const copy = this.copies.get(name);
+      if (copy?.isCompared === false) copy.comparison.request();
+    }
+    const isPending = (copy: PartitionCopy) => copy.verifiedMs <= startMs && !copy.isStopped;
     while (clock.nowMs() - startMs < VERIFY_MS.max && this.copies.values().some(isPending)) {
       await sleep(clock, VERIFY_MS.step);
     }
-    return this.copies.values().filter((copy) =>
-      isVerified(copy) && copy.info.topic.mirror !== undefined
-    ).toArray();
+    return this.copies.values().filter(({ info }) => info.topic.mirror !== undefined).map((
+      copy,
+    ) => ({
+      partition: copy.info.name,
+      topicEpoch: copy.info.topicEpoch,
+      offset: copy.segment.highWatermark,
+      verifiedAfterMs: copy.verifiedMs === -Infinity ? null : copy.verifiedMs - startMs,
+      isFetching: !copy.isStopped && copy.failure === null,
+      isCompared: copy.isCompared,
+    })).toArray();
   }
 
   /** Ends the fetchers after their current round. */

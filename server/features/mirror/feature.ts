@@ -10,7 +10,7 @@ import type { Feature } from "../contract/mod.ts";
 import type { MirrorContext } from "./context.ts";
 import { MirrorAdmin } from "./mirror_admin.ts";
 import type { MirrorLag, Mirrors } from "./mirror_api.ts";
-import { mostSevere, type NodeProblem } from "./progress.ts";
+import type { NodeProblem } from "./progress.ts";
 import { RunningMirror } from "./running_mirror.ts";
 import { MirrorNodes } from "./mirror_nodes.ts";
 
@@ -78,14 +78,8 @@ export function mirrorFeature(context: MirrorContext): MirrorFeature {
       );
       return (await Promise.all(drained)).flat();
     },
-    async verify(mirror) {
-      const copies = await running.get(mirror)?.copier.verify() ?? [];
-      return copies.map(({ info, segment }) => ({
-        partition: info.name,
-        topicEpoch: info.topicEpoch,
-        offset: segment.highWatermark,
-      }));
-    },
+    copies: async ({ compared, mirror }) =>
+      await running.get(mirror)?.copier.verify(compared) ?? [],
   });
   const mirrors = new MirrorAdmin(context, { nodes, running });
   return {
@@ -127,7 +121,7 @@ export function mirrorFeature(context: MirrorContext): MirrorFeature {
     },
     report: () =>
       rows().map(({ isPaused, progress: { lagMs, lagRecords, name, problems } }) => (
-        { name, isPaused, lagMs, lagRecords, problems: mostSevere(problems) }
+        { name, isPaused, lagMs, lagRecords, problems }
       )),
   };
 }

@@ -24,6 +24,8 @@ const WAIT_MS = 250;
 const ROUND_MS = { min: 20, perPartition: 0.1 } as const;
 /** Maximum size of a response: in bytes, and as a fraction of the memory pool. Its first batch may exceed both. */
 const RESPONSE_MAX = { bytes: 8 * 1024 * 1024, fraction: 1 / 8 } as const;
+/** A slow link gets responses of this duration, because all of the broker's partitions and their groups wait for each. */
+const TRANSFER = { ms: 2000, bytesMin: 64 * 1024 } as const;
 /** Maximum number of partitions in a fetch. Further ones take turns. */
 const PARTITIONS_MAX = 5000;
 /** Maximum number of uncommitted appends per partition. */
@@ -48,6 +50,7 @@ interface Requested {
   readonly copy: PartitionCopy;
   readonly source: SourcePartition;
   readonly from: CopyEnd;
+  /** It is before the end during a comparison. */
   readonly offset: number;
 }
 
@@ -58,6 +61,8 @@ export class Fetcher {
   #committed: Promise<unknown> = Promise.resolve();
   /** The partitions of an oversized response. They are fetched one by one. */
   readonly #suspects: Set<PartitionCopy> = new Set();
+  /** The size of a response that the link carries in time. */
+  #linkBytes: number = RESPONSE_MAX.bytes;
 
   constructor(deps: FetcherDeps) {
     this.#deps = deps;
@@ -68,7 +73,7 @@ export class Fetcher {
     const { context: { clock }, isPaused, rate } = this.#deps, startMs = clock.nowMs();
     const all = copies.flatMap((copy) => {
       const { end: from, source } = copy;
-      return from && source ? [{ copy, from, source, offset: from.offset }] : [];
+      return from && source ? [{ copy, from, source, offset: copy.fetchOffset }] : [];
     });
     const isActive = ({ copy }: Requested) =>
       !isPaused() && !copy.isStopped && rate.delayMs < WAIT_MS;
@@ -81,7 +86,7 @@ export class Fetcher {
       await this.#validate(all.filter((each) => isActive(each) && !isValid(each)));
       const ready = all.filter((each) =>
         isActive(each) && isValid(each) && isCurrent(each) && each.copy.pending < PENDING_MAX &&
-        each.copy.segment.writer.isActiveLeader
+        each.copy.isLoaded && each.copy.segment.writer.isActiveLeader
       );
       if (ready.length > 0) hasBacklog = await this.#fetch(this.#select(ready));
     } catch (error) {
@@ -135,9 +140,10 @@ export class Fetcher {
     // A mirror takes the place of producers, so it uses their pool.
     const pool = memory.pool("largeRequests");
     const maxBytes = Math.ceil(
-      Math.min(RESPONSE_MAX.bytes, RESPONSE_MAX.fraction * pool.capacityBytes, rate.burstBytes),
+      Math.min(this.#linkBytes, RESPONSE_MAX.fraction * pool.capacityBytes, rate.burstBytes),
     );
     const reservations: Reservation[] = [], leases: BufferLease[] = [], commits: unknown[] = [];
+    let answeredMs = 0;
     const allocate = async (lengthBytes: number) => {
       if (lengthBytes > config.maxFrameBytes + RESPONSE_MAX.bytes) {
         throw new TooLargeError(`its ${lengthBytes} bytes exceed socket.request.max.bytes`);
@@ -147,6 +153,7 @@ export class Fetcher {
         await pool.reserve(lengthBytes, { owner: null, timeoutMs: MEMORY_TIMEOUT_MS }),
       );
       leases.push(memory.buffers.lease(lengthBytes));
+      answeredMs = clock.nowMs();
       return leases.at(-1)!.bytes;
     };
     try {
@@ -161,10 +168,17 @@ export class Fetcher {
         allocate,
       });
       requireWholeBatch(results);
+      this.#onTransfer({ bytes: leases.at(-1)?.bytes.length ?? 0, ms: clock.nowMs() - answeredMs });
+      if (results[0]!.error === "THROTTLING_QUOTA_EXCEEDED") {
+        for (const { copy } of partitions) copy.throttledMs = clock.nowMs();
+        return false;
+      }
       const isOutOfRange = (_: unknown, at: number) => results[at]!.error === "OFFSET_OUT_OF_RANGE";
       let hasBacklog = this.#suspects.size > 0;
       for (const [each, fetched] of successes(partitions, results, isOutOfRange)) {
-        each.copy.verifiedMs = sentMs;
+        if (!await each.copy.accepts(fetched, { offset: each.offset, sentMs, answeredMs })) {
+          continue;
+        }
         if (fetched.records.length > 0) {
           commits.push((await this.#appendFetched(each, fetched)).committed);
         }
@@ -188,11 +202,18 @@ export class Fetcher {
     }
   }
 
+  #onTransfer({ bytes, ms }: { bytes: number; ms: number }): void {
+    // A small response says nothing about the link's rate.
+    if (bytes < TRANSFER.bytesMin / 2) return;
+    const fitting = Math.min(bytes * TRANSFER.ms / ms, 2 * this.#linkBytes, RESPONSE_MAX.bytes);
+    this.#linkBytes = Math.max(TRANSFER.bytesMin, fitting);
+  }
+
   #appendFetched(
     requested: Requested,
     fetched: SourceRecords,
   ): ReturnType<PartitionCopy["append"]> {
-    const { context: { clock }, rate } = this.#deps, { copy, offset } = requested;
+    const { context: { clock }, rate } = this.#deps, { copy, from: { offset } } = requested;
     return this.#append(requested, async (copied) => {
       await copied.add(fetched, { skipsUnreadable: copy.stop?.cause === "unreadable" });
       rate.add({ bytes: fetched.records.length, records: copied.end.offset - offset });
@@ -252,7 +273,12 @@ export class Fetcher {
 
   async #onOversized(all: readonly Requested[], { message }: Error): Promise<void> {
     if (all.length > 1) return all.forEach(({ copy }) => this.#suspects.add(copy));
-    const only = all[0]!, text = `the batch at offset ${only.offset} can't be copied: ${message}`;
+    const only = all[0]!;
+    if (only.offset < only.from.offset) {
+      // The limit was lowered after the last batch was copied, so that batch can't be compared.
+      return only.copy.comparison.becomeMatched(only.from.offset, { isBehind: true });
+    }
+    const text = `the batch at offset ${only.offset} can't be copied: ${message}`;
     if (only.copy.onUnreadable(text)) {
       await this.#append(only, (copied) => copied.skipTo(only.offset + 1));
     }

@@ -1,46 +1,89 @@
 /**
- * Copies the committed offsets of the source's groups. The Raft leader runs one pass at a time.
+ * Copies the committed offsets of the source's groups, and then compares both sides. The Raft leader runs one pass at a
+ * time.
  *
  * @module
  */
 
 import { forEachConcurrently, UnavailableError } from "../../common/mod.ts";
-import { logStartOffsetOf, partitionName, topicOfPartition } from "../../metadata/mod.ts";
-import { hasMoved } from "../groups/mirrored_offsets.ts";
+import {
+  logStartOffsetOf,
+  type PartitionInfo,
+  partitionName,
+  topicOfPartition,
+} from "../../metadata/mod.ts";
+import { isMirrored, MirroredGroup } from "../groups/mirrored_offsets.ts";
 import { METADATA_CHARS_MAX } from "../groups/offset_commits.ts";
 import { COMMIT_RENEWAL_MS, type OffsetCommit } from "../groups/offsets/mod.ts";
 import { COMMAND_LIMIT, explain } from "./context.ts";
-import type { VerifiedEnd } from "./mirror_nodes.ts";
-import type { SourceCommit, SourceGroup } from "./source.ts";
+import type { CopyState } from "./mirror_nodes.ts";
 import type { MirrorSession } from "./mirror_session.ts";
+import type { SourceCommit, SourceGroup } from "./source.ts";
+import type { ReadCommit } from "./unverified_commits.ts";
 
 /** Number of groups whose offsets are in memory together. */
 const GROUPS_PER_STEP = 2000;
+const RESET = "walrus cli groups reset GROUP TOPIC --to TARGET";
 
-/** Why a group's offsets here are not its final ones in the source. */
-export type GroupFinding =
-  /** It has members in the source, and they have more to read. */
-  | "consuming"
-  /** It has members in the source, and they have read all. */
-  | "idle"
-  /** An open transaction has offsets for it. */
-  | "unstable"
-  /** It has moved here, but is further in the source. */
-  | "overtaken"
-  /** It is a share group. */
-  | "share";
+/** How a group's offsets here can differ from its final ones in the source. An obstacle prevents an orderly promotion. */
+export const GROUP_FINDINGS = {
+  missing: {
+    isObstacle: true,
+    text: "groups lack offsets that they have in the source, so they may skip messages",
+  },
+  ahead: {
+    isObstacle: true,
+    text: "copied offsets are ahead of the source's, so groups would skip messages",
+  },
+  outOfRange: {
+    isObstacle: true,
+    text: `groups have offsets outside of the copy, so they may skip messages (${RESET})`,
+  },
+  unverified: {
+    isObstacle: true,
+    text: "the latest offsets of groups are not copied yet, so they would repeat messages",
+  },
+  consuming: { isObstacle: true, text: "groups are still consuming in the source" },
+  unstable: { isObstacle: true, text: "groups have offsets in an open transaction" },
+  idle: {
+    isObstacle: false,
+    text: "groups still have members in the source, which get no new messages",
+  },
+  overtaken: {
+    isObstacle: false,
+    text:
+      "groups have run here and keep their own offsets, although they are further in the source",
+  },
+  advanced: {
+    isObstacle: false,
+    text:
+      `groups have read further here than in the source. If that was only a trial, rewind them (${RESET})`,
+  },
+  share: { isObstacle: false, text: "share groups and queues are not mirrored" },
+} as const;
+
+/** See {@link GROUP_FINDINGS}. */
+export type GroupFinding = keyof typeof GROUP_FINDINGS;
+
+/** A group as the source had it. */
+interface ReadGroup extends SourceGroup {
+  /** Its offsets in the selected topics, by partition. */
+  readonly commits: ReadonlyMap<string, SourceCommit>;
+  readonly isStable: boolean;
+  readonly readMs: number;
+}
 
 /** One pass over the groups. */
 export class GroupSync {
   /** Number of groups that follow the source. */
   following = 0;
-  readonly findings: Map<GroupFinding, string[]> = new Map();
+  /** The names of groups, as `group` or `group in topic`. */
+  readonly findings: Map<GroupFinding, Set<string>> = new Map();
   /** The names of the groups that could not be copied, by reason. */
   readonly failures: Map<string, string[]> = new Map();
-  /** The partitions whose offsets were not copied, because their ends could not be verified. */
-  readonly unverified: Set<string> = new Set();
   readonly #session: MirrorSession;
   readonly #topics: ReadonlySet<string>;
+  #copies: ReadonlyMap<string, CopyState> = new Map();
 
   /** @param topics The mirrored topics whose offsets are copied. */
   constructor(session: MirrorSession, topics: ReadonlySet<string>) {
@@ -49,122 +92,226 @@ export class GroupSync {
   }
 
   async run(): Promise<this> {
-    const { context: { clock, groups }, source } = this.#session,
-      { committedOffsets } = groups.calls;
     if (this.#topics.size === 0) return this;
     const all = new Map<string, SourceGroup>();
-    for (const group of await source.groups()) {
-      if (group.protocolType === "share") this.#note(group, "share");
+    for (const group of await this.#session.source.groups()) {
+      if (group.protocolType === "share") this.#note("share", group.name);
       else if (group.name !== "") all.set(group.name, group);
     }
-    await committedOffsets.refresh();
     // The source may have deleted a group, so that it reads its topics again.
-    await clock.scheduler.forEach(committedOffsets.table.groups.values(), (group) => {
-      const isCopy = !all.has(group.id) && group.partitions.some(({ name }) =>
-        this.#topics.has(topicOfPartition(name))
-      ) && !hasMoved(group);
-      if (isCopy) all.set(group.id, { name: group.id, protocolType: "", state: "" });
-    });
+    for (const name of await this.#groupsWithCopies()) {
+      all.getOrInsert(name, { name, protocolType: "", state: "" });
+    }
     for (const rest = [...all.values()]; rest.length > 0;) {
       await this.#copy(rest.splice(0, GROUPS_PER_STEP));
     }
+    this.#session.unverifiedCommits.endPass();
     return this;
   }
 
-  async #copy(some: readonly SourceGroup[]): Promise<void> {
-    const { context: { clock, groups, isRaftLeader }, nodes, source, spec } = this.#session;
-    // ⛔ MR8. In this order: the offsets refer to the log that the source had when they were read.
-    const results = await source.commits(some.map(({ name }) => name));
-    const ends = await nodes.verify(spec.name);
-    await groups.calls.committedOffsets.refresh();
-    await forEachConcurrently(some.entries(), async ([at, group]) => {
-      if (clock.scheduler.isTimeUp) await clock.scheduler.next("background");
-      if (!isRaftLeader()) throw new UnavailableError("the Raft leader has changed: retry");
-      const result = results[at]!,
-        fail = (reason: string) => this.failures.getOrInsert(explain(reason), []).push(group.name);
-      if (result.error !== null) return fail(result.error);
-      const changes = this.#changesOf(group, { ...result, ends });
-      if (changes.length > 0) {
-        await groups.mirrorOffsets(group.name, changes).catch((error) => fail(error.message));
-      }
-    }, COMMAND_LIMIT);
+  /**
+   * Renews the copied offsets, and raises those that the copy's start has passed. It needs no source. Returns the
+   * groups, and the partitions in which they may have an offset that was not copied.
+   */
+  async keepValid(): Promise<{ groups: string[]; uncovered: string[] }> {
+    const groups = await this.#groupsWithCopies();
+    const unread = new Set(this.#topics);
+    const partlyRead: string[] = [];
+    await forEachConcurrently(groups, (groupId) =>
+      this.#store(groupId, (local) => {
+        const infos = local.offsets.keys().filter(({ topic }) => this.#topics.has(topic.name))
+          .toArray();
+        for (const [topic, own] of Map.groupBy(infos, ({ topic }) => topic)) {
+          unread.delete(topic.name);
+          if (own.length === topic.partitions.length) continue;
+          partlyRead.push(`${groupId} in some partitions of ${topic.name}`);
+        }
+        return infos.flatMap((info) => this.#changeOf(info, { groupId, local }));
+      }), COMMAND_LIMIT);
+    return {
+      groups,
+      uncovered: [...partlyRead, ...unread.values().map((topic) => `all groups in ${topic}`)],
+    };
   }
 
-  #changesOf(
-    group: SourceGroup,
-    { commits, ends, isStable }: {
-      commits: readonly SourceCommit[];
-      ends: ReadonlyMap<string, VerifiedEnd>;
-      isStable: boolean;
+  async #groupsWithCopies(): Promise<string[]> {
+    const { clock, groups: { calls: { committedOffsets } } } = this.#session.context;
+    const isSelected = ({ name }: { name: string }) => this.#topics.has(topicOfPartition(name));
+    const names: string[] = [];
+    await committedOffsets.refresh();
+    await clock.scheduler.forEach(committedOffsets.table.groups.values(), (group) => {
+      if (group.partitions.some(isSelected) && group.offsets.some(isMirrored)) names.push(group.id);
+    });
+    return names;
+  }
+
+  async #copy(some: readonly SourceGroup[]): Promise<void> {
+    const { context: { clock, groups: { calls } }, nodes, spec } = this.#session;
+    // ⛔ MR8. In this order: the offsets refer to the log that the source had when they were read.
+    const groups = await this.#read(some);
+    this.#copies = await nodes.copies({ mirror: spec.name, compared: [] });
+    await calls.committedOffsets.refresh();
+    await forEachConcurrently(
+      groups,
+      (group) => this.#store(group.name, (local) => this.#changesOf(group, local)),
+      COMMAND_LIMIT,
+    );
+    // ⛔ MR11. The coordinator may have ignored a change, so only the stored offsets count.
+    await calls.committedOffsets.refresh();
+    await clock.scheduler.forEach(groups, (group) => this.#compare(group));
+  }
+
+  async #read(groups: readonly SourceGroup[]): Promise<ReadGroup[]> {
+    const { context: { clock }, source } = this.#session;
+    const results = await source.commits(groups.map(({ name }) => name));
+    const readMs = clock.nowMs();
+    const read: ReadGroup[] = [];
+    await clock.scheduler.forEach(groups.entries(), ([at, group]) => {
+      const result = results[at]!;
+      if (result.error !== null) return this.#fail(group.name, result.error);
+      const commits = new Map(
+        result.commits.filter(({ topic }) => this.#topics.has(topic))
+          .map((commit) => [partitionName(commit.topic, commit.index), commit]),
+      );
+      read.push({ ...group, commits, isStable: result.isStable, readMs });
+    });
+    return read;
+  }
+
+  async #store(group: string, changesOf: (local: MirroredGroup) => OffsetCommit[]): Promise<void> {
+    const { clock, groups, isRaftLeader } = this.#session.context;
+    if (clock.scheduler.isTimeUp) await clock.scheduler.next("background");
+    if (!isRaftLeader()) throw new UnavailableError("the Raft leader has changed: retry");
+    const changes = changesOf(this.#localGroup(group));
+    if (changes.length === 0) return;
+    await groups.mirrorOffsets(group, changes).catch((error) => this.#fail(group, error.message));
+  }
+
+  #localGroup(name: string): MirroredGroup {
+    const { groups, routes } = this.#session.context;
+    const stored = groups.calls.committedOffsets.table.groups.get(name);
+    return new MirroredGroup(stored, { routes, subscribed: [] });
+  }
+
+  /** Returns the selected partitions in which the group has an offset on either side. */
+  #partitionsOf(group: ReadGroup, local: MirroredGroup): PartitionInfo[] {
+    const { routes } = this.#session.context;
+    const theirs = [...group.commits.keys()].flatMap((name) => routes.partitionNow(name) ?? []);
+    const ours = local.offsets.keys().filter(({ topic }) => this.#topics.has(topic.name));
+    return [...new Set([...theirs, ...ours])];
+  }
+
+  #changesOf(group: ReadGroup, local: MirroredGroup): OffsetCommit[] {
+    const { commits, isStable, name: groupId, readMs } = group;
+    return this.#partitionsOf(group, local).flatMap((info) => {
+      const commit = commits.get(info.name);
+      const old = local.offsets.get(info)?.offset;
+      const hasMoved = old !== undefined && local.movedTopics.has(info.topic.name);
+      if (hasMoved || (commit === undefined && !isStable)) {
+        return this.#changeOf(info, { groupId, local });
+      }
+      const offset = this.#safeOffset({ offset: commit?.offset ?? null, readMs }, {
+        groupId,
+        info,
+        old,
+      });
+      return this.#changeOf(info, { groupId, local, offset, metadata: commit?.metadata });
+    });
+  }
+
+  /** ⛔ MR8. Returns the offset that is closest to the source's, and makes no consumer skip a record. */
+  #safeOffset(
+    read: ReadCommit,
+    { groupId, info, old }: { groupId: string; info: PartitionInfo; old: number | undefined },
+  ): number | null {
+    // A rewind needs no verification. Nor does the copy's start, which keeps a consumer from resetting to the end.
+    const unverified = Math.min(read.offset ?? Infinity, old ?? 0);
+    const copy = this.#copyOf(info);
+    if (copy === undefined || (read.offset === unverified && unverified <= copy.offset)) {
+      return unverified;
+    }
+    const verified = this.#session.unverifiedCommits.verified(read, { copy, group: groupId });
+    if (verified === null) return unverified;
+    if (verified.offset === null && read.offset === null) return null;
+    if (verified.offset === null || read.offset === null) return unverified;
+    return Math.min(verified.offset, read.offset, copy.offset);
+  }
+
+  /** Returns the commit that stores an offset, unless it is stored already. The defaults are the stored values. */
+  #changeOf(
+    info: PartitionInfo,
+    { groupId, local, ...wanted }: {
+      groupId: string;
+      local: MirroredGroup;
+      offset?: number | null;
+      metadata?: string | undefined;
     },
   ): OffsetCommit[] {
-    const { clock, groups, routes } = this.#session.context, { name: groupId } = group;
-    const stored = groups.calls.committedOffsets.table.groups.get(groupId);
-    const before = new Map(
-      stored?.offsets.filter(({ partition: { name, topicEpoch } }) =>
-        this.#topics.has(topicOfPartition(name)) && ends.get(name)?.topicEpoch === topicEpoch
-      ).map((each) => [each.partition.name, each]),
-    );
-    const wanted = commits.filter(({ topic }) => this.#topics.has(topic)).map((commit) => ({
-      ...commit,
-      name: partitionName(commit.topic, commit.index),
-    }));
-    if (wanted.length + before.size === 0) return [];
-    if (!isStable) this.#note(group, "unstable");
-    else if (!["", "Empty", "Dead"].includes(group.state)) {
-      this.#note(
-        group,
-        wanted.some(({ name, offset }) => offset < (ends.get(name)?.offset ?? 0))
-          ? "consuming"
-          : "idle",
-      );
+    const key = { groupId, partition: { name: info.name, topicEpoch: info.topicEpoch } };
+    if (wanted.offset === null && local.accepts(info, null)) {
+      return [{ ...key, offset: null, commitMetadata: null }];
     }
-    if (hasMoved(stored)) {
-      if (
-        wanted.some(({ name, offset }) =>
-          ends.has(name) && offset > (before.get(name)?.offset ?? -1)
-        )
-      ) this.#note(group, "overtaken");
-      return [];
-    }
-    this.following++;
-    const committedMs = Math.max(0, Math.round(clock.wallMs())), changes: OffsetCommit[] = [];
-    for (const { name, ...commit } of wanted) {
-      const end = ends.get(name), info = routes.partitionNow(name), old = before.get(name);
-      before.delete(name);
-      if (info === undefined) continue;
-      if (end?.topicEpoch !== info.topicEpoch) {
-        this.unverified.add(name);
-        continue;
-      }
-      // ⛔ MR8. Outside of the copy's range, a consumer would reset its position, or miss later local messages.
-      const offset = Math.max(logStartOffsetOf(info), Math.min(commit.offset, end.offset));
-      const metadata = commit.metadata.length > METADATA_CHARS_MAX ? "" : commit.metadata;
-      const isCurrent = old?.offset === offset && old.commitMetadata!.metadata === metadata &&
-        committedMs - old.commitMetadata!.committedMs < COMMIT_RENEWAL_MS;
-      // With the source's leader epoch, Java's consumer would wait forever for newer metadata.
-      const commitMetadata = { leaderEpoch: -1, committedMs, metadata, isMirrored: true } as const;
-      if (!isCurrent) {
-        changes.push({
-          groupId,
-          partition: { name, topicEpoch: end.topicEpoch },
-          offset,
-          commitMetadata,
-        });
-      }
-    }
-    for (const { partition: { name, topicEpoch } } of isStable ? before.values() : []) {
-      changes.push({
-        groupId,
-        partition: { name, topicEpoch },
-        offset: null,
-        commitMetadata: null,
-      });
-    }
-    return changes;
+    const old = local.offsets.get(info);
+    // ⛔ MR8. Below the copy's start, a consumer would reset its position.
+    const offset = Math.max(logStartOffsetOf(info), wanted.offset ?? old!.offset);
+    if (!local.accepts(info, offset)) return [];
+    const text = wanted.metadata ?? old?.commitMetadata?.metadata ?? "";
+    const metadata = text.length > METADATA_CHARS_MAX ? "" : text;
+    const committedMs = Math.max(0, Math.round(this.#session.context.clock.wallMs()));
+    const isCurrent = old?.offset === offset && old.commitMetadata?.metadata === metadata &&
+      committedMs - old.commitMetadata.committedMs < COMMIT_RENEWAL_MS;
+    // With the source's leader epoch, Java's consumer would wait forever for newer metadata.
+    const commitMetadata = { leaderEpoch: -1, committedMs, metadata, isMirrored: true } as const;
+    return isCurrent ? [] : [{ ...key, offset, commitMetadata }];
   }
 
-  #note({ name }: SourceGroup, finding: GroupFinding): void {
-    this.findings.getOrInsert(finding, []).push(name);
+  #compare(group: ReadGroup): void {
+    const local = this.#localGroup(group.name);
+    const infos = this.#partitionsOf(group, local);
+    if (infos.length + group.commits.size === 0) return;
+    if (infos.some(({ topic }) => !local.movedTopics.has(topic.name))) this.following++;
+    if (!group.isStable) this.#note("unstable", group.name);
+    else if (!["", "Empty", "Dead"].includes(group.state)) {
+      const hasUnread = group.commits.entries().some(([name, { offset }]) =>
+        offset < (this.#copies.get(name)?.offset ?? 0)
+      );
+      this.#note(hasUnread ? "consuming" : "idle", group.name);
+    }
+    for (const info of infos) {
+      const finding = this.#differenceIn(info, { group, local });
+      if (finding !== null) this.#note(finding, `${group.name} in ${info.topic.name}`);
+    }
+  }
+
+  #differenceIn(
+    info: PartitionInfo,
+    { group, local }: { group: ReadGroup; local: MirroredGroup },
+  ): GroupFinding | null {
+    const stored = local.offsets.get(info);
+    if (stored === undefined) return "missing";
+    const commit = group.commits.get(info.name);
+    if (commit === undefined) return group.isStable && local.accepts(info, null) ? "ahead" : null;
+    const copy = this.#copyOf(info);
+    const start = logStartOffsetOf(info);
+    const end = copy?.offset ?? Infinity;
+    const expected = Math.max(start, Math.min(commit.offset, end));
+    if (stored.offset === expected) return null;
+    if (stored.offset < start || stored.offset > end) return "outOfRange";
+    const hasMoved = local.movedTopics.has(info.topic.name);
+    if (stored.offset > expected) return hasMoved ? "advanced" : "ahead";
+    return hasMoved || (copy?.verifiedMs ?? -Infinity) > group.readMs ? "overtaken" : "unverified";
+  }
+
+  #copyOf({ name, topicEpoch }: PartitionInfo): CopyState | undefined {
+    const copy = this.#copies.get(name);
+    return copy?.topicEpoch === topicEpoch ? copy : undefined;
+  }
+
+  #note(finding: GroupFinding, name: string): void {
+    this.findings.getOrInsert(finding, new Set()).add(name);
+  }
+
+  #fail(group: string, reason: string): void {
+    this.failures.getOrInsert(explain(reason), []).push(group);
   }
 }

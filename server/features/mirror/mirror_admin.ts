@@ -49,7 +49,10 @@ export class MirrorAdmin implements Mirrors {
         (error) => error.message,
       ),
     progress: () => this.#nodes.local.progress(),
-    verify: (mirror) => this.#nodes.local.verify(mirror),
+    copies: (request) => this.#nodes.local.copies(request),
+    verify: async (mirror) =>
+      (await this.#nodes.local.copies({ mirror, compared: [] }))
+        .filter(({ verifiedAfterMs }) => (verifiedAfterMs ?? 0) > 0),
     promote: (request) => this.#promote(request),
     drain: () => this.#nodes.local.drain(),
   });

@@ -43,6 +43,8 @@ export interface MirrorProblem {
   /** `stopped` and `diverged` need an operator, `failing` is retried, and `waiting` is no fault of the mirror. */
   readonly kind: "stopped" | "diverged" | "failing" | "waiting";
   readonly text: string;
+  /** All partitions, topics or groups that the text ends with. */
+  readonly names: readonly string[];
   /** It names the command that goes on. */
   readonly advice: string;
 }
@@ -64,7 +66,7 @@ export interface MirrorStatus extends MirrorSpec, MirrorLag {
   readonly copiedBytesPerSecond: number;
   readonly copiedRecordsPerSecond: number;
   readonly topics: readonly MirroredTopicStatus[];
-  /** At most 100, the most severe first. */
+  /** The most severe first. */
   readonly problems: readonly MirrorProblem[];
 }
 

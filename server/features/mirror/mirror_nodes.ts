@@ -4,17 +4,24 @@
  * @module
  */
 
+import { formatMaxOf } from "../../metadata/mod.ts";
 import { defineService, rpc } from "../../rpc/mod.ts";
 import type { MirrorContext } from "./context.ts";
+import type { CopyReport, VerifiedEnd } from "./copier.ts";
 import type { Promotion, PromotionRequest } from "./mirror_api.ts";
 import type { NodeProgress } from "./progress.ts";
 import type { SourceAddress } from "./source.ts";
 
-/** The high watermark of a copy that was a part of the source's log at some time after the request. */
-export interface VerifiedEnd {
-  readonly partition: string;
-  readonly topicEpoch: number;
-  readonly offset: number;
+/** A {@link CopyReport} with a lower bound of its time on the caller's clock. */
+export interface CopyState extends CopyReport {
+  readonly verifiedMs: number;
+}
+
+/** Asks for the copies of a mirror. */
+export interface CopiesRequest {
+  readonly mirror: string;
+  /** The partitions whose last batches are to be compared with the source's. */
+  readonly compared: readonly string[];
 }
 
 /** The open segment of a partition, as `partition segment`. */
@@ -23,8 +30,8 @@ export type SegmentKey = `${string} ${number}`;
 /** What each node does for the others. */
 export interface LocalMirrors {
   readonly progress: () => NodeProgress[];
-  /** Omits the partitions that can't be verified soon. */
-  readonly verify: (mirror: string) => Promise<VerifiedEnd[]>;
+  /** Waits briefly for the next fetches. */
+  readonly copies: (request: CopiesRequest) => Promise<CopyReport[]>;
   /** Applies current metadata, and waits for the earlier appends. Returns the segments in which they are committed. */
   readonly drain: () => Promise<SegmentKey[]>;
 }
@@ -34,6 +41,8 @@ export const MIRROR_RPC = defineService("mirror", {
   /** Returns why the node can't use the source, or `null`. */
   probe: rpc<SourceAddress, string | null>({ timeoutMs: 30_000 }),
   progress: rpc<null, NodeProgress[]>({ timeoutMs: 3000 }),
+  copies: rpc<CopiesRequest, CopyReport[]>(),
+  /** The predecessor of `copies` in 0.2. It returns only the copies that were verified after the request. */
   verify: rpc<string, VerifiedEnd[]>(),
   drain: rpc<null, SegmentKey[]>(),
   /** Only the Raft leader serves it. */
@@ -60,13 +69,28 @@ export class MirrorNodes {
     );
   }
 
-  /** Returns the verified ends by partition. */
-  async verify(mirror: string): Promise<Map<string, VerifiedEnd>> {
-    const ends = await this.#join(
-      this.local.verify(mirror),
-      (node) => MIRROR_RPC.verify.call(this.#context.peers, node, mirror),
+  /** Returns the copies by partition. */
+  async copies(request: CopiesRequest): Promise<Map<string, CopyState>> {
+    const startMs = this.#context.clock.nowMs();
+    const reports = await this.#join(
+      this.local.copies(request),
+      (node) => this.#copiesOf(node, request),
     );
-    return new Map(ends.sort((a, b) => a.offset - b.offset).map((end) => [end.partition, end]));
+    return new Map(
+      reports.sort((a, b) => a.offset - b.offset).map((report) => [
+        report.partition,
+        { ...report, verifiedMs: startMs + (report.verifiedAfterMs ?? -Infinity) },
+      ]),
+    );
+  }
+
+  async #copiesOf(node: number, request: CopiesRequest): Promise<CopyReport[]> {
+    const { metadata, peers } = this.#context;
+    if (formatMaxOf(metadata.state.nodes.get(node)!) >= 3) {
+      return await MIRROR_RPC.copies.call(peers, node, request);
+    }
+    const ends = await MIRROR_RPC.verify.call(peers, node, request.mirror);
+    return ends.map((end) => ({ ...end, verifiedAfterMs: 1, isFetching: true, isCompared: null }));
   }
 
   drain(): Promise<SegmentKey[]> {

@@ -8,6 +8,7 @@ import type { MirrorSpec } from "../../metadata/mod.ts";
 import type { MirrorContext } from "./context.ts";
 import type { MirrorNodes } from "./mirror_nodes.ts";
 import type { Source } from "./source.ts";
+import type { UnverifiedCommits } from "./unverified_commits.ts";
 
 /** A running mirror owns one. */
 export interface MirrorSession {
@@ -15,4 +16,5 @@ export interface MirrorSession {
   readonly nodes: MirrorNodes;
   readonly source: Source;
   readonly spec: MirrorSpec;
+  readonly unverifiedCommits: UnverifiedCommits;
 }

@@ -15,14 +15,17 @@ import {
 import { fetchPartition } from "../../partitions/mod.ts";
 import type { OpenSegment } from "../../replication/mod.ts";
 import { explain, isRecreated, type MirrorContext } from "./context.ts";
-import { type CopiedRecords, type CopyEnd, copyEndOf } from "./copied_records.ts";
+import { type CopiedRecords, type CopyEnd, copyEndOf, wholeBatchesIn } from "./copied_records.ts";
+import { findDifference, LogComparison, readLastMessages } from "./log_comparison.ts";
 import type { MirrorLag } from "./mirror_api.ts";
 import type { SourcePartition, SourceRecords, SourceTopic } from "./source.ts";
 
 /** Minimum interval between two changes of the log start offset, in milliseconds. Each is a metadata command. */
 const TRIM_INTERVAL_MS = 5000;
-/** An interruption that is shorter than this is never reported as a risk to tombstones, in milliseconds. */
-const INTERRUPTION_MS_MIN = 3600 * 1000;
+/** An uninterrupted first copy may take this long, even if `delete.retention.ms` is shorter. The dry run says so. */
+export const FIRST_COPY_MS: number = 3600 * 1000;
+/** Time in which a source can neither remove a tombstone, nor re-create and refill a topic, in milliseconds. */
+const UNOBSERVED_MS_MAX = 1500;
 /** Time for which a response shows the source's current end, in milliseconds. */
 const FRESH_MS = 5000;
 
@@ -46,12 +49,18 @@ export class PartitionCopy {
   blockedMs: number | null = null;
   /** Fetches list the partitions with the lowest values first, so a full response starves none. */
   servedAt = 0;
+  /** When a quota of the source last rejected a fetch. */
+  throttledMs = -Infinity;
+  readonly comparison: LogComparison = new LogComparison();
+  readonly segment: OpenSegment;
   readonly #context: MirrorContext;
   #info: PartitionInfo;
   #sourceEnd = 0;
   /** Wall-clock time at which the copy last had all of the source's records. */
   #caughtUpMs = 0;
   #hasFetched = false;
+  /** Whether a pause, a restart or a lasting failure has interrupted the copy. */
+  #wasInterrupted: boolean;
   /** Wall-clock time up to which the source's tombstones are copied, or their possible loss is reported. */
   #tombstonesMs = 0;
   /** The offset at which the current skip has caught up. The skip ends when that is committed. */
@@ -62,9 +71,18 @@ export class PartitionCopy {
   /** ⛔ MR4. A stop that is not in metadata yet. */
   #newStop: MirrorStop | null = null;
 
-  constructor(context: MirrorContext, info: PartitionInfo, readonly segment: OpenSegment) {
+  constructor(
+    context: MirrorContext,
+    { copierStartMs, info, segment }: {
+      info: PartitionInfo;
+      segment: OpenSegment;
+      copierStartMs: number;
+    },
+  ) {
     this.#context = context;
     this.#info = info;
+    this.segment = segment;
+    this.#wasInterrupted = copierStartMs > this.#createdMs + UNOBSERVED_MS_MAX;
   }
 
   /** The partition's current metadata, or its last if it was deleted. */
@@ -80,6 +98,24 @@ export class PartitionCopy {
 
   get isStopped(): boolean {
     return this.stop?.isSkipping === false;
+  }
+
+  /** Whether all that the next fetch needs has been read from the log. */
+  get isLoaded(): boolean {
+    return this.end !== null && this.comparison.state.name !== "due";
+  }
+
+  /** Whether the last batch in the log equals the source's. */
+  get isCompared(): boolean {
+    return this.comparison.isMatchedAt(this.segment.highWatermark);
+  }
+
+  /** The offset of the next fetch. A source that is shorter than the copy is asked for the end, which it must reject. */
+  get fetchOffset(): number {
+    const { state } = this.comparison;
+    const { offset } = this.end!;
+    const isShorter = this.heardMs > -Infinity && this.#sourceEnd < offset;
+    return state.name === "fetching" && !isShorter ? state.last.lastOffset : offset;
   }
 
   get lag(): MirrorLag {
@@ -101,17 +137,15 @@ export class PartitionCopy {
   /** Reads the end from the log, and records a new stop. Call it periodically. It never rejects. */
   async maintain(): Promise<void> {
     if (this.#newStop !== null) return await this.#propose(this.#newStop);
-    if (this.end !== null || this.#isLoading || this.pending > 0) return;
+    if (this.isLoaded || this.#isLoading || this.pending > 0) return;
     this.#isLoading = true;
     try {
       await this.segment.writer.allCommitted();
-      const { info } = this, offset = this.segment.highWatermark;
-      const spec = { offset: offset - 1, count: 1, maxBytes: 1, isUncommitted: true };
-      const last = offset > logStartOffsetOf(info)
-        ? await fetchPartition(this.#context.routes, info.name, spec)
-        : null;
-      this.end = copyEndOf(offset, last?.bytes ?? new Uint8Array(0));
-      last?.release?.();
+      const endOffset = this.segment.highWatermark;
+      const last = await readLastMessages(this.#context, { info: this.info, endOffset });
+      this.end ??= await this.#readEnd(endOffset);
+      if (last === null) this.comparison.becomeMatched(endOffset, { isBehind: true });
+      else this.comparison.state = { name: "fetching", last };
     } catch (error) {
       this.fail(`failed to read the end of the copy: ${(error as Error).message}`);
     } finally {
@@ -119,11 +153,68 @@ export class PartitionCopy {
     }
   }
 
+  async #readEnd(offset: number): Promise<CopyEnd> {
+    const { info } = this;
+    const spec = { offset: offset - 1, count: 1, maxBytes: 1, isUncommitted: true };
+    const last = offset > logStartOffsetOf(info)
+      ? await fetchPartition(this.#context.routes, info.name, spec)
+      : null;
+    const end = copyEndOf(offset, last?.bytes ?? new Uint8Array(0));
+    last?.release?.();
+    return end;
+  }
+
+  onPaused(): void {
+    this.#wasInterrupted = true;
+    this.comparison.request();
+  }
+
+  /**
+   * ⛔ MR4. Receives a response before its records are appended. Returns whether they continue the copy.
+   *
+   * @param request.answeredMs When the response began to arrive.
+   */
+  async accepts(
+    { highWatermark, lastStableOffset, records }: SourceRecords,
+    request: { offset: number; sentMs: number; answeredMs: number },
+  ): Promise<boolean> {
+    const { comparison, comparison: { state }, source } = this;
+    const end = this.end!;
+    const isBehind = lastStableOffset > end.offset;
+    const hasBatch = !wholeBatchesIn(records).next().done;
+    if (state.name === "fetching" && request.offset === state.last.lastOffset && hasBatch) {
+      const offset = await findDifference(this.#context, { last: state.last, records });
+      if (this.end !== end || this.source !== source) return false;
+      if (offset !== null) {
+        this.#mayLose(
+          "truncated",
+          `the source has another record than the copy at offset ${offset}`,
+        );
+      } else if (highWatermark >= end.offset) comparison.becomeMatched(end.offset, { isBehind });
+    } else {
+      comparison.onResponse({ isBehind, wasUnobserved: this.#wasUnobserved(request.answeredMs) });
+    }
+    if (!comparison.isMatched || this.isStopped) {
+      this.#sourceEnd = highWatermark;
+      this.heardMs = this.#context.clock.nowMs();
+      return false;
+    }
+    this.#wasInterrupted ||= this.#hasFetched && request.answeredMs - this.verifiedMs > FRESH_MS;
+    this.verifiedMs = request.sentMs;
+    return true;
+  }
+
+  /** Whether the topic may have been re-created between the last accepted fetch and this time. */
+  #wasUnobserved(untilMs: number): boolean {
+    return this.source?.topicId === "" && untilMs - this.verifiedMs > UNOBSERVED_MS_MAX;
+  }
+
   /** Records a failure. The next attempt begins with the source's metadata. */
   fail(error: string): void {
     const sinceMs = this.failure?.sinceMs ?? this.#context.clock.nowMs();
     this.failure = { text: explain(error), sinceMs };
     this.source = null;
+    this.comparison.request();
   }
 
   onMetadata(topic: SourceTopic): void {
@@ -172,6 +263,12 @@ export class PartitionCopy {
     { highWatermark, logStartOffset }: { logStartOffset: number; highWatermark: number },
   ): boolean {
     const { offset } = this.end!, { info } = this;
+    const { state } = this.comparison;
+    if (state.name === "fetching" && state.last.lastOffset < logStartOffset) {
+      // The source has deleted all that could be compared.
+      this.comparison.becomeMatched(offset, { isBehind: false });
+      return false;
+    }
     if (offset < logStartOffset) {
       const isUnused = offset === logStartOffsetOf(info) && info.deleteRecordsOffset === 0 &&
         this.segment.number === info.topicEpoch && !this.#hasFetched;
@@ -211,7 +308,12 @@ export class PartitionCopy {
     // An append that fails again and again is one failure.
     if (this.pending > 0 || this.end === null) this.failure = failure;
     this.#hasFetched ||= isAtEnd || records.length > 0;
-    if (isAtEnd) this.#tombstonesMs = clock.wallMs();
+    if (isAtEnd) this.#tombstonesMs = clock.wallMs() - (clock.nowMs() - this.verifiedMs);
+    // Otherwise the next response would be discarded.
+    else {this.comparison.onResponse({
+        isBehind: true,
+        wasUnobserved: this.#wasUnobserved(clock.nowMs()),
+      });}
     const isBlocked = isAtEnd && records.length === 0 && lastStableOffset < highWatermark;
     this.blockedMs = isBlocked ? this.blockedMs ?? clock.nowMs() : null;
     if (!this.stop?.isSkipping) this.#skipEnd = null;
@@ -222,13 +324,14 @@ export class PartitionCopy {
 
   /** Resolves when the log has accepted the records. `committed` never rejects. */
   async append(copied: CopiedRecords, from: CopyEnd): Promise<{ committed?: Promise<void> }> {
-    if (copied.end.offset === from.offset) return {};
+    if (copied.end.offset === from.offset || !this.comparison.isMatched) return {};
     if (copied.wasCompacted && !this.#mayPassCompacted(from)) return {};
     const onError = (error: Error) => {
       this.end = null;
       this.fail(`failed to append: ${error.message}`);
     };
     this.pending++;
+    this.comparison.onAppended();
     const accepted = await this.segment.batches.appendAt(from.offset, copied.finish()).catch(
       onError,
     );
@@ -240,15 +343,18 @@ export class PartitionCopy {
     return { committed: Promise.resolve(done).then(() => void this.pending--) };
   }
 
-  /** After a long interruption, the source may have removed a tombstone whose key the copy still has. */
+  /** After an interruption, the source may have removed a tombstone whose key the copy still has. */
   #mayPassCompacted({ offset, timestampMs }: CopyEnd): boolean {
     const { info } = this;
     if (!isCompacted(info.topic) || offset === logStartOffsetOf(info)) return true;
     const retentionMs = valueOf(TOPIC_SETTINGS.deleteRetentionMs, info.topic.settings);
     const wallMs = this.#context.clock.wallMs();
-    const lastMs = timestampMs <= wallMs + INTERRUPTION_MS_MIN ? timestampMs : 0;
-    const idleMs = wallMs - Math.max(this.#tombstonesMs, this.#createdMs, lastMs);
-    if (idleMs <= Math.max(retentionMs, INTERRUPTION_MS_MIN)) return true;
+    const lastMs = timestampMs <= wallMs + FRESH_MS ? timestampMs : 0;
+    const copiedMs = Math.max(this.#tombstonesMs, this.#createdMs, lastMs);
+    const isFirstCopy = copiedMs === this.#createdMs && this.#tombstonesMs === 0 &&
+      !this.#wasInterrupted;
+    const lagMsMax = Math.max(retentionMs, isFirstCopy ? FIRST_COPY_MS : UNOBSERVED_MS_MAX);
+    if (wallMs - copiedMs <= lagMsMax) return true;
     // Report it once. Otherwise this stop and that of an unreadable batch would replace each other forever.
     if (!this.isStopped) this.#tombstonesMs = wallMs;
     return this.#mayLose(

@@ -6,8 +6,9 @@
 
 import { RejectedError } from "../../common/mod.ts";
 import type { MirrorSpec } from "../../metadata/mod.ts";
-import { type MirrorContext, partitionsOf, sampleOf } from "./context.ts";
+import { listing, type MirrorContext, partitionsOf } from "./context.ts";
 import type { MirrorPlan } from "./mirror_api.ts";
+import { FIRST_COPY_MS } from "./partition_copy.ts";
 import type { Source, SourcePartition } from "./source.ts";
 import { type DescribedTopic, TopicSync } from "./topic_sync.ts";
 import { TooLargeError } from "../../../storage/mod.ts";
@@ -16,6 +17,9 @@ import { type MirroredAcls, mirroredAclsOf } from "./mirrored_acls.ts";
 /** Maximum size of a response to the fetch that tests the right to read, in bytes. */
 const PROBE_BYTES_MAX = 4 * 1024 * 1024;
 const PROBED_PARTITIONS_MAX = 5000;
+
+const SHORT_TOMBSTONES =
+  "delete.retention.ms is short, so a key that is deleted during the first copy may stay, and an interruption may stop the copy. Raise it in the source";
 
 const ALWAYS_DIFFERENT = [
   "Aborted messages are not copied, and open transactions only once they end. So read_uncommitted reads as read_committed does.",
@@ -114,11 +118,15 @@ function settingDifferences(topics: readonly DescribedTopic[]): string[] {
     if (codec !== "producer") {
       texts.push(`compression.type=${codec} doesn't recompress new messages`);
     }
+    const tombstonesMs = Number(settings["delete.retention.ms"] ?? Infinity);
+    if (settings["cleanup.policy"]?.includes("compact") && tombstonesMs < FIRST_COPY_MS) {
+      texts.push(SHORT_TOMBSTONES);
+    }
     return texts.map((text) => ({ name, text }));
   });
   return Array.from(
     Map.groupBy(all, ({ text }) => text),
-    ([text, same]) => `${text}: ${sampleOf(same.map(({ name }) => name))}.`,
+    ([text, same]) => listing(text, same.map(({ name }) => name)).text,
   );
 }
 
@@ -127,7 +135,7 @@ export function aclDifferences({ omitted }: MirroredAcls): string[] {
   return Array.from(
     omitted,
     ([reason, principals]) =>
-      `Some ACLs of ${sampleOf([...principals])} are not copied, because ${reason}.`,
+      listing(`Some ACLs are not copied, because ${reason}`, principals).text,
   );
 }
 
@@ -144,7 +152,7 @@ async function clientDifferences(
   );
   const shared =
     groups?.filter(({ protocolType }) => protocolType === "share").map(({ name }) => name) ?? [];
-  if (shared.length > 0) texts.push(`Share groups and queues are not copied: ${sampleOf(shared)}.`);
+  if (shared.length > 0) texts.push(listing("Share groups and queues are not copied", shared).text);
   if (groups?.length === 0) {
     texts.push(
       "The source shows no group. Its user needs the Describe right on all groups that should move.",

@@ -12,18 +12,21 @@ import {
   type PartitionInfo,
   topicsOfMirror,
 } from "../../metadata/mod.ts";
-import { commandOf, sampleOf } from "./context.ts";
+import { commandOf, listing } from "./context.ts";
 import type { Copier } from "./copier.ts";
 import type { MirroredTopicStatus, MirrorLag, MirrorProblem, MirrorStatus } from "./mirror_api.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
 
-const PROBLEMS_MAX = 100;
 const KINDS: readonly MirrorProblem["kind"][] = ["stopped", "diverged", "failing", "waiting"];
 /** Time after which a retried failure or an open transaction is reported, in milliseconds. */
 const REPORTED_AFTER_MS = 2000;
+/** Time for which a throttled fetch is reported, in milliseconds. */
+const THROTTLED_MS = 30_000;
 
 /** A problem, and how long it has lasted in milliseconds. */
-export interface NodeProblem extends MirrorProblem {
+export interface NodeProblem extends Omit<MirrorProblem, "names"> {
+  /** A node of 0.2 omits them. */
+  readonly names?: readonly string[];
   readonly forMs: number;
 }
 
@@ -59,7 +62,7 @@ export function progressOf(
       : [{ ...problem, partition: `${copy.info.topic.name}/${copy.info.index}` }];
   });
   const problems = [
-    ...Map.groupBy(found, ({ advice, kind, text }) => kind === "stopped" ? text + advice : text)
+    ...Map.groupBy(found, ({ advice, kind, text }) => kind + text + advice)
       .values(),
   ].map((same) => {
     const { advice, forMs, kind, text } = same.reduce((a, b) => a.forMs >= b.forMs ? a : b);
@@ -67,7 +70,7 @@ export function progressOf(
       kind,
       advice,
       forMs,
-      text: `${sampleOf(same.map(({ partition }) => partition))}: ${text}`,
+      ...listing(text, same.map(({ partition }) => partition)),
     };
   });
   return {
@@ -85,13 +88,15 @@ export function hasSalvageLoss(info: PartitionInfo): boolean {
 }
 
 function problemOf(
-  { blockedMs, failure, info, segment, stop }: PartitionCopy,
+  { blockedMs, failure, info, segment, stop, throttledMs }: PartitionCopy,
   { name, nowMs }: { name: string; nowMs: number },
 ): NodeProblem | null {
   const topic = info.topic.name, recopy = commandOf(name, `recopy ${topic}`);
   if (stop?.isSkipping === false) {
     // Skipping a tombstone would keep a deleted key forever, while the source still has all current values.
-    const advice = !isSkippable(stop) || stop.cause === "compacted"
+    const advice = stop.cause === "compacted"
+      ? `Raise delete.retention.ms in the source if a copy takes longer, and run: ${recopy}`
+      : !isSkippable(stop)
       ? `To delete the copy and copy the topic again, run: ${recopy}`
       : `To continue without these records, run: ${commandOf(name, `skip ${topic}`)}`;
     return { kind: "stopped", text: stop.text, advice, forMs: 0 };
@@ -110,6 +115,10 @@ function problemOf(
       advice: `To copy the topic again, run: ${recopy}`,
       forMs: Number.MAX_SAFE_INTEGER,
     };
+  }
+  if (nowMs - throttledMs < THROTTLED_MS) {
+    const advice = "To copy faster, raise consumer_byte_rate for the mirror's user in the source";
+    return { kind: "waiting", text: "a quota of the source delays fetches", advice, forMs: 0 };
   }
   if (blockedMs === null || nowMs - blockedMs < REPORTED_AFTER_MS) return null;
   const text = `the source has an open transaction at offset ${segment.highWatermark}`;
@@ -147,17 +156,14 @@ export function statusOf(
     copiedRecordsPerSecond: Math.round(sumOf(nodes, (node) => node.recordsPerSecond)),
     topics: topics.sort((a, b) => a.name < b.name ? -1 : 1),
     problems: mostSevere(nodes.flatMap(({ problems }) => problems)).map((
-      { forMs: _, ...problem },
-    ) => problem),
+      { advice, kind, names = [], text },
+    ) => ({ kind, text, names, advice })),
   };
 }
 
-/** Returns the first problems by severity. */
+/** Sorts problems by severity. */
 export function mostSevere(problems: readonly NodeProblem[]): NodeProblem[] {
-  return KINDS.flatMap((kind) => problems.filter((each) => each.kind === kind)).slice(
-    0,
-    PROBLEMS_MAX,
-  );
+  return KINDS.flatMap((kind) => problems.filter((each) => each.kind === kind));
 }
 
 /** Combines the lags of partitions, topics or nodes. */

@@ -13,9 +13,10 @@ import {
   topicsOfMirror,
 } from "../../metadata/mod.ts";
 import { findEndOffsets } from "../../partitions/mod.ts";
-import { commandOf, explain, isRecreated, partitionsOf, sampleOf } from "./context.ts";
-import { type GroupFinding, GroupSync } from "./group_sync.ts";
-import type { MirrorProblem, Promotion, PromotionRequest } from "./mirror_api.ts";
+import { commandOf, explain, listing, partitionsOf } from "./context.ts";
+import { GROUP_FINDINGS, GroupSync } from "./group_sync.ts";
+import type { Promotion, PromotionRequest } from "./mirror_api.ts";
+import type { CopyState } from "./mirror_nodes.ts";
 import { syncAcls } from "./mirrored_acls.ts";
 import { aclDifferences } from "./plan.ts";
 import { hasSalvageLoss, statusOf, totalLag } from "./progress.ts";
@@ -27,24 +28,13 @@ import type { MirrorSession } from "./mirror_session.ts";
 const QUIET_MS = 2000;
 /** Time limits of the checks, in milliseconds. A forced promotion doesn't wait long for a source that is down. */
 const CHECKS_MS = { forced: 6000, normal: 30_000 } as const;
+/** Time limit for the local offsets in a forced promotion, in milliseconds. */
+const OFFSETS_MS_MAX = 10_000;
 /** Time for which a promotion waits for the partitions' leaders, and the pause between its requests, in milliseconds. */
 const DRAIN_MS = { max: 10_000, pause: 100 } as const;
 
-const GROUP_TEXTS: Readonly<Record<GroupFinding, { isObstacle: boolean; text: string }>> = {
-  consuming: { isObstacle: true, text: "groups are still consuming in the source" },
-  unstable: { isObstacle: true, text: "groups have offsets in an open transaction" },
-  idle: {
-    isObstacle: false,
-    text: "groups still have members in the source, which get no new messages",
-  },
-  overtaken: {
-    isObstacle: false,
-    text:
-      "groups have run here and keep their own offsets, although they are further in the source",
-  },
-  share: { isObstacle: false, text: "share groups and queues are not mirrored" },
-};
-
+const UNKNOWN_GROUPS =
+  "the source's groups are unknown. A group without an offset here starts at its auto.offset.reset, which skips all messages by default. To prevent that, run: walrus cli groups reset GROUP TOPIC --to earliest";
 const NEVER_MIRRORED =
   "users, quotas, queues and the state of producers are not mirrored. A transaction may be here in only some of its partitions, and groups may repeat their last messages";
 
@@ -56,11 +46,16 @@ export class Promoter {
   readonly #obstacles: Map<string, string[]> = new Map();
   readonly #warnings: string[] = [];
   #topics: readonly TopicInfo[] = [];
-  /** The verified ends of the copies, by partition. */
-  #ends: ReadonlyMap<string, { offset: number }> = new Map();
+  /** The copies that were verified during this attempt, by partition. */
+  #ends: ReadonlyMap<string, CopyState> = new Map();
+  /** The partitions whose last batches were not found equal to the source's. */
+  #uncompared: Set<string> = new Set();
+  /** What the checks are waiting for. */
+  #step = "the source's topics";
+  #hasComparedGroups = false;
   #groups = 0;
   #isAbandoned = false;
-  /** Whether all checks have run. Only assertions read it. */
+  /** Whether all checks have run. */
   #isChecked = false;
 
   constructor(session: MirrorSession, request: PromotionRequest) {
@@ -81,26 +76,20 @@ export class Promoter {
         this.#object("the source can't be checked", error.message)
       );
       if (!await withLimit(clock, limitMs, checks)) {
-        this.#object("the source can't be checked", `no result within ${limitMs / 1000} s`);
+        this.#object("the source can't be checked", `waited ${limitMs / 1000} s for ${this.#step}`);
       }
       this.#isAbandoned = true;
-      const obstacles = Array.from(
-        this.#obstacles,
-        ([text, names]) => `${text}: ${sampleOf(names)}`,
-      ).slice(0, 20);
+      const obstacles = Array.from(this.#obstacles, ([text, names]) => listing(text, names).text);
       if (obstacles.length > 0 && !isForced) {
         throw new RejectedError(
           `nothing was promoted, because ${
             obstacles.join("; ")
-          }. Retry when that has ended, or pass --force`,
+          }; retry when that has ended, or pass --force`,
         );
       }
       if (isForced) {
-        this.#warnings.unshift(
-          ...obstacles,
-          ...obstacles.length > 0 ? [await this.#lagText()] : [],
-          NEVER_MIRRORED,
-        );
+        const unknown = obstacles.length > 0 ? await this.#describeUnknown() : [];
+        this.#warnings.unshift(...new Set([...obstacles, ...unknown]), NEVER_MIRRORED);
       }
       await this.#propose();
     }
@@ -127,7 +116,7 @@ export class Promoter {
   }
 
   async #check(): Promise<void> {
-    const { context: { clock, metadata }, nodes, source, spec } = this.#session;
+    const { context: { clock, metadata }, source, spec } = this.#session;
     if (this.#isAbandoned) return;
     if (metadata.state.mirrors.get(spec.name)?.isPaused) {
       return this.#object("the mirror is paused", `run ${commandOf(spec.name, "resume")}`);
@@ -136,16 +125,13 @@ export class Promoter {
     const before = await source.offsets(partitions, "highWatermark"),
       untilMs = clock.nowMs() + QUIET_MS;
     await updateSettings();
-    const isCopied = ({ index, topic }: SourcePartition, at: number) => {
+    const ends = new Map(partitions.map(({ index, topic }, at) => {
       const end = before[at]!;
-      return end.error === null &&
-        this.#ends.get(partitionName(topic, index))?.offset === end.offset;
-    };
-    do {
-      await sleep(clock, DRAIN_MS.pause);
-      this.#ends = await nodes.verify(spec.name);
-    } while (!partitions.every(isCopied) && clock.nowMs() < untilMs);
-    await this.#copyGroupsAndAcls();
+      return [partitionName(topic, index), end.error === null ? end.offset : -1];
+    }));
+    const isCopied = await this.#compareCopies(ends, untilMs);
+    await this.#copyGroupsAndAcls({ waits: isCopied && !this.#request.isForced });
+    this.#step = "the source's offsets";
     await sleep(clock, Math.max(0, untilMs - clock.nowMs()));
     const stables = await source.offsets(partitions, "lastStableOffset"),
       after = await source.offsets(partitions, "highWatermark");
@@ -154,19 +140,54 @@ export class Promoter {
         name = `${partition.topic}/${partition.index}`;
       const [first, stable, last] = results.map((each) => each.error === null ? each.offset : -1);
       const error = results.find((each) => each.error !== null)?.error;
-      const copied = this.#ends.get(partitionName(partition.topic, partition.index))?.offset;
+      const copy = this.#ends.get(partitionName(partition.topic, partition.index));
       if (error) this.#object(explain(error), name);
       else if (first !== last) this.#object("producers are still writing to the source", name);
       else if (stable !== last) {
         this.#object("the source has open transactions", `${name} at offset ${stable}`);
-      } else if (copied === undefined) {
-        this.#object(`copies are stopped or failing (${commandOf(spec.name, "status")})`, name);
-      } else if (copied !== last) {
-        this.#object("copies are behind", `${name} by ${last! - copied} offsets`);
+      } else if (copy === undefined) {
+        this.#object(
+          `copies are stopped, failing or slow (${commandOf(spec.name, "status")})`,
+          name,
+        );
+      } else if (copy.offset !== last) {
+        this.#object("copies are behind", `${name} by ${last! - copy.offset} offsets`);
+      } else if (copy.isCompared === null) {
+        this.#object("leaders need an upgrade to compare their last batches", name);
+      } else if (this.#uncompared.has(copy.partition)) {
+        this.#object("last batches are not compared yet", name);
       }
     }
     await this.#checkAdded(partitions);
     this.#isChecked = true;
+  }
+
+  /**
+   * ⛔ MR11. Returns whether all copies have the source's ends and last batches. A copy must reach its end by `untilMs`.
+   * Only its comparison may take longer, as on a slow link.
+   */
+  async #compareCopies(ends: ReadonlyMap<string, number>, untilMs: number): Promise<boolean> {
+    const { context: { clock }, nodes, spec } = this.#session;
+    const startMs = clock.nowMs();
+    this.#uncompared = new Set(ends.keys());
+    this.#step = "the last batches of the partitions";
+    while (!this.#isAbandoned) {
+      await sleep(clock, DRAIN_MS.pause);
+      const copies = await nodes.copies({ mirror: spec.name, compared: [...this.#uncompared] });
+      this.#ends = new Map(
+        copies.entries().filter(([, copy]) => copy.isFetching && copy.verifiedMs > startMs),
+      );
+      for (const [name, { isCompared, offset }] of this.#ends) {
+        if (isCompared && offset === ends.get(name)) this.#uncompared.delete(name);
+      }
+      const isAtEnd = ends.entries().every(([name, offset]) => {
+        const copy = copies.get(name);
+        return copy?.offset === offset && copy.isFetching && copy.isCompared !== null;
+      });
+      if (isAtEnd && this.#uncompared.size === 0) return true;
+      if (clock.nowMs() >= untilMs && (!isAtEnd || this.#request.isForced)) break;
+    }
+    return false;
   }
 
   /** A partition that appeared during the checks would be promoted unchecked, or left behind. */
@@ -208,38 +229,72 @@ export class Promoter {
     return { partitions: selected.flatMap(partitionsOf), updateSettings };
   }
 
-  async #copyGroupsAndAcls(): Promise<void> {
-    const sync = await new GroupSync(this.#session, new Set(this.#topics.map(({ name }) => name)))
-      .run();
+  /** @param options.waits Repeats the pass while offsets wait for a slow fetch. */
+  async #copyGroupsAndAcls({ waits }: { waits: boolean }): Promise<void> {
+    this.#step = "the offsets of the groups";
+    let sync = await this.#groupSync().run();
+    while (waits && sync.findings.has("unverified") && !this.#isAbandoned) {
+      await sleep(this.#session.context.clock, DRAIN_MS.pause);
+      sync = await this.#groupSync().run();
+    }
+    if (this.#isAbandoned) return;
+    this.#hasComparedGroups = sync.failures.size === 0;
     this.#groups = sync.following;
     for (const [reason, names] of sync.failures) {
       this.#obstacles.set(`groups can't be copied (${reason})`, names);
     }
-    for (const name of sync.unverified) {
-      this.#object("the offsets of groups can't be copied yet", name);
-    }
     for (const [finding, names] of sync.findings) {
-      const { isObstacle, text } = GROUP_TEXTS[finding];
-      if (isObstacle) this.#obstacles.set(text, names);
-      else this.#warnings.push(`${text}: ${sampleOf(names)}`);
+      const { isObstacle, text } = GROUP_FINDINGS[finding];
+      if (isObstacle) this.#obstacles.set(text, [...names]);
+      else this.#warnings.push(listing(text, names).text);
     }
     if (this.#session.spec.copiesAcls) {
       this.#warnings.push(...aclDifferences(await syncAcls(this.#session)));
     }
   }
 
-  async #lagText(): Promise<string> {
+  #groupSync(): GroupSync {
+    return new GroupSync(this.#session, new Set(this.#topics.map(({ name }) => name)));
+  }
+
+  /** ⛔ MR11. Returns what a forced promotion could not check, and what the mirror last knew. */
+  async #describeUnknown(): Promise<string[]> {
     const { context: { metadata }, nodes, spec } = this.#session;
-    const own = (await nodes.progress()).filter(({ name }) => name === spec.name),
-      { state } = metadata;
-    const names = new Set(this.#topics.map(({ name }) => name)),
-      mirror = state.mirrors.get(spec.name);
-    const topics = mirror
-      ? statusOf(mirror, { nodes: own, state }).topics.filter(({ name }) => names.has(name))
-      : [];
-    const { lagMs, lagRecords } = totalLag(topics);
-    return `what the source received in the last ${Math.ceil(lagMs / 1000) + 1} s may be missing` +
-      (lagRecords ? `, at least ${lagRecords} offsets` : "");
+    const names = new Set(this.#topics.map(({ name }) => name));
+    const texts = this.#isChecked
+      ? []
+      : [listing("topics were not compared with the source", names).text];
+    if (!this.#hasComparedGroups) texts.push(...await this.#keepOffsetsValid());
+    const own = (await nodes.progress()).filter(({ name }) => name === spec.name);
+    const { state } = metadata;
+    const mirror = state.mirrors.get(spec.name);
+    if (mirror === undefined) return texts;
+    const { problems, topics } = statusOf(mirror, { nodes: own, state });
+    const { lagMs, lagRecords } = totalLag(topics.filter(({ name }) => names.has(name)));
+    return [
+      ...texts,
+      ...problems.filter((problem) => problem.names.length > 0).map(({ text }) => text),
+      `what the source received in the last ${Math.ceil(lagMs / 1000) + 1} s may be missing` +
+      (lagRecords ? `, at least ${lagRecords} offsets` : ""),
+    ];
+  }
+
+  /** Keeps groups from skipping messages as far as possible without the source. Returns the warnings. */
+  async #keepOffsetsValid(): Promise<string[]> {
+    const sync = this.#groupSync();
+    let texts = ["the offsets of groups can't be read in this cluster: run walrus cli check"];
+    const kept = sync.keepValid().then(({ groups, uncovered }) => {
+      texts = [
+        listing("groups continue at the offsets that were last copied", groups),
+        listing("groups have no offset here", uncovered),
+        ...Array.from(
+          sync.failures,
+          ([reason, names]) => listing(`offsets may be outside of the copy (${reason})`, names),
+        ),
+      ].filter(({ names }) => names.length > 0).map(({ text }) => text);
+    }, (error) => texts.push(error.message));
+    await withLimit(this.#session.context.clock, OFFSETS_MS_MAX, kept);
+    return [UNKNOWN_GROUPS, ...texts];
   }
 
   async #propose(): Promise<void> {
@@ -278,44 +333,11 @@ export class Promoter {
       if (open.length === 0) return;
       if (clock.nowMs() < untilMs) continue;
       throw new UnavailableError(
-        `the topics are promoted, but ${
-          sampleOf(open.map(({ name }) => name))
-        } can't confirm it yet: run walrus cli check, and repeat the command`,
+        listing(
+          "the topics are promoted, but some partitions can't confirm it yet. Run walrus cli check, and repeat the command",
+          open.map(({ name }) => name),
+        ).text,
       );
     }
-  }
-}
-
-/** Reports records that the source has beyond the ends of promoted topics. A source that is gone has none. */
-export async function findLateRecords(
-  { context: { metadata }, source, spec }: MirrorSession,
-): Promise<MirrorProblem[]> {
-  const promoted = metadata.state.mirrors.get(spec.name)?.promoted;
-  if (!promoted?.size) return [];
-  try {
-    const { topics } = await source.metadata([...promoted.keys()]);
-    const isSame = new Set(
-      topics.filter((topic) => !isRecreated(promoted.get(topic.name)!, topic)).map(({ name }) =>
-        name
-      ),
-    );
-    const partitions = topics.flatMap(partitionsOf),
-      ends = await source.offsets(partitions, "highWatermark");
-    const late = partitions.flatMap(({ index, topic }, at) => {
-      const end = ends[at]!, first = isSame.has(topic) ? promoted.get(topic)!.ends[index] ?? 0 : 0;
-      return end.error === null && end.offset > first
-        ? `${topic}/${index} from offset ${first} to ${end.offset - 1}`
-        : [];
-    });
-    return late.length === 0 ? [] : [{
-      kind: "diverged",
-      text: `the source has records that came too late for the promotion: ${sampleOf(late)}`,
-      advice: `Point their producer to this cluster, and resend them. To end this watch, run: ${
-        commandOf(spec.name, "remove")
-      }`,
-    }];
-  } catch (error) {
-    if (error instanceof UnavailableError || error instanceof RejectedError) return [];
-    throw error;
   }
 }

@@ -5,16 +5,18 @@
  */
 
 import { type MirrorInfo, type MirrorSpec, topicsOfMirror } from "../../metadata/mod.ts";
-import { addressOf, commandOf, type MirrorContext, sampleOf } from "./context.ts";
+import { addressOf, commandOf, listing, type MirrorContext } from "./context.ts";
 import { Copier } from "./copier.ts";
-import type { Promotion, PromotionRequest, SkippedTopic } from "./mirror_api.ts";
-import { type NodeProblem, type NodeProgress, progressOf } from "./progress.ts";
+import type { MirrorProblem, Promotion, PromotionRequest, SkippedTopic } from "./mirror_api.ts";
+import { type NodeProgress, progressOf } from "./progress.ts";
 import type { Source } from "./source.ts";
 import { TopicSync } from "./topic_sync.ts";
 import { SerialTasks } from "../../common/mod.ts";
-import { GroupSync } from "./group_sync.ts";
+import { GROUP_FINDINGS, type GroupFinding, GroupSync } from "./group_sync.ts";
 import { syncAcls } from "./mirrored_acls.ts";
-import { findLateRecords, Promoter } from "./promotion.ts";
+import { findDivergence } from "./divergence.ts";
+import { UnverifiedCommits } from "./unverified_commits.ts";
+import { Promoter } from "./promotion.ts";
 import type { MirrorNodes } from "./mirror_nodes.ts";
 import type { MirrorSession } from "./mirror_session.ts";
 
@@ -27,10 +29,26 @@ const SYNC_MS = {
   promoted: 2000,
 } as const;
 const PAUSE_PER_SYNC_MS = 4;
+/** Maximum length of an advised pattern, in characters. The HTTP API takes no longer one. */
+const PATTERN_CHARS_MAX = 4096;
+
+/** The findings about groups that a status reports. The others matter only in a promotion. */
+const GROUP_PROBLEMS: Partial<Record<GroupFinding, Pick<MirrorProblem, "advice" | "kind">>> = {
+  missing: { kind: "failing", advice: "It is retried. Don't move these groups yet" },
+  unverified: { kind: "waiting", advice: "They follow when the source accepts the next fetch" },
+  overtaken: {
+    kind: "waiting",
+    advice:
+      "To continue elsewhere, stop the consumers here, and run: walrus cli groups reset GROUP TOPIC --to TARGET",
+  },
+};
 
 /** One of the Raft leader's periodic tasks. */
 class Sync {
-  problems: readonly Omit<NodeProblem, "forMs">[] = [];
+  /** The findings of the last complete run. They outlast the source, so that a forced promotion can name them. */
+  problems: readonly MirrorProblem[] = [];
+  /** Why the last run was incomplete. */
+  failure: MirrorProblem | null = null;
   /** When the last run without problems ended. */
   fineMs = 0;
   dueMs = -Infinity;
@@ -48,8 +66,9 @@ export class RunningMirror implements MirrorSession {
   readonly copier: Copier;
   readonly context: MirrorContext;
   readonly source: Source;
+  readonly unverifiedCommits: UnverifiedCommits = new UnverifiedCommits();
   readonly #groupSyncs = new SerialTasks();
-  readonly #watch = new Sync("promoted topics", SYNC_MS.promoted, () => findLateRecords(this));
+  readonly #watch = new Sync("promoted topics", SYNC_MS.promoted, () => findDivergence(this));
   readonly #syncs: readonly Sync[] = [
     new Sync("topics", SYNC_MS.topics, () => this.#syncTopics({ isIncomplete: true })),
     new Sync("settings", SYNC_MS.settings, () => this.#syncTopics({ isIncomplete: false })),
@@ -71,8 +90,8 @@ export class RunningMirror implements MirrorSession {
   get progress(): NodeProgress {
     const nowMs = this.context.clock.nowMs(),
       progress = progressOf(this.copier, { name: this.spec.name, nowMs });
-    const own = this.#syncs.flatMap(({ fineMs, problems }) =>
-      problems.map((each) => ({ ...each, forMs: nowMs - fineMs }))
+    const own = this.#syncs.flatMap(({ failure, fineMs, problems }) =>
+      problems.concat(failure ?? []).map((each) => ({ ...each, forMs: nowMs - fineMs }))
     );
     return { ...progress, problems: [...progress.problems, ...own] };
   }
@@ -83,8 +102,10 @@ export class RunningMirror implements MirrorSession {
     const info = metadata.state.mirrors.get(this.spec.name),
       isSyncing = isRaftLeader() && info?.isPaused === false;
     for (const sync of this.#syncs) {
-      if (!isSyncing || (info.isPromoted && sync !== this.#watch)) sync.problems = [];
-      else if (clock.nowMs() >= sync.dueMs) void this.#run(sync);
+      if (!isSyncing || (info.isPromoted && sync !== this.#watch)) {
+        sync.problems = [];
+        sync.failure = null;
+      } else if (clock.nowMs() >= sync.dueMs) void this.#run(sync);
     }
   }
 
@@ -99,56 +120,53 @@ export class RunningMirror implements MirrorSession {
 
   async #run(sync: Sync): Promise<void> {
     const { clock } = this.context, startMs = clock.nowMs();
-    if (sync.problems.length === 0) sync.fineMs = startMs;
+    if (sync.failure === null && sync.problems.every(({ kind }) => kind === "waiting")) {
+      sync.fineMs = startMs;
+    }
     sync.dueMs = Infinity;
     try {
       sync.problems = await sync.run();
+      sync.failure = null;
       sync.dueMs = clock.nowMs() +
         Math.min(
           Math.max(sync.intervalMs, PAUSE_PER_SYNC_MS * (clock.nowMs() - startMs)),
           5 * sync.intervalMs,
         );
     } catch (error) {
-      const text = `failed to follow the source's ${sync.what}: ${(error as Error).message}`;
-      const advice = `It is retried. To change the address, run: ${
-        commandOf(this.spec.name, "start --from HOST:PORT")
-      }`;
-      sync.problems = [{ kind: "failing", text, advice }];
+      sync.failure = this.#failureOf(sync, error as Error);
       sync.dueMs = clock.nowMs() + SYNC_MS.topics;
     }
+  }
+
+  #failureOf(sync: Sync, { message }: Error): MirrorProblem {
+    const { name } = this.spec;
+    if (sync === this.#watch) {
+      const text = `it is unknown whether the source has records that were not copied: ${message}`;
+      const advice = `If the source won't return, run: ${commandOf(name, "remove")}`;
+      return { kind: "waiting", text, names: [], advice };
+    }
+    const text = `failed to follow the source's ${sync.what}: ${message}`;
+    const advice = `It is retried. To change the address, run: ${
+      commandOf(name, "start --from HOST:PORT")
+    }`;
+    return { kind: "failing", text, names: [], advice };
   }
 
   async #syncGroups(): Promise<Sync["problems"]> {
     const topics = topicsOfMirror(this.context.metadata.state, this.spec.name).map(({ name }) =>
       name
     );
-    const { failures, findings, unverified } = await new GroupSync(this, new Set(topics)).run(),
-      overtaken = findings.get("overtaken");
-    const problems: Sync["problems"][number][] = Array.from(
-      failures,
-      ([reason, names]) => ({
-        kind: "failing" as const,
-        text: `can't copy the offsets of ${sampleOf(names)}: ${reason}`,
-        advice: "Remove the cause, or delete the group on both sides",
-      }),
-    );
-    if (unverified.size > 0) {
-      problems.push({
-        kind: "waiting",
-        text: `the offsets of groups are not copied while fetches are slow or stopped: ${
-          sampleOf([...unverified])
-        }`,
-        advice: "Move their consumers only after these partitions have caught up",
-      });
+    const { failures, findings } = await new GroupSync(this, new Set(topics)).run();
+    const problems = Array.from(failures, ([reason, names]): MirrorProblem => ({
+      kind: "failing",
+      ...listing(`can't copy the offsets of groups (${reason})`, names),
+      advice: "Remove the cause, or delete the group on both sides",
+    }));
+    for (const [finding, names] of findings) {
+      const problem = GROUP_PROBLEMS[finding];
+      if (problem) problems.push({ ...problem, ...listing(GROUP_FINDINGS[finding].text, names) });
     }
-    return overtaken === undefined ? problems : [...problems, {
-      kind: "waiting",
-      text: `groups have run here and no longer follow the source, where they are further: ${
-        sampleOf(overtaken)
-      }`,
-      advice:
-        "To let a group follow the source again, stop its consumers here, and run: walrus cli groups delete GROUP",
-    }];
+    return problems;
   }
 
   async #syncTopics({ isIncomplete }: { isIncomplete: boolean }): Promise<Sync["problems"]> {
@@ -165,16 +183,17 @@ export class RunningMirror implements MirrorSession {
     return Array.from(Map.groupBy(skipped, ({ reason }) => reason), ([reason, same]) => {
       const names = same.map(({ topic }) => topic);
       // ⛔ The advice is pasted into a shell, and the names are the source's.
-      const patterns = names.slice(0, 3).map((each) =>
+      const patterns = names.map((each) =>
         each.replace(/[^\w-]/g, (sign) => sign === "." ? "\\." : ".")
       );
+      const pattern = [exclude, ...patterns].filter(Boolean).join("|");
       const command = commandOf(
         name,
-        `start --exclude '${[exclude, ...patterns].filter(Boolean).join("|")}'`,
+        `start --exclude '${pattern.length > PATTERN_CHARS_MAX ? "PATTERN" : pattern}'`,
       );
       return {
         kind: "failing",
-        text: `can't mirror ${sampleOf(names)}: ${reason}`,
+        ...listing(`can't mirror topics (${reason})`, names),
         advice: `Remove the cause, or run: ${command}`,
       };
     });

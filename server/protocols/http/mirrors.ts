@@ -63,8 +63,9 @@ export const Mirror = z.object({
       "The first two need an operator",
     ),
     text: z.string(),
+    names: z.array(z.string()).readonly().describe("All affected partitions, topics or groups"),
     advice: z.string(),
-  })).readonly().describe("At most 100, the most severe first"),
+  })).readonly().describe("The most severe first"),
 }).openapi("Mirror");
 export type Mirror = z.infer<typeof Mirror>;
 

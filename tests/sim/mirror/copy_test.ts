@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import type { Broker } from "../../../server/broker/mod.ts";
 import { decodeSnapshot, encodeSnapshot } from "../../../server/metadata/mod.ts";
+import { SOURCE_APIS } from "../../../server/protocols/kafka/client/source_apis.ts";
 import { mirrorProblems } from "../../../server/reports/mirror_problems.ts";
 import { openTransaction } from "../clients/open_transaction.ts";
 import { batchOf, ClusterPair, commit, committed, MIRROR, readAll } from "./cluster_pair.ts";
@@ -27,6 +28,13 @@ async function stoppedBy(pair: ClusterPair, change: () => Promise<unknown>): Pro
   const [problem] = mirrorProblems(await administer((broker) => broker.allStatuses()));
   assert.equal(problem!.severity, "error");
   return `${problem!.text}. ${problem!.advice}`;
+}
+
+/** Limits mirrors to a version of Metadata without topic ids and leader epochs. */
+function oldSource(): Disposable {
+  const { versions } = SOURCE_APIS.Metadata;
+  Object.assign(SOURCE_APIS.Metadata, { versions: [versions[0], 8] });
+  return { [Symbol.dispose]: () => Object.assign(SOURCE_APIS.Metadata, { versions }) };
 }
 
 async function assertRecopied(pair: ClusterPair): Promise<void> {
@@ -130,6 +138,26 @@ Deno.test("A mirror stops at a re-created topic", async () => {
   await assertRecopied(pair);
 });
 
+for (const values of ["xy", "xyz"]) {
+  Deno.test(`A mirror stops at a re-created topic without an id, with ${values.length} messages`, async () => {
+    using _ = oldSource();
+    const pair = await ClusterPair.start("no id");
+    const { source, target } = pair;
+    await pair.produce("t", "a", "b");
+    await pair.startMirror();
+    await pair.assertCopied("t");
+    await target.administer(({ mirrors }) => mirrors.pause(MIRROR));
+    await target.clock.runFor(1000);
+    await source.administer((broker) => broker.deleteTopic("t").then(() => broker.register("t")));
+    await pair.produce("t", ...values);
+    await target.administer(({ mirrors }) => mirrors.resume(MIRROR));
+    const { problems } = await pair.until(({ topics }) => topics[0]!.stoppedPartitions === 1);
+    assert.match(problems[0]!.text, /another record than the copy at offset 0/);
+    assert.deepEqual([...(await readAll(target, "t")).messages.values()], ["a", "b"]);
+    await assertRecopied(pair);
+  });
+}
+
 Deno.test("A mirror stops if the source has lost its end, and has grown again", async () => {
   const pair = await ClusterPair.start("truncated", { sourceShape: { durability: "none" } });
   const text = await stoppedBy(pair, async () => {
@@ -159,16 +187,21 @@ Deno.test("A mirror keeps its rate limit, and leaves an existing topic alone", a
   pair.finish();
 });
 
-Deno.test("A mirror reports groups that don't follow because fetches are slow", async () => {
+Deno.test("A mirror copies offsets and promotes a topic beside a backlog on a slow link", async () => {
   const pair = await ClusterPair.start("slow"), { source, target } = pair;
-  for (let i = 0; i < 30; i++) await pair.produce("t", "x".repeat(500_000));
+  await source.administer((broker) => broker.register("logs"));
+  await pair.produce("t", "a", "b");
+  for (let i = 0; i < 30; i++) await pair.produce("logs", "x".repeat(900_000));
   target.network.limit("s1", "n1", { bytesPerSecond: 200_000 });
   await pair.startMirror();
   await source.administer((broker) => commit(broker, { partition: "t", offset: 1 }));
   await target.clock.runFor(40_000);
-  assert.equal(await committed(target, "t"), undefined);
-  await pair.until(({ problems }) => /offsets of groups/.test(problems[0]?.text ?? ""));
-  await pair.assertCopied();
   assert.equal(await committed(target, "t"), 1);
+  await source.administer((broker) => commit(broker, { partition: "t", offset: 2 }));
+  await target.administer(({ mirrors }) =>
+    mirrors.promote({ name: MIRROR, topics: ["t"], isForced: false })
+  );
+  assert.equal(await committed(target, "t"), 2);
+  await pair.until(({ lagRecords }) => lagRecords! > 0);
   pair.finish();
 });

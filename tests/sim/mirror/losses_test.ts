@@ -56,7 +56,7 @@ Deno.test("A mirror stops at a removed tombstone that is not in the first respon
       broker.openAppends().append("t", keyedBatch([{ key: "a", value: null }]))
     );
     for (let i = 0; i < 2; i++) await pair.produce("t", ...Array(20).fill("x"));
-    await target.clock.runFor(3_700_000);
+    await target.clock.runFor(600_000);
   });
   await assertStopped(pair, "compacted");
   await target.administer(({ mirrors }) => mirrors.skip(MIRROR, null));

@@ -1,5 +1,7 @@
 import assert from "node:assert/strict";
 import type { PromotionRequest } from "../../../server/features/mirror/mod.ts";
+import type { ClusterBroker } from "../../../server/broker/mod.ts";
+import { partitionName } from "../../../server/metadata/mod.ts";
 import { openTransaction } from "../clients/open_transaction.ts";
 import { batchOf, ClusterPair, commit, committed, MIRROR } from "./cluster_pair.ts";
 
@@ -49,7 +51,64 @@ Deno.test("A group's offset in a re-created topic is not copied", async () => {
     broker.deleteTopic("t").then(() => broker.register("t"))
   );
   await pair.produce("t", "x", "y");
-  assert.equal(await followed(pair, 2), undefined);
+  assert.equal(await followed(pair, 2), 0);
+  pair.finish();
+});
+
+Deno.test("A group that has moved for one topic follows the source in the others", async () => {
+  const pair = await mirroredPair("shared id");
+  const { source, target } = pair;
+  await target.administer((broker) => broker.register("own"));
+  await target.administer((broker) => commit(broker, { partition: "own", offset: 0 }));
+  assert.equal(await followed(pair, 1), 1);
+  assert.equal(await followed(pair, 2), 2);
+  await target.administer((broker) => commit(broker, { partition: "t", offset: 3 }));
+  await source.administer((broker) => broker.addPartitions("t", 2));
+  await source.administer((broker) => commit(broker, { partition: "t/1", offset: 0 }));
+  assert.match((await promote(pair)).warnings.join(), /further here.*: g in t$/);
+  assert.deepEqual([await committed(target, "t"), await committed(target, "t/1")], [3, 0]);
+  pair.finish();
+});
+
+Deno.test("A promotion refuses while a group would reset its position", async () => {
+  const pair = await mirroredPair("out of range");
+  await pair.target.administer((broker) => commit(broker, { partition: "t", offset: 0 }));
+  await pair.source.administer((broker) => broker.deleteRecords("t", 1));
+  await followed(pair, 2);
+  await assert.rejects(promote(pair), /outside of the copy.*groups reset.*: g in t/);
+  await pair.target.administer((broker) => commit(broker, { partition: "t", offset: 2 }));
+  assert.deepEqual((await promote(pair)).warnings, []);
+  pair.finish();
+});
+
+Deno.test("A forced promotion raises the offsets that the copy's start has passed", async () => {
+  const pair = await mirroredPair("trimmed");
+  await followed(pair, 1);
+  pair.target.network.partition(["n1"], ["s1"]);
+  await pair.target.clock.runFor(3000);
+  await pair.target.administer((broker) =>
+    (broker as ClusterBroker).mirroredTopics.deleteRecords("t", 2)
+  );
+  const { warnings } = await promote(pair, { isForced: true });
+  assert.match(warnings.join(), /not compared with the source: t,.*groups are unknown.*copied: g,/);
+  assert.equal(await committed(pair.target, "t"), 2);
+  pair.finish();
+});
+
+Deno.test("After a failover, the status names all records that only the source has", async () => {
+  const pair = await ClusterPair.start("failback", { partitions: 12 });
+  const { source, target } = pair;
+  await pair.startMirror();
+  target.network.partition(["n1"], ["s1"]);
+  await promote(pair, { isForced: true });
+  await pair.until(({ problems }) => /unknown whether/.test(problems[0]?.text ?? ""));
+  for (const each of [source, target]) await each.administer((broker) => broker.register("new"));
+  for (let index = 0; index < 12; index++) await pair.produce(partitionName("t", index), "late");
+  await pair.produce("new", "late");
+  target.network.healAll();
+  const { problems } = await pair.until(({ problems }) => problems[0]?.kind === "diverged");
+  assert.equal(problems[0]!.names.length, 12);
+  assert.deepEqual(problems[1]!.names, ["new/0 from offset 0 to 0"]);
   pair.finish();
 });
 

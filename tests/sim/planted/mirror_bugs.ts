@@ -57,26 +57,27 @@ export const PLANTED_MIRROR_BUGS: Readonly<Record<string, PlantedBug>> = {
   mirrorDoesNotClamp: foundBy({ file: PROMOTION, filter: "follows the source" }, {
     rule: "MR8: a copied offset is within the copy",
     file: `${MIRROR}group_sync.ts`,
-    from: "Math.min(commit.offset, end.offset)",
-    to: "commit.offset",
+    from: "read.offset, copy.offset)",
+    to: "read.offset)",
   }),
   mirrorDoesNotVerify: foundBy({ file: PROMOTION, filter: "re-created" }, {
     rule: "MR8: no offset is copied for a partition that has diverged",
-    file: `${MIRROR}copier.ts`,
-    from: "verifiedMs > startMs",
+    file: `${MIRROR}unverified_commits.ts`,
+    from: "copy.verifiedMs > read.readMs",
     to: "true",
   }),
-  mirrorOverwritesGroup: {
+  mirrorOverwritesGroup: foundBy({ file: PROMOTION, filter: "until it has moved" }, {
     rule: "MR9: a group that has moved is never overwritten",
-    edits: [
-      { file: OFFSETS, from: "!commitMetadata?.isMirrored", to: "false" },
-      // The assertion alone would also prevent the write.
-      { file: OFFSETS, from: "old.commitMetadata?.isMirrored", to: "true" },
-    ],
-    scenario: null,
-    seedsMax: 1,
-    test: { file: PROMOTION, filter: "follows the source" },
-  },
+    file: OFFSETS,
+    from: "commitMetadata?.isMirrored ?? false",
+    to: "true",
+  }),
+  mirrorIgnoresLastBatch: foundBy({ file: COPY, filter: "without an id" }, {
+    rule: "MR4: another last batch stops the copy",
+    file: `${MIRROR}log_comparison.ts`,
+    from: "digests.get(offset) !== digest",
+    to: "false",
+  }),
   mirrorCopiesLate: foundBy({ file: PROMOTION, filter: "cut off" }, {
     rule: "MR7: a promotion waits for the leaders",
     file: `${MIRROR}promotion.ts`,

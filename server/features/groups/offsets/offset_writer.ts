@@ -154,15 +154,6 @@ export class OffsetWriter {
     }
   }
 
-  /** Whether the table lacks a record of the group that is no mirrored offset. */
-  isWriting(groupId: string): boolean {
-    return this.#unapplied.some(({ records }) =>
-      records.some((each) =>
-        each.kind === "offset" && each.groupId === groupId && !each.commitMetadata?.isMirrored
-      )
-    );
-  }
-
   /** Whether the log has accepted a record for this key that the table lacks. */
   isInFlight(key: TableKey): boolean {
     return this.#unapplied.some((append) =>

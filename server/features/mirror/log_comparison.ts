@@ -1,0 +1,157 @@
+/**
+ * Compares the last messages of a copy with the source's. Topic ids and leader epochs don't reveal every replaced log:
+ * Kafka before 2.8 has no ids, and a re-created topic starts at the same epoch.
+ *
+ * @module
+ */
+
+import { type Crc32c, RecordReader } from "../../../storage/mod.ts";
+import { logStartOffsetOf, type PartitionInfo } from "../../metadata/mod.ts";
+import { fetchPartition } from "../../partitions/mod.ts";
+import { BatchReader, intactBatchHeader, RecordBatchError } from "../../records/mod.ts";
+import type { MirrorContext } from "./context.ts";
+import { wholeBatchesIn } from "./copied_records.ts";
+
+/** Maximum number of compared messages, from the end of the last batch. Thousands of partitions may hold theirs. */
+const MESSAGES_MAX = 32;
+/** Maximum number of gap records that the search for the last batch passes. */
+const GAPS_MAX = 1000;
+
+type Deps = Pick<MirrorContext, "crc32c" | "routes">;
+
+/** The end of a copy's last batch. */
+export interface LastMessages {
+  readonly lastOffset: number;
+  /** Checksums by offset. */
+  readonly digests: ReadonlyMap<number, number>;
+}
+
+/** Reads the last messages before `endOffset` from the log. Returns `null` if there are none. */
+export async function readLastMessages(
+  deps: Deps,
+  { endOffset, info }: { info: PartitionInfo; endOffset: number },
+): Promise<LastMessages | null> {
+  let offset = endOffset - 1;
+  for (let gaps = 0; gaps < GAPS_MAX && offset >= logStartOffsetOf(info); gaps++) {
+    const spec = { offset, count: 1, maxBytes: 1, isUncommitted: true };
+    const { bytes, firstOffset = offset, release } = await fetchPartition(
+      deps.routes,
+      info.name,
+      spec,
+    );
+    try {
+      const record = new RecordReader(bytes);
+      if (record.next() && record.isBatch) {
+        const lastOffset = firstOffset + record.offsets - 1;
+        const range = { baseOffset: firstOffset, lastOffset };
+        return { lastOffset, digests: await digestsOf(record.payload(), { ...deps, ...range }) };
+      }
+    } finally {
+      release?.();
+    }
+    offset = Math.min(offset, firstOffset) - 1;
+  }
+  return null;
+}
+
+/**
+ * Returns an offset at which the source has another record, or `null`. Compaction may have removed any message, so a
+ * missing one is no difference.
+ *
+ * @param records The source's response to a fetch at `last.lastOffset`.
+ */
+export async function findDifference(
+  deps: Deps,
+  { last, records }: { last: LastMessages; records: Uint8Array },
+): Promise<number | null> {
+  const { digests, lastOffset } = last;
+  for (const batch of wholeBatchesIn(records)) {
+    const header = intactBatchHeader(batch, deps.crc32c);
+    if (header === null || header.baseOffset > lastOffset) break;
+    const { baseOffset } = header;
+    for (const [offset, digest] of await digestsOf(batch, { ...deps, baseOffset, lastOffset })) {
+      if (digests.has(offset) && digests.get(offset) !== digest) return offset;
+    }
+  }
+  return null;
+}
+
+/** Returns the checksums of the messages that end at `lastOffset`. An unreadable batch has fewer, or none. */
+async function digestsOf(
+  batch: Uint8Array,
+  options: Deps & { baseOffset: number; lastOffset: number },
+): Promise<Map<number, number>> {
+  const { baseOffset, crc32c, lastOffset, routes: { decompression } } = options;
+  const digests = new Map<number, number>();
+  if (decompression.isSpent) await decompression.next();
+  const startMs = decompression.nowMs();
+  try {
+    const reader = new BatchReader(batch);
+    while (reader.next()) {
+      const offset = baseOffset + reader.relativeOffset;
+      if (offset > lastOffset) break;
+      if (offset > lastOffset - MESSAGES_MAX) digests.set(offset, digestOf(reader, crc32c));
+    }
+  } catch (error) {
+    if (!(error instanceof RecordBatchError)) throw error;
+  } finally {
+    decompression.spendSince(startMs);
+  }
+  return digests;
+}
+
+/** Covers the timestamp, key, value and headers. Compaction changes the other bytes of a record. */
+function digestOf({ bytes, fieldsAt, recordEnd, timestampMs }: BatchReader, crc32c: Crc32c) {
+  return crc32c(bytes, fieldsAt, recordEnd, Math.max(0, timestampMs) % 2 ** 32);
+}
+
+/**
+ * Owns the knowledge of whether a copy is a part of the source's log. A `PartitionCopy` appends only while it is.
+ *
+ * | state | next step |
+ * | ----- | --------- |
+ * | `due` | the copy reads its last messages |
+ * | `fetching` | the next fetch begins at the last message, instead of the end |
+ * | `matched` | fetches begin at the end |
+ */
+export class LogComparison {
+  state:
+    | { readonly name: "due" }
+    | { readonly name: "fetching"; readonly last: LastMessages }
+    | { readonly name: "matched"; readonly endOffset: number } = { name: "due" };
+  /** Whether the source had time to re-create the topic unnoticed, since the last match. */
+  #wasUnobserved = false;
+  /** Whether the last match took a whole response. A repetition would keep the copy from advancing. */
+  #wasStarved = false;
+
+  get isMatched(): boolean {
+    return this.state.name === "matched";
+  }
+
+  /** Whether the last comparison was made at this end, and nothing has put it in doubt. */
+  isMatchedAt(endOffset: number): boolean {
+    return this.state.name === "matched" && this.state.endOffset === endOffset &&
+      !this.#wasUnobserved;
+  }
+
+  /** Starts a comparison, unless one is in progress. */
+  request(): void {
+    if (this.isMatched) this.state = { name: "due" };
+  }
+
+  becomeMatched(endOffset: number, { isBehind }: { isBehind: boolean }): void {
+    this.state = { name: "matched", endOffset };
+    this.#wasUnobserved = false;
+    this.#wasStarved = isBehind;
+  }
+
+  onAppended(): void {
+    this.#wasStarved = false;
+  }
+
+  /** An idle partition is compared only when it has new records. On a slow link, each fetch would repeat its batch. */
+  onResponse({ isBehind, wasUnobserved }: { isBehind: boolean; wasUnobserved: boolean }): void {
+    this.#wasUnobserved ||= wasUnobserved;
+    if (this.#wasUnobserved && isBehind && !this.#wasStarved) this.request();
+  }
+}

@@ -1,0 +1,49 @@
+/**
+ * Holds the source's committed offsets until their partitions are verified (MR8). On a slow link, that takes several
+ * passes over the groups.
+ *
+ * @module
+ */
+
+import type { CopyState } from "./mirror_nodes.ts";
+
+/** Maximum total length of the keys. Further offsets wait for a later pass. */
+const KEY_CHARS_MAX = 4_000_000;
+/** The memory of an entry beside its key, in characters. */
+const ENTRY_CHARS = 50;
+
+/** A committed offset as the source had it at `readMs`. `null` means that it had none. */
+export interface ReadCommit {
+  readonly offset: number | null;
+  readonly readMs: number;
+}
+
+/** A running mirror owns one. It retains only what the previous pass has asked for. */
+export class UnverifiedCommits {
+  #previous: Map<string, ReadCommit> = new Map();
+  #current: Map<string, ReadCommit> = new Map();
+  #chars = 0;
+
+  /** Call it after a complete pass. */
+  endPass(): void {
+    this.#previous = this.#current;
+    this.#current = new Map();
+    this.#chars = 0;
+  }
+
+  /** Returns the newest commit that was read before the copy was verified: `read`, an earlier one, or `null`. */
+  verified(
+    read: ReadCommit,
+    { copy, group }: { copy: CopyState; group: string },
+  ): ReadCommit | null {
+    if (copy.verifiedMs > read.readMs) return read;
+    const key = `${copy.topicEpoch} ${copy.partition} ${group}`;
+    const earlier = this.#previous.get(key) ?? read;
+    const isVerified = copy.verifiedMs > earlier.readMs;
+    if (copy.isFetching && this.#chars < KEY_CHARS_MAX) {
+      this.#chars += key.length + ENTRY_CHARS;
+      this.#current.set(key, isVerified ? read : earlier);
+    }
+    return isVerified ? earlier : null;
+  }
+}
