@@ -125,5 +125,5 @@ export interface TransactionPartitions {
 /** The number of a transaction whose begin record was lost. No coordinator assigns it. */
 export const UNKNOWN_TRANSACTION: TransactionNumber = 0n;
 
-/** The producer of the marker that ends a salvaged segment's final gap. No client has this id. */
+/** The producer of a marker that ends a gap instead of a transaction. No client has this id. */
 export const GAP_PRODUCER_ID = 0n;

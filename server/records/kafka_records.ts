@@ -8,11 +8,13 @@
  * Kafka also sends aborted batches to `read_committed` consumers, with a list for filtering them. Several clients
  * filter incorrectly or not at all, so aborted batches are omitted here. Clients treat that as an offset gap.
  *
+ * ⛔ MR11. Gap markers are omitted too, because some clients pass every marker to the application.
+ *
  * @module
  */
 
 import { RecordReader } from "../../storage/mod.ts";
-import { isAbortMarker } from "./marker.ts";
+import { isAbortMarker, isGapMarker } from "./marker.ts";
 import type { StoredRecords } from "./message_reader.ts";
 import { assignBatch, isControlBatch, producerIdOf } from "./record_batch.ts";
 
@@ -34,6 +36,15 @@ export interface KafkaRecords {
   readonly aborted: AbortedTransaction[];
   /** Whether all batches were aborted. The last batch is then included, because a client needs a batch to advance. */
   readonly isHidden: boolean;
+  /** Set if there was no batch to send except gap markers. `records` then has only the last one. */
+  readonly isGapMarker?: true;
+}
+
+/** A batch in `bytes[at, end)` that is sent only if there is no other. */
+interface OmittedBatch {
+  readonly at: number;
+  readonly end: number;
+  readonly baseOffset: number;
 }
 
 /**
@@ -52,7 +63,8 @@ export function kafkaRecordsOf(
   const records: Uint8Array[] = [];
   /** The batches that are contiguous so far are in `bytes[start, end)`. */
   let start = 0, end = 0;
-  let hidden: { at: number; end: number; baseOffset: number } | null = null;
+  let hidden: OmittedBatch | null = null;
+  let gapMarker: OmittedBatch | null = null;
   for (let baseOffset = firstOffset; reader.next(); baseOffset += reader.offsets) {
     // Send a gap record only if it contains a Kafka batch. Don't synthesize one for an empty gap, because kafka-go
     // passes every control batch to the application.
@@ -60,6 +72,10 @@ export function kafkaRecordsOf(
       const { start: at } = reader;
       if (reader.isBlank && !isControlBatch(bytes, at)) {
         hidden = { at, end: reader.end, baseOffset };
+        continue;
+      }
+      if (reader.isBlank && isGapMarker(bytes, at)) {
+        gapMarker = { at, end: reader.end, baseOffset };
         continue;
       }
       if (reader.isBlank && isAbortMarker(bytes, at)) {
@@ -75,6 +91,11 @@ export function kafkaRecordsOf(
     }
   }
   if (start < end) records.push(bytes.subarray(start, end));
+  if (start === end && gapMarker !== null) {
+    assignBatch(bytes, { ...gapMarker, leaderEpoch });
+    records.push(bytes.subarray(gapMarker.at, gapMarker.end));
+    return { records, aborted, isHidden: false, isGapMarker: true };
+  }
   if (start < end || hidden === null) return { records, aborted, isHidden: false };
   assignBatch(bytes, { ...hidden, leaderEpoch });
   aborted.push({ producerId: producerIdOf(bytes, hidden.at), firstOffset: hidden.baseOffset });

@@ -10,15 +10,28 @@
  * @module
  */
 
-import type { Crc32c } from "../../storage/mod.ts";
+import { type Crc32c, crc32cByTables } from "../../storage/mod.ts";
 import { putInt32 } from "../../world/mod.ts";
-import { coordinatorEpochOf, type TransactionEnd, transactionNumber } from "../common/mod.ts";
+import {
+  coordinatorEpochOf,
+  GAP_PRODUCER_ID,
+  type TransactionEnd,
+  transactionNumber,
+} from "../common/mod.ts";
 import { BatchWriter } from "./batch_writer.ts";
-import { BATCH_HEADER_BYTES } from "./record_batch.ts";
+import {
+  assignBatch,
+  BATCH_HEADER_BYTES,
+  decodeBatchHeader,
+  finishBatch,
+  isControlBatch,
+  producerIdOf,
+} from "./record_batch.ts";
 
 /** Five one-byte fields precede the key: length, attributes, timestamp delta, offset delta and key length. */
 const IS_COMMIT_AT = BATCH_HEADER_BYTES + 5 + 3;
 const RECORD_BYTES = 17;
+const OFFSET_DELTA_MAX = 2 ** 31 - 1;
 
 /** Encodes a transaction marker. */
 export function encodeMarker(
@@ -56,9 +69,28 @@ export function encodeGapMarker(
 ): Uint8Array {
   const end = {
     isCommit: true,
-    producerId: 0n,
+    producerId: GAP_PRODUCER_ID,
     producerEpoch: 0,
     transaction: transactionNumber(0, 0),
   };
   return encodeMarker(end, { offset: 0, timestampMs, leaderEpoch: 0, crc32c });
+}
+
+/** Whether the batch at position `at` only ends a gap. Mirrors, topic imports and salvages write such markers. */
+export function isGapMarker(bytes: Uint8Array, at: number): boolean {
+  return isControlBatch(bytes, at) && producerIdOf(bytes, at) === GAP_PRODUCER_ID;
+}
+
+/**
+ * Moves a gap marker's record below the fetch offset, in place. The batch keeps its last offset, as a compacted batch
+ * does. So a consumer drops the record, and continues after the gap.
+ *
+ * An empty batch is no alternative: kafka-python 2.0 crashes, and kafka-go returns to offset 1.
+ */
+export function moveGapMarkerBelow(marker: Uint8Array, fetchOffset: number): void {
+  const header = decodeBatchHeader(marker);
+  const baseOffset = fetchOffset - 1;
+  const lastOffsetDelta = Math.min(header.baseOffset - baseOffset, OFFSET_DELTA_MAX);
+  assignBatch(marker, { baseOffset, leaderEpoch: header.leaderEpoch });
+  finishBatch(marker, { ...header, lastOffsetDelta, at: 0, end: marker.length }, crc32cByTables);
 }

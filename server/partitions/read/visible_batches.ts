@@ -96,7 +96,10 @@ export function visibleBatchesOf<Found extends FetchedMessages>(
   // local LSO, because the leader's LSO may already be past the abort marker. After a salvage, the local LSO may
   // also be inside a gap.
   const mayContinue = nextOffset < offsets.highWatermark || found.isLowerBound === true;
-  const isGap = isEmpty && offset < nextOffset && mayContinue;
+  // A consumer needs a gap marker only to reach the end of the partition.
+  const isGap = batches.isGapMarker
+    ? nextOffset < visibleEnd
+    : isEmpty && offset < nextOffset && mayContinue;
   if (batches.isHidden ? skippedReads < ABORTED_READS_MAX : isGap) {
     found.release?.();
     return nextOffset;

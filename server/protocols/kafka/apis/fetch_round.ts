@@ -22,7 +22,7 @@ import {
   visibleBatchesOf,
   type ZoneFetch,
 } from "../../../partitions/mod.ts";
-import { type KafkaRecords, kafkaRecordsOf } from "../../../records/mod.ts";
+import { type KafkaRecords, kafkaRecordsOf, moveGapMarkerBelow } from "../../../records/mod.ts";
 import { WouldBlockError } from "../../../replication/mod.ts";
 import { type Admitted, UNRESERVED_READ_BYTES } from "../../mod.ts";
 import { lengthOf } from "../codec/mod.ts";
@@ -48,6 +48,12 @@ const RESPONSE_BYTES_MAX = 4 * READ_BYTES_MAX;
 const DELAY_MS_MAX = 5000;
 /** Minimum size of a batch that is copied or sent as a separate slice, in bytes. A smaller one is faster to move. */
 const SLICE_BYTES_MIN = { copied: 4 * 1024, sent: 32 * 1024 } as const;
+
+/**
+ * From this Fetch version on, all tested clients hide markers. kafka-go (version 10) and kafka-python 2.0 (version 4)
+ * don't. The others get a gap marker at its own offset, because KafkaJS and Sarama ignore the last offset of a batch.
+ */
+const HIDES_MARKERS_VERSION_MIN = 11;
 
 /** Number of partitions that are served from memory between two opportunities to yield. */
 const PARTITIONS_PER_YIELD_CHECK = 16;
@@ -315,6 +321,9 @@ export class FetchRound implements PollResult {
     { position, request }: { position: ConsumerPosition; request: PartitionRequest },
   ): PartitionResult {
     const { isUncommitted, partition } = position;
+    if (batches.isGapMarker && this.#call.version < HIDES_MARKERS_VERSION_MIN) {
+      moveGapMarkerBelow(batches.records[0]!, position.offset);
+    }
     this.bytes += lengthOf(batches.records);
     this.hasMore ||= hasMore;
     if (deferral !== "inFlight") {

@@ -13,7 +13,8 @@ class Compacted {
     try (var consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer())) {
       consumer.assign(List.of(place));
       consumer.seek(place, Long.parseLong(args[2]));
-      for (long end = consumer.endOffsets(List.of(place)).get(place); consumer.position(place) < end;) {
+      var follows = System.getenv("FOLLOW") != null;
+      for (long end = consumer.endOffsets(List.of(place)).get(place); follows || consumer.position(place) < end;) {
         for (var message : consumer.poll(Duration.ofSeconds(1))) {
           System.out.println(message.offset() + " " + message.key() + " " + message.value());
         }

@@ -1,4 +1,4 @@
-// The Go consumers for compacted.py: compacted sarama|kafka-go|franz-go BOOTSTRAP TOPIC OFFSET
+// The Go consumers for compacted.py: compacted sarama|sarama-v10|kafka-go|franz-go BOOTSTRAP TOPIC OFFSET
 package main
 
 import (
@@ -25,7 +25,7 @@ func show(offset int64, key, value []byte, end int64) {
 		value = []byte("null")
 	}
 	fmt.Printf("%d %s %s\n", offset, key, value)
-	if offset+1 >= end {
+	if offset+1 >= end && os.Getenv("FOLLOW") == "" {
 		os.Exit(0)
 	}
 }
@@ -34,8 +34,12 @@ func main() {
 	nodes, topic, start := os.Args[2:3], os.Args[3], must(strconv.ParseInt(os.Args[4], 10, 64))
 	ctx := context.Background()
 	switch os.Args[1] {
-	case "sarama":
-		client := must(sarama.NewClient(nodes, sarama.NewConfig()))
+	case "sarama", "sarama-v10":
+		config := sarama.NewConfig()
+		if os.Args[1] == "sarama-v10" {
+			config.Version = sarama.V2_1_0_0 // Fetch version 10
+		}
+		client := must(sarama.NewClient(nodes, config))
 		end := must(client.GetOffset(topic, 0, sarama.OffsetNewest))
 		for m := range must(must(sarama.NewConsumerFromClient(client)).ConsumePartition(topic, 0, start)).Messages() {
 			show(m.Offset, m.Key, m.Value, end)

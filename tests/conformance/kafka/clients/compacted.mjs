@@ -9,6 +9,7 @@ const groupId = `${topic}-${client}-${start}`;
 
 function show({ key, offset, value }, end) {
   console.log(`${offset} ${key} ${value ?? null}`);
+  if (process.env.FOLLOW) return;
   if (Number(offset) + 1 >= Number(end)) process.stdout.write("", () => process.exit(0));
 }
 

@@ -1,10 +1,10 @@
 """The verifier for compacted.sh, and its Python consumers.
 
     compacted.py judge BOOTSTRAP TOPIC DIR CONSUMER...    fills the topic (once per DIR), and runs the consumer
-    compacted.py librdkafka|aiokafka BOOTSTRAP TOPIC OFFSET
+    compacted.py librdkafka|aiokafka|kafka-python BOOTSTRAP TOPIC OFFSET
 
 A consumer receives the last three arguments. It prints "offset key value" for each message, with "null" for a
-tombstone, and exits when it reaches the end offset that the server reports.
+tombstone, and exits when it reaches the end offset that the server reports. If FOLLOW is set, it never exits.
 """
 
 import asyncio
@@ -17,6 +17,7 @@ import time
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
+FOLLOWS = "FOLLOW" in os.environ
 SEGMENT_BYTES = 1024 * 1024
 SETTINGS = {"cleanup.policy": "compact", "segment.bytes": str(SEGMENT_BYTES), "max.compaction.lag.ms": "500"}
 
@@ -29,7 +30,7 @@ def librdkafka(bootstrap, topic, offset):
     consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": topic, "enable.auto.commit": False})
     _, end = consumer.get_watermark_offsets(TopicPartition(topic, 0), 30)
     consumer.assign([TopicPartition(topic, 0, offset)])
-    while offset < end:
+    while FOLLOWS or offset < end:
         message = consumer.poll()
         assert message.error() is None, message.error()
         yield line(message.offset(), message.key(), message.value())
@@ -45,8 +46,21 @@ async def aiokafka(bootstrap, topic, offset):
         consumer.assign([place])
         consumer.seek(place, offset)
         end = (await consumer.end_offsets([place]))[place]
-        while await consumer.position(place) < end:
+        while FOLLOWS or await consumer.position(place) < end:
             message = await consumer.getone()
+            print(line(message.offset, message.key, message.value))
+
+
+def kafka_python(bootstrap, topic, offset):
+    from kafka import KafkaConsumer, TopicPartition as Place
+
+    place = Place(topic, 0)
+    consumer = KafkaConsumer(bootstrap_servers=bootstrap)
+    consumer.assign([place])
+    consumer.seek(place, offset)
+    end = consumer.end_offsets([place])[place]
+    while FOLLOWS or consumer.position(place) < end:
+        for message in consumer.poll(1000).get(place, []):
             print(line(message.offset, message.key, message.value))
 
 
@@ -118,5 +132,8 @@ if task == "judge":
     judge(bootstrap, topic, *rest)
 elif task == "aiokafka":
     asyncio.run(aiokafka(bootstrap, topic, int(rest[0])))
+elif task == "kafka-python":
+    kafka_python(bootstrap, topic, int(rest[0]))
 else:
-    print(*librdkafka(bootstrap, topic, int(rest[0])), sep="\n")
+    for each in librdkafka(bootstrap, topic, int(rest[0])):
+        print(each)
