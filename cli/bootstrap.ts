@@ -19,6 +19,7 @@ import { FailureError } from "./common/mod.ts";
 import { withProgress } from "./download_progress.ts";
 import {
   describeLosses,
+  describePausedMirror,
   restorePointLine,
   suggestRestorePoint,
   warningsOf,
@@ -68,11 +69,12 @@ export async function checkOrRestoreBackup(
       beforeFinish: () => requireNoCluster(hasCluster, dataDir),
       ...!bootstrap.acceptLoss && { onMissingData: () => rejectIncomplete(plan) },
     };
-    const { clusterId, holes } = await withProgress(
+    const { clusterId, holes, pausedMirrors } = await withProgress(
       { output, totalBytes: plan.bytes },
       (onProgress) => restore(plan, world, { ...options, onProgress }),
     );
-    for (const line of [...warningsOf(plan), ...describeLosses(plan, holes)]) {
+    const mirrors = pausedMirrors.map(describePausedMirror);
+    for (const line of [...warningsOf(plan), ...describeLosses(plan, holes), ...mirrors]) {
       logger.log("warn", line.trim());
     }
     logger.log("info", "restored the backup as a new cluster", { cluster: clusterId });

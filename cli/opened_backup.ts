@@ -147,3 +147,10 @@ function formatLimited<T>(items: readonly T[], textOf: (item: T) => string): str
   const texts = items.slice(0, WARNINGS_MAX).map(textOf);
   return omittedCount > 0 ? [...texts, `and ${grouped(omittedCount)} more`] : texts;
 }
+
+/** Explains the choices for a mirror that a restore has paused. */
+export function describePausedMirror(name: string): string {
+  return `The mirror ${name} is paused. walrus cli mirror resume --name ${name} continues the copy, ` +
+    "and deletes the restored records that the source has deleted. " +
+    `To keep them, run walrus cli mirror remove --name ${name} --keep-topics. Retention then applies.\n`;
+}

@@ -19,6 +19,7 @@ import { chownToDirectoryOwner, prepareDataDirectory, volumeOf } from "./data_di
 import type { RestoreDeps, RestoreFlags } from "./restore_command.ts";
 import {
   describeLosses,
+  describePausedMirror,
   restorePointLine,
   suggestRestorePoint,
   warningsOf,
@@ -48,7 +49,7 @@ export async function restoreIntoDirectory(
       output.out([restorePointLine(fullPlan), ...warningsOf(fullPlan)].join(""));
       const plan = await planDownload(fullPlan, { dataDir, disk, download: flags.download });
       const world = { disk, clock: new RealClock(), random: new RealRandom(), crc32c: disk.crc32c };
-      const { holes } = await withProgress(
+      const { holes, pausedMirrors } = await withProgress(
         { output, totalBytes: plan.bytes },
         (onProgress) => restore(plan, world, { nodeId, onProgress }),
       ).catch((error) => {
@@ -69,6 +70,7 @@ export async function restoreIntoDirectory(
             `from there, so each node needs this --bucket. Don't delete its objects while walrus cli check reports them as in use.\n`,
         );
       }
+      for (const name of pausedMirrors) output.out(describePausedMirror(name));
       output.out(
         `${losses.join("")}${outcome} in ${durationText(performance.now() - startMs)}. ` +
           `Start this node, then join the other nodes to it with empty disks:\n` +

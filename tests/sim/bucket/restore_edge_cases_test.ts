@@ -24,7 +24,8 @@ import type { Disk } from "../../../world/mod.ts";
 import { producedBatch } from "../../helpers/records/mod.ts";
 import { forgedSegment } from "../../helpers/world/forged_objects.ts";
 import { metricValue } from "../../helpers/metric_value.ts";
-import { STEP_MS_MAX } from "../directed_cluster.ts";
+import { CLIENT_PORT } from "../machine.ts";
+import { directedCluster, STEP_MS_MAX } from "../directed_cluster.ts";
 import { sendHttp } from "../clients/http_client.ts";
 import { openTransaction } from "../clients/open_transaction.ts";
 import { Gate, ProcessDisk } from "../process_world.ts";
@@ -696,4 +697,29 @@ Deno.test("A salvaged segment is backed up, and a transaction whose abort it has
   assert.deepEqual(await cluster.restoreCluster(), []);
   assert.deepEqual(await cluster.keysFrom(0), [0, 1, 4]);
   cluster.finish();
+});
+
+Deno.test("A restore pauses a running mirror, and names it", async () => {
+  const site = await backedUp("mirror");
+  const source = directedCluster("source", { nodes: 1, beside: { ...site, hostPrefix: "s" } });
+  await source.start();
+  const spec = {
+    name: "m",
+    bootstrap: `${source.machines[0]!.host}:${CLIENT_PORT}`,
+    configFile: "",
+    include: ".*",
+    exclude: "",
+    bytesPerSecond: 0,
+    copiesAcls: false,
+  };
+  await site.call(({ mirrors }) => mirrors.start(spec));
+  await site.nextRestorePoint();
+  site.loseAll();
+  const { pausedMirrors } = await site.clock.settle(site.write(site.first.drive.mount()));
+  assert.deepEqual(pausedMirrors, ["m"]);
+  assert.ok(await site.start());
+  const [status] = await site.call(({ mirrors }) => mirrors.list());
+  assert.equal(status!.state, "paused");
+  source.finish();
+  site.finish();
 });

@@ -71,6 +71,8 @@ export interface Restored {
   /** ⛔ Rule 8. The id is new, so that the old and the new cluster never write or delete under each other's prefix. */
   readonly clusterId: string;
   readonly holes: readonly Hole[];
+  /** The names of the mirrors that wait for `mirror resume`. */
+  readonly pausedMirrors: readonly string[];
 }
 
 /**
@@ -130,12 +132,17 @@ async function writeDirectory(
     }
     await logs.written();
     for (const partition of partitions) partition.addTo(plan.state);
+    const pausedMirrors = pauseMirrors(plan.state);
     const snapshot = snapshotFor(plan.state, identity);
     await beginWithSnapshot(store, { id: nodeId, snapshot, clock, logger: silentLogger });
     await store.close();
     await options.beforeFinish?.();
     await save({ hadUsers: hasLogins(plan.state), awaitsBucket: true });
-    return { clusterId: identity.clusterId!, holes: partitions.flatMap(({ holes }) => holes) };
+    return {
+      clusterId: identity.clusterId!,
+      holes: partitions.flatMap(({ holes }) => holes),
+      pausedMirrors,
+    };
   } catch (error) {
     await store.close().catch(() => {});
     throw error;
@@ -195,6 +202,13 @@ async function download(
     onProgress?.(bytes += segment.bytes! * batch.count / end);
     return byPlan.get(planned)!.take(segment, batch);
   });
+}
+
+/** ⛔ MR12. A running mirror would repeat the deletions that the restore has undone. Returns the mirrors' names. */
+function pauseMirrors({ mirrors }: MetadataState): string[] {
+  const copying = mirrors.values().filter(({ isPromoted }) => !isPromoted).toArray();
+  for (const mirror of copying) mirrors.set(mirror.spec.name, { ...mirror, isPaused: true });
+  return copying.map(({ spec }) => spec.name);
 }
 
 /** Encodes the metadata of a single-node cluster. The node registers its addresses and node epoch at startup. */
