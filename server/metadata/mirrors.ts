@@ -9,7 +9,7 @@ import type { CommandOf } from "./command.ts";
 import { isSkippable, type MirrorInfo, type MirrorStop } from "./mirror_info.ts";
 import type { Change } from "./outcome.ts";
 import type { MetadataState } from "./state.ts";
-import type { TopicInfo } from "./partition_info.ts";
+import type { PartitionInfo, TopicInfo } from "./partition_info.ts";
 import { aclKeyOf } from "./users.ts";
 
 /** Maximum number of mirrors. Each has connections from every node to every broker of its source. */
@@ -27,6 +27,18 @@ export function isLocalSetting(name: string): boolean {
 /** Returns the topics that a mirror copies. */
 export function topicsOfMirror({ topics }: MetadataState, name: string): TopicInfo[] {
   return topics.values().filter(({ mirror }) => mirror?.name === name).toArray();
+}
+
+/** Returns the end offset at which a partition was promoted, until its mirror is removed. */
+export function promotedEndOf(
+  { mirrors }: MetadataState,
+  { index, topic }: PartitionInfo,
+): number | undefined {
+  for (const { promoted } of mirrors.values()) {
+    const end = promoted.get(topic.name)?.ends[index];
+    if (end !== undefined) return end;
+  }
+  return undefined;
 }
 
 /** ⛔ MR1. @throws {RejectedError} if a mirror owns the topic. */

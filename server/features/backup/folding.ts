@@ -20,6 +20,7 @@ import {
   METADATA_WARNING_BYTES,
   neededUnfolded,
   type PartitionInfo,
+  promotedEndOf,
   segmentCountOf,
   type SegmentInfo,
   splitFirst,
@@ -143,7 +144,8 @@ export class Folding {
   #firstRetained(partition: PartitionInfo, first: readonly SegmentInfo[]): number {
     const { clock, segments } = this.#context, led = segments.leaderSegment(partition.name);
     if (led === undefined) return 0;
-    const view = { ...openSizeOf(led), wallMs: clock.earliestWallMs() };
+    const promotedEnd = promotedEndOf(this.#context.metadata.state, partition);
+    const view = { ...openSizeOf(led), promotedEnd, wallMs: clock.earliestWallMs() };
     return firstRetained(
       { ...partition, segments: [...first, ...partition.segments.slice(1)] },
       view,

@@ -24,7 +24,7 @@ const SHORT_TOMBSTONES =
 const ALWAYS_DIFFERENT = [
   "Aborted messages are not copied, and open transactions only once they end. So read_uncommitted reads as read_committed does.",
   "Users, passwords, quotas, broker settings, producer ids and transactional ids are not copied.",
-  "The copies have this cluster's default replication factor. Its retention counts from the time of the copy, but records that the source deletes are deleted here too.",
+  "The copies have this cluster's default replication factor. They follow the source's start offsets. Retention applies only after a promotion, and counts from the time of the copy.",
 ];
 
 /** Examines the source. @throws {RejectedError | UnavailableError} if it can't be mirrored at all. */

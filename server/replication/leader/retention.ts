@@ -47,6 +47,9 @@ const LOCAL_SEAL_BYTES_MIN = 1024 * 1024;
  */
 const SMALL_SEGMENTS = { bytes: 16 * 1024 * 1024, count: 100, ageMs: 1000 } as const;
 
+/** Kafka's default `segment.bytes`. Kafka serves up to this many expired bytes of a partition. */
+const KAFKA_SEGMENT_BYTES = 1024 * 1024 * 1024;
+
 /** The committed part of the open segment. */
 export interface OpenSize {
   /** See {@link entryBytesOf}. */
@@ -68,6 +71,13 @@ export interface RetentionView extends OpenSize {
   wallMs: number;
   /** Default: the topic's retention. */
   retention?: Retention;
+  /** The partition's end offset at its promotion, while the mirror exists. */
+  promotedEnd?: number | undefined;
+}
+
+/** Returns the limits that delete the topic's segments. ⛔ MR12. Only the source's start offset trims a copy. */
+export function enforcedRetentionOf(topic: TopicInfo): Retention {
+  return topic.mirror === undefined ? retentionOf(topic) : KEEP_ALL;
 }
 
 /**
@@ -86,7 +96,7 @@ export function entryBytesOf(
  * expires with the next segment.
  */
 export function firstRetained(partition: PartitionInfo, view: RetentionView): number {
-  const { bytes, ms, entries } = view.retention ?? retentionOf(partition.topic);
+  const { bytes, ms, entries } = view.retention ?? enforcedRetentionOf(partition.topic);
   const open = openSegmentOf(partition);
   const oldest = firstVisible(partition);
   if (bytes === null && ms === null && entries === null) return oldest;
@@ -106,7 +116,22 @@ export function firstRetained(partition: PartitionInfo, view: RetentionView): nu
     bytesLeft += entryBytesOf({ bytes: all!, length: length!, count: count! });
     messagesLeft += count!;
   }
-  return Math.max(first, oldest);
+  return maySourceRetain(partition, { ...view, first }) ? oldest : Math.max(first, oldest);
+}
+
+/**
+ * Whether the source of a promoted partition might still serve the expired segments before `first`. Kafka deletes a
+ * segment only when its last record expires. Without this delay, a lagging group would skip records after its move.
+ */
+function maySourceRetain(
+  partition: PartitionInfo,
+  { first, promotedEnd }: RetentionView & { first: number },
+): boolean {
+  if (promotedEnd === undefined) return false;
+  const expired = partition.segments.filter(({ number }) => number < first);
+  const expiredBytes = expired.reduce((sum, { bytes }) => sum + bytes!, 0);
+  const expiredEnd = partition.segments[expired.length]!.baseOffset;
+  return expiredEnd < promotedEnd && expiredBytes < KAFKA_SEGMENT_BYTES;
 }
 
 /** Returns the number of the first segment to retain locally. */

@@ -42,6 +42,23 @@ Deno.test("firstRetained() drops a segment when its seal is old enough", () => {
   assert.equal(firstRetained(partitionWith(counts, { ms: 9 * SEGMENT_MS + 1 }), view), 1);
 });
 
+Deno.test("firstRetained() applies only local retention to a mirror's copy", () => {
+  const retention = { ms: 1, bytes: 1, entries: 1 };
+  const partition = partitionWith([10, 10, 10], retention);
+  partition.topic.mirror = { name: "m", sourceId: "", createdMs: 0, stops: [] };
+  assert.equal(firstRetained(partition, view), 1);
+  assert.equal(firstRetained({ ...partition, deleteRecordsOffset: 10 }, view), 2);
+  assert.equal(firstRetained(partition, { ...view, retention }), 4);
+});
+
+Deno.test("firstRetained() drops promoted segments when all of them, or 1 GiB, have expired", () => {
+  const partition = partitionWith([10, 10, 10], { ms: 8 * SEGMENT_MS });
+  assert.equal(firstRetained(partition, { ...view, promotedEnd: 20 }), 3);
+  assert.equal(firstRetained(partition, { ...view, promotedEnd: 21 }), 1);
+  partition.segments[0]!.bytes = 2 ** 30;
+  assert.equal(firstRetained(partition, { ...view, promotedEnd: 21 }), 3);
+});
+
 Deno.test("firstRetained() needs only one exceeded limit", () => {
   const counts = [10, 10, 10];
   assert.equal(firstRetained(partitionWith(counts, { ms: SEGMENT_MS, bytes: 1e9 }), view), 4);

@@ -20,7 +20,7 @@ import {
   METADATA_SOFT_LIMIT_RATIO,
   openSegmentOf,
   type PartitionInfo,
-  retentionOf,
+  promotedEndOf,
   type SegmentInfo,
   segmentOf,
 } from "../../metadata/mod.ts";
@@ -29,6 +29,7 @@ import { ValueBatches } from "../../records/mod.ts";
 import { earliestWallMs, OpenSegment, requestRecovery } from "./open_segment.ts";
 import {
   DELETED_CHECKS_MIN,
+  enforcedRetentionOf,
   entryBytesOf,
   firstRetained,
   isBelowLogStart,
@@ -357,7 +358,7 @@ export class Segments {
     const partition = this.#context.metadata.state.partitions.get(name)!;
     const open = openSizeOf(segment);
     // Always call `isOlderThan`: it records when the first message arrived.
-    const retention = retentionOf(partition.topic);
+    const retention = enforcedRetentionOf(partition.topic);
     const isOld = segment.isOlderThan(retention.ms ?? Infinity, dateMs);
     const isOversize = shouldSealBySize(partition, open);
     const hasBucket = this.#context.storedLogs !== undefined;
@@ -377,7 +378,8 @@ export class Segments {
     const isTransferred = nextLeader !== null && !segment.isSealingLocally;
     if (isTransferred) segment.seal(nextLeader);
     const wallMs = retention.ms === null ? 0 : dateMs;
-    const first = firstRetained(partition, { ...open, wallMs });
+    const promotedEnd = promotedEndOf(this.#context.metadata.state, partition);
+    const first = firstRetained(partition, { ...open, promotedEnd, wallMs });
     if (first <= partition.segments[0]!.number) this.#retentionJob.forget(name);
     else this.#retentionJob.run(() => this.#trim(partition, segment, first), name);
     const unpinning = unpinningOf(partition, { ...open, wallMs: dateMs });
