@@ -1,5 +1,5 @@
 /**
- * MR11 with real clients: a copy has gaps at its start, in its middle and at its end.
+ * MR13 with real clients: a copy has gaps at its start, in its middle and at its end.
  */
 
 import assert from "node:assert/strict";

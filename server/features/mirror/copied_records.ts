@@ -8,7 +8,7 @@
  * | an aborted batch, a marker, or nothing | a gap record |
  *
  * A gap at the end closes with a marker, because a Kafka consumer advances only by batches. Fetches hide it from
- * applications (MR11). The leader epoch field of a stored batch has -2 minus the source's epoch. No other writer stores
+ * applications (MR13). The leader epoch field of a stored batch has -2 minus the source's epoch. No other writer stores
  * a value below -1, and reads overwrite it.
  *
  * @module
