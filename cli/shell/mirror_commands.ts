@@ -168,8 +168,9 @@ function skipCommand(deps: ShellDeps): Command {
 function recopyCommand(deps: ShellDeps): Command {
   return commandForOneMirror(deps, {
     name: "recopy",
-    summary: "Delete mirrored topics and copy them again.",
-    note: `Messages that the source no longer has are lost.\n${CONFIRMATION_NOTE}`,
+    summary: "Discard the messages of mirrored topics and copy them again.",
+    note:
+      `Messages that the source no longer has are lost. Groups keep their offsets.\nQueues deliver all messages again.\n${CONFIRMATION_NOTE}`,
     examples: ["mirror recopy orders", "mirror recopy orders payments --yes"],
   }).argument("<topic...>")
     .option("-y, --yes", "don't prompt for confirmation")
@@ -178,7 +179,9 @@ function recopyCommand(deps: ShellDeps): Command {
       const question = async () => {
         const mirror = await mustFind(client, name);
         const copies = mirror.topics.filter(({ name }) => topics.includes(name));
-        return `Delete ${listNames(topics)} in this cluster (${totalsText(copies)})?`;
+        return `Delete the messages of ${listNames(topics)} in this cluster (${
+          totalsText(copies)
+        })?`;
       };
       await requireConfirmation(deps, { question, yes });
       await client.http(`POST /v1/mirrors/${name}/recopy`, { topics }, SLOW_REQUEST);

@@ -44,6 +44,7 @@ import {
   logStartOffsetOf,
   type Metadata,
   MetadataState,
+  MirrorSelectors,
   openSegmentOf,
   requireUnmirrored,
   segmentAt,
@@ -110,6 +111,7 @@ export interface RegisterOptions extends Pick<ChangeOptions, "owner"> {
 /** Validates topic changes and proposes them. The broker and topic imports call it. */
 export class TopicAdmin implements MirroredTopics {
   readonly #deps: TopicAdminDeps;
+  readonly #mirrorSelectors = new MirrorSelectors();
   /** Earliest time for the next large command. See {@link MS_PER_PARTITION}. */
   #busyUntilMs = -Infinity;
   /** Number of partitions in this node's proposals that are not applied yet. */
@@ -207,6 +209,28 @@ export class TopicAdmin implements MirroredTopics {
     }, partitions);
   }
 
+  async replaceMirrored(
+    old: TopicInfo,
+    { settings, ...copy }: Parameters<MirroredTopics["replaceMirrored"]>[1],
+  ): Promise<void> {
+    const { clock, metadata, placer } = this.#deps;
+    const { name, ownSettings, replicationFactor, topicEpoch } = old;
+    const partitions = copy.startOffsets.length;
+    validatePartitionCount(partitions);
+    const requested = old.partitions.flatMap(({ assigned }) => assigned ? [assigned] : []);
+    const assigned = requested.length === partitions ? requested : undefined;
+    const command: Command = {
+      ...copy,
+      kind: "replaceCopy",
+      topic: name,
+      topicEpoch,
+      partitions: placer.placeFirst({ assigned, name, partitions, replicationFactor }),
+      settings: settingsInFormat(withSettings(ownSettings, settings), metadata.state.format),
+      wallMs: Math.max(0, Math.round(clock.wallMs())),
+    };
+    await this.#proposeWithinLimits(command, old, Math.max(0, partitions - old.partitions.length));
+  }
+
   validateMirrored(
     name: string,
     { after, partitions }: { after: number; partitions: number },
@@ -223,7 +247,11 @@ export class TopicAdmin implements MirroredTopics {
     }
   }
 
-  /** Returns the topic, or `undefined` if it doesn't exist. With `create`, auto-creates it if that is enabled. */
+  /**
+   * Returns the topic, or `undefined` if it doesn't exist. With `create`, auto-creates it if that is enabled.
+   *
+   * @throws {UnknownTopicError} instead of creating a name that a mirror selects. The topic would keep its copy out.
+   */
   async find(
     topic: string,
     { create = false, owner = "" } = {},
@@ -232,6 +260,14 @@ export class TopicAdmin implements MirroredTopics {
     const existing = this.#findLocally(topic) ?? await this.#refreshAndFind(topic);
     const { defaults } = this.#deps;
     if (existing !== undefined || !create || !defaults.get("autoCreateTopics")) return existing;
+    const mirror = this.#mirrorSelectors.find(this.#deps.metadata.state.mirrors, topic);
+    if (mirror !== undefined) {
+      throw new UnknownTopicError(
+        topic,
+        `it is not created automatically, because the mirror ${mirror} selects this name. ` +
+          `Create it in the source, or here with "walrus cli register ${topic}", or exclude it from the mirror`,
+      );
+    }
     const partitions = defaults.get("numPartitions");
     await this.#proposeCreation(this.creation(topic, { owner, partitions, settings: {} }));
     return this.#findLocally(topic);

@@ -22,12 +22,15 @@ import {
 /** The topic or partition does not exist. */
 export class UnknownTopicError extends Error {
   override readonly name = "UnknownTopicError";
-  /** @param topic Name of the topic or partition. */
-  constructor(readonly topic: string) {
+  /**
+   * @param topic Name of the topic or partition.
+   * @param advice Replaces the default advice.
+   */
+  constructor(readonly topic: string, advice?: string) {
     const hint = topic.includes("/")
       ? "the topic or partition does not exist"
       : `create it with "walrus cli register ${topic}", or list the topics with "walrus cli topics"`;
-    super(`unknown topic ${topic}: ${hint}`);
+    super(`unknown topic ${topic}: ${advice ?? hint}`);
   }
 }
 

@@ -617,6 +617,17 @@ const COMMANDS = {
   putQuota: struct({ name: string, quota }),
   /** Replaces the stored signing keys of an issuer. */
   putIssuerKeys: struct({ name: string, source: string, json: string }),
+  /** Replaces a copy by an empty one, and keeps its groups' offsets. See `mirror_recopy.ts`. */
+  replaceCopy: struct({
+    ...COPY,
+    sourceId: string,
+    partitions: segmentNodes,
+    settings: topicSettings,
+    startOffsets: list(u64),
+    /** By partition, the offset up to which the old copy agrees with the source. Default: 0. */
+    commonEnds: list(u64),
+    wallMs: u64,
+  }),
 };
 
 /** The command type for the given kinds. */

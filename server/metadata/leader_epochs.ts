@@ -1,7 +1,7 @@
 /**
  * The leader epochs that Kafka clients see (KIP-320). An epoch names a history of the partition. It changes only if
  * offsets may be reused for other messages: after a restore, a seal with possible data loss, or the re-creation of the
- * topic. Its value is the number of the history's first segment.
+ * topic. Its value is the number of the history's first segment. `mirror_recopy.ts` describes the one exception.
  *
  * A rollover or a failover doesn't change the epoch. Neither revokes a message that a consumer has read, and clients
  * handle each new epoch as a possible truncation (docs/internals/partitions.md).
@@ -9,12 +9,19 @@
  * @module
  */
 
-import type { EpochStart, PartitionInfo } from "./partition_info.ts";
+import type { EpochStart, PartitionInfo, TopicInfo } from "./partition_info.ts";
 
 /** Maximum length of `PartitionInfo.epochStarts`. */
 export const EPOCH_STARTS_MAX = 16;
 
-type WithEpochs = Pick<PartitionInfo, "epochStarts" | "topicEpoch">;
+type WithEpochs = Pick<PartitionInfo, "epochStarts" | "topicEpoch"> & {
+  readonly topic?: Pick<TopicInfo, "firstTopicEpoch">;
+};
+
+/** Returns the partition's first leader epoch. It includes the copies that a recopy has replaced. */
+export function firstEpochOf({ topic, topicEpoch }: WithEpochs): number {
+  return topic?.firstTopicEpoch ?? topicEpoch;
+}
 
 /** Returns the partition's current leader epoch. */
 export function leaderEpochOf({ epochStarts, topicEpoch }: WithEpochs): number {
@@ -45,15 +52,17 @@ export interface EpochEnd {
  * this one was restored from it. Its epoch is then the first of `epochStarts`.
  */
 export function endOfEarlierEpoch(
-  { epochStarts = [], topicEpoch }: WithEpochs,
+  partition: WithEpochs,
   requested: number,
 ): EpochEnd {
-  if (requested < topicEpoch && requested !== epochStarts[0]?.leaderEpoch) {
+  const { epochStarts = [] } = partition;
+  const firstEpoch = firstEpochOf(partition);
+  if (requested < firstEpoch && requested !== epochStarts[0]?.leaderEpoch) {
     return { leaderEpoch: requested, endOffset: 0 };
   }
   const later = epochStarts.filter(({ leaderEpoch }) => leaderEpoch > requested);
   return {
-    leaderEpoch: epochStarts[epochStarts.length - later.length - 1]?.leaderEpoch ?? topicEpoch,
+    leaderEpoch: epochStarts[epochStarts.length - later.length - 1]?.leaderEpoch ?? firstEpoch,
     endOffset: Math.min(...later.map(({ offset }) => offset)),
   };
 }

@@ -11,6 +11,7 @@ import type { Change } from "./outcome.ts";
 import type { MetadataState } from "./state.ts";
 import type { PartitionInfo, TopicInfo } from "./partition_info.ts";
 import { aclKeyOf } from "./users.ts";
+import { endRecopy, replaceCopy, setFirstOffset } from "./mirror_recopy.ts";
 
 /** Maximum number of mirrors. Each has connections from every node to every broker of its source. */
 export const MIRRORS_MAX = 8;
@@ -58,6 +59,7 @@ type MirrorCommand = CommandOf<
   | "stopCopy"
   | "skipStops"
   | "deleteCopy"
+  | "replaceCopy"
   | "mirrorAcls"
   | "promoteTopics"
 >;
@@ -126,6 +128,8 @@ function changeMirror(
         state.apply({ ...command, kind: "deleteTopic" }, changes);
       }
       return null;
+    case "replaceCopy":
+      return replaceCopy(state, command, changes);
     case "stopCopy":
     case "skipStops":
       changeStops(topics.get(command.topic), command);
@@ -135,7 +139,7 @@ function changeMirror(
         ? null
         : mirrorAcls(state, { ...command, mirror }, changes);
     case "promoteTopics":
-      return promote(state, { ...command, mirror });
+      return promote(state, { ...command, mirror }, changes);
   }
 }
 
@@ -164,6 +168,7 @@ function mirrorAcls(
 function promote(
   state: MetadataState,
   { isAll, mirror, topics }: Resolved<"promoteTopics">,
+  changes: Change[],
 ): string | null {
   const { name } = mirror.spec, left = topics.filter(({ topic }) => !mirror.promoted.has(topic));
   const isUnchanged = left.every(({ ends, topic, topicEpoch }) => {
@@ -177,6 +182,7 @@ function promote(
   for (const { ends, topic } of left) {
     const info = state.topics.get(topic)!;
     mirror.promoted.set(topic, { sourceId: info.mirror?.sourceId ?? "", ends });
+    for (const partition of info.partitions) endRecopy(partition, ends[partition.index]!, changes);
     delete info.mirror;
   }
   if (isAll) state.mirrors.set(name, { ...mirror, isPaused: false, isPromoted: true });
@@ -206,8 +212,7 @@ function mirrorTopic(
   if (topic === undefined) return null;
   topic.mirror ??= { name, sourceId, createdMs: wallMs, stops: [] };
   for (const partition of topic.partitions.slice(from)) {
-    const baseOffset = partition.cursor = startOffsets[partition.index - from] ?? 0;
-    partition.segments[0] = { ...partition.segments[0]!, baseOffset };
+    setFirstOffset(partition, startOffsets[partition.index - from] ?? 0);
   }
   return null;
 }

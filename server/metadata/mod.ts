@@ -29,6 +29,8 @@ export * from "./queue_state_bytes.ts";
 export * from "./queues.ts";
 export * from "./salvage.ts";
 export * from "./mirror_info.ts";
+export * from "./mirror_recopy.ts";
+export * from "./mirror_selection.ts";
 export * from "./mirrors.ts";
 export * from "./secret_state.ts";
 export * from "./snapshot.ts";

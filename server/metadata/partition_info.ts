@@ -94,6 +94,8 @@ export interface TopicInfo {
   readonly leads: LeaderCounts;
   /** Set while the topic is a read-only copy of another cluster's. */
   mirror?: TopicMirror;
+  /** The epoch of the first copy, if a recopy has replaced it. Offsets that were committed since then apply. */
+  firstTopicEpoch?: number;
 }
 
 /** The metadata of a partition. All segments except the last one are sealed. */

@@ -120,7 +120,9 @@ const HEAD = struct({
 /** The dictionary of node epochs and bucket prefixes. It follows the queues and precedes the topics. */
 const DICTIONARY = list(string);
 
-const TOPIC: Field<Omit<TopicInfo, "leads" | "mirror" | "partitions" | "settings">> = struct({
+const TOPIC: Field<
+  Omit<TopicInfo, "firstTopicEpoch" | "leads" | "mirror" | "partitions" | "settings">
+> = struct({
   name: string,
   replicationFactor: u32,
   reassignments: u32,
@@ -260,6 +262,7 @@ export function* encodeSnapshotInSteps(
   for (const topic of capture.topics) {
     TOPIC.write(topics, topic);
     if (format >= 2) TOPIC_MIRROR.write(topics, topic.mirror ?? null);
+    if (format >= 3) topics.u32(topic.firstTopicEpoch ?? 0);
     topics.u32(topic.partitions.length);
     for (const partition of topic.partitions) {
       writePartition(topics, capture.take(partition), { epochs, format });
@@ -413,6 +416,8 @@ function* readTopic(reader: ByteReader, context: Context): Generator<void> {
   const topic: TopicInfo = { ...fields, settings, partitions: [], leads: new Counts() };
   const mirror = state.format >= 2 ? TOPIC_MIRROR.read(reader) : null;
   if (mirror !== null) topic.mirror = mirror;
+  const firstTopicEpoch = state.format >= 3 ? reader.u32() : 0;
+  if (firstTopicEpoch > 0) topic.firstTopicEpoch = firstTopicEpoch;
   state.topics.set(name, topic);
   const count = reader.u32();
   for (let index = 0; index < count; index++) {

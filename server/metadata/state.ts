@@ -218,6 +218,7 @@ export class MetadataState {
       case "removeMirror":
       case "mirrorTopic":
       case "deleteCopy":
+      case "replaceCopy":
       case "stopCopy":
       case "skipStops":
       case "mirrorAcls":

@@ -17,6 +17,7 @@ import {
 import { findEndOffsets } from "../partitions/mod.ts";
 import { groupsReport, reportedPartitions } from "./groups_report.ts";
 import { SharedReports } from "./shared_reports.ts";
+import { hasTopicEpoch } from "../metadata/mod.ts";
 
 /** Selects a page of groups, in the order of their names. */
 export interface GroupQuery {
@@ -103,7 +104,8 @@ export class GroupReports {
       partitions.some((each) => {
         if (isGroupState(each)) return topic === undefined;
         const now = routes.partitionNow(each.name);
-        return now?.topicEpoch === each.topicEpoch && (topic ?? now.topic.name) === now.topic.name;
+        return hasTopicEpoch(now, each.topicEpoch) &&
+          (topic === undefined || topic === now?.topic.name);
       });
     for (const [name, report] of members) if (isAssigned(report) && matches(name)) add(name);
     await this.#scan((group) => {
@@ -145,7 +147,11 @@ export class GroupReports {
     let count = 0;
     for (; count < names.length && positions.length < offsetsMax; count++) {
       const name = names[count]!, group = stored.peek(name);
-      for (const offset of group?.offsets ?? []) positions.push(offset);
+      // The offset of a newer copy replaces the row of an older one.
+      const offsets = group?.offsets.sort((a, b) =>
+        a.partition.topicEpoch - b.partition.topicEpoch
+      );
+      for (const offset of offsets ?? []) positions.push(offset);
       const report = loaded.get(name) ?? (group && emptyReportOf(group));
       if (report) members.push(report);
       await maybeYield();

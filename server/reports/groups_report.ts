@@ -10,7 +10,12 @@
 import type { GroupOffset, GroupReport, TopicLag } from "../common/mod.ts";
 import { inCurrentEpoch, type StoredOffset } from "../features/groups/offsets/mod.ts";
 import type { MembersReport } from "../features/groups/mod.ts";
-import { logStartOffsetOf, type PartitionInfo, partitionName } from "../metadata/mod.ts";
+import {
+  hasTopicEpoch,
+  logStartOffsetOf,
+  type PartitionInfo,
+  partitionName,
+} from "../metadata/mod.ts";
 
 /** Input of {@link groupsReport}. */
 export interface GroupsView {
@@ -60,7 +65,7 @@ export async function groupsReport(view: GroupsView): Promise<GroupReport[]> {
   for (const stored of positions) {
     if (++rowCount % ROWS_PER_CHECK === 0) await maybeYield();
     const partition = partitionNow(stored.partition.name);
-    if (partition?.topicEpoch !== stored.partition.topicEpoch) continue;
+    if (!partition || !hasTopicEpoch(partition, stored.partition.topicEpoch)) continue;
     const { commitMetadata, offset } = inCurrentEpoch(partition, stored);
     const committed_ms = commitMetadata?.committedMs ?? null;
     put(stored.groupId, partition.name, { committedOffset: offset, committed_ms, member: null });

@@ -27,6 +27,7 @@ import type {
   Metadata,
   MetadataMachine,
   NodeInfo,
+  TopicInfo,
 } from "../../metadata/mod.ts";
 import type { Metrics } from "../../metrics/mod.ts";
 import type { RangeCache, Routes, Takeovers, WatermarkWatcher } from "../../partitions/mod.ts";
@@ -144,6 +145,17 @@ export interface MirroredTopics {
       from: number;
       settings: SettingChanges;
       startOffsets: number[];
+    },
+  ): Promise<void>;
+  /** Replaces a copy by an empty one. See `replaceCopy` in metadata/command.ts. */
+  replaceMirrored(
+    old: TopicInfo,
+    copy: {
+      mirror: string;
+      sourceId: string;
+      settings: SettingChanges;
+      startOffsets: number[];
+      commonEnds: number[];
     },
   ): Promise<void>;
   /** Throws if the copy could not be created `after` that many other new partitions. */

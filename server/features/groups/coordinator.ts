@@ -18,7 +18,12 @@ import {
   PREPAID,
   type StoredGroups,
 } from "./offsets/mod.ts";
-import { type MetadataState, openSegmentOf, topicOfPartition } from "../../metadata/mod.ts";
+import {
+  hasTopicEpoch,
+  type MetadataState,
+  openSegmentOf,
+  topicOfPartition,
+} from "../../metadata/mod.ts";
 import type { Metrics } from "../../metrics/mod.ts";
 import type { PartitionId } from "./assignor.ts";
 import {
@@ -471,13 +476,10 @@ export class GroupCoordinator implements GroupApi {
             return add(id, { protocolType: "consumer", ...JSON.parse(state.metadata) });
           }
           // Ignore leftover offsets of deleted topics: they can't be described or deleted.
-          if (
-            partitions.some(({ name, topicEpoch }) =>
-              routes.partitionNow(name)?.topicEpoch === topicEpoch
-            )
-          ) {
-            add(id, {});
-          }
+          const hasOffsets = partitions.some(({ name, topicEpoch }) =>
+            hasTopicEpoch(routes.partitionNow(name), topicEpoch)
+          );
+          if (hasOffsets) add(id, {});
         },
       );
       for (const name of queues) add(name, UNUSED_QUEUE);

@@ -17,6 +17,7 @@ import {
 } from "./offsets/mod.ts";
 import { earliestWallMs } from "../../replication/mod.ts";
 import { assertContained } from "../contract/mod.ts";
+import { hasTopicEpoch } from "../../metadata/mod.ts";
 
 /** Time for which an empty group without offsets stays visible, in milliseconds. */
 const EMPTY_GROUP_MS = 60_000;
@@ -66,15 +67,22 @@ export class GroupExpiry {
   }
 
   #assertUnused(groupId: string, { commitMetadata, partition }: StoredOffset): void {
-    const { emptySinceMs, routes } = this.#deps, { name, topicEpoch } = partition;
+    const { emptySinceMs } = this.#deps;
     if (!isGroupState(partition)) {
-      if (routes.isDeleted({ partition: name, topicEpoch })) return;
+      if (this.#isDeleted(partition)) return;
       assertContained(
         commitMetadata !== null,
         "an offset that was committed over HTTP never expires",
       );
     }
     assertContained(emptySinceMs(groupId) < Infinity, "a group with members never expires");
+  }
+
+  /** ⛔ MR14. The offsets of a replaced copy still apply. */
+  #isDeleted({ name, topicEpoch }: StoredOffset["partition"]): boolean {
+    const { routes } = this.#deps;
+    return routes.isDeleted({ partition: name, topicEpoch }) &&
+      !hasTopicEpoch(routes.partitionNow(name), topicEpoch);
   }
 
   #expiredOf(
@@ -93,7 +101,7 @@ export class GroupExpiry {
       const ageMs = isCopy ? 0 : wallMs - (commitMetadata?.committedMs ?? Infinity);
       // ⛔ A topic that is only missing from local metadata may be new.
       return Math.min(ageMs, emptyMs) > retentionMs ||
-        routes.isDeleted({ partition: partition.name, topicEpoch: partition.topicEpoch });
+        this.#isDeleted(partition);
     });
   }
 }

@@ -11,9 +11,11 @@ import {
   withLimit,
 } from "../../common/mod.ts";
 import {
+  isRecopied,
   isSkippable,
   type MirrorInfo,
   type MirrorSpec,
+  openSegmentOf,
   requireFormat,
   type TopicInfo,
   topicsOfMirror,
@@ -33,6 +35,8 @@ import type { Source, SourceAddress } from "./source.ts";
 import { TopicSync } from "./topic_sync.ts";
 import { MIRROR_RPC, type MirrorNodes } from "./mirror_nodes.ts";
 import type { RunningMirror } from "./running_mirror.ts";
+import { findEndOffsets } from "../../partitions/mod.ts";
+import { Recopy } from "./recopy.ts";
 
 const MIRRORS = { name: "A mirror", format: 2 };
 const NAME = /^\w[\w.-]{0,63}$/;
@@ -98,7 +102,7 @@ export class MirrorAdmin implements Mirrors {
     return plan;
   }
 
-  /** Otherwise a status would show no lag at first, and a consumer could create a topic before the mirror does. */
+  /** Otherwise a status would show no lag at first. */
   #createTopics(mirror: Pick<MirrorInfo, "clusterId" | "spec">): Promise<void> {
     return this.#withSource(addressOf(mirror), async (source) => {
       const sync = new TopicSync(this.#context, { source, spec: mirror.spec });
@@ -157,10 +161,10 @@ export class MirrorAdmin implements Mirrors {
         `the mirror ${mirror} is paused: first run ${commandOf(mirror, "resume")}`,
       );
     }
-    // ⛔ If the source is down, the copy may be all that is left.
-    await this.#withSource(addressOf(info), (source) => source.metadata([]));
-    await this.#delete(topics);
-    await withLimit(this.#context.clock, CREATION_MS_MAX, this.#createTopics(info));
+    await this.#withSource(
+      addressOf(info),
+      (source) => new Recopy(this.#context, { source, spec: info.spec }).run(topics),
+    );
   }
 
   async remove(mirror: string, topics: "keep" | "delete" | null): Promise<void> {
@@ -173,6 +177,7 @@ export class MirrorAdmin implements Mirrors {
     }
     await this.pause(mirror);
     if (topics === "delete") await this.#delete(this.#topicsOf(mirror, null));
+    else await this.#promoteRecopied(mirror);
     await this.#context.metadata.propose({ kind: "removeMirror", mirror });
     await this.#nodes.drain();
   }
@@ -190,6 +195,23 @@ export class MirrorAdmin implements Mirrors {
     const mirror = this.#running.get(request.name);
     if (mirror !== undefined && this.#context.isRaftLeader()) return mirror.promote(request);
     throw new UnavailableError("nothing was promoted, because the Raft leader has changed: retry");
+  }
+
+  /** ⛔ MR14. Consumers may be ahead of a replaced copy. Only a promotion records the end that they go back to. */
+  async #promoteRecopied(mirror: string): Promise<void> {
+    const { metadata, routes } = this.#context;
+    const copies = this.#topicsOf(mirror, null).filter(({ partitions }) =>
+      partitions.some(isRecopied)
+    );
+    if (copies.length === 0) return;
+    const names = copies.flatMap(({ partitions }) => partitions.map(({ name }) => name));
+    const found = await findEndOffsets(routes, names);
+    const topics = copies.map(({ name: topic, partitions, topicEpoch }) => ({
+      topic,
+      topicEpoch,
+      ends: partitions.map((each) => found.get(each.name)?.next ?? openSegmentOf(each).baseOffset),
+    }));
+    await metadata.propose({ kind: "promoteTopics", mirror, topics, isAll: false });
   }
 
   #delete(topics: readonly TopicInfo[]): Promise<void> {

@@ -99,7 +99,7 @@ export interface Mirrors {
   resume(name: string): Promise<void>;
   /** Lets the stopped partitions of these topics, or of all, continue without the records that can't be copied. */
   skip(name: string, topics: readonly string[] | null): Promise<{ partitions: number }>;
-  /** Deletes the copies of these topics. The mirror copies them again. */
+  /** Empties these copies, and keeps their groups' offsets. Deletes those that are excluded, or gone in the source. */
   recopy(name: string, topics: readonly string[]): Promise<void>;
   /** Makes copies writable. After an error, all of them are promoted or none, and the call can be repeated. */
   promote(request: PromotionRequest): Promise<Promotion>;

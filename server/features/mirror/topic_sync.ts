@@ -4,9 +4,8 @@
  * @module
  */
 
-import { RE2JS } from "re2js";
 import { forEachConcurrently, RejectedError, type SettingChanges } from "../../common/mod.ts";
-import type { MirrorSpec } from "../../metadata/mod.ts";
+import { type MirrorSpec, selectorOf } from "../../metadata/mod.ts";
 import {
   COMMAND_LIMIT,
   explain,
@@ -48,7 +47,7 @@ export class TopicSync {
 
   /** Returns the topics that the mirror copies or should copy. @throws {RejectedError} if a pattern is invalid. */
   select(topics: readonly SourceTopic[]): SourceTopic[] {
-    const include = compile(this.#spec.include), exclude = compile(this.#spec.exclude);
+    const isSelected = selectorOf(this.#spec);
     return topics.filter((topic) => {
       const { error, isInternal, name } = topic,
         local = this.#context.metadata.state.topics.get(name);
@@ -60,7 +59,7 @@ export class TopicSync {
         return false;
       }
       if (isInternal || INTERNAL_TOPICS.includes(name)) return false;
-      if (!include.matches(name) || exclude.matches(name)) return false;
+      if (!isSelected(name)) return false;
       const reason = local === undefined ? error : "this cluster already has a topic of that name";
       if (reason !== null) this.skip(topic, reason);
       return reason === null;
@@ -132,17 +131,5 @@ export class TopicSync {
       (local.ownSettings[key] ?? null) === value
     );
     if (!isSame) await mirroredTopics.changeSettings(name, settings);
-  }
-}
-
-function compile(pattern: string): RE2JS {
-  try {
-    return RE2JS.compile(pattern);
-  } catch (error) {
-    throw new RejectedError(
-      `invalid topic pattern ${pattern}: ${
-        (error as Error).message
-      }. Use a regular expression, such as orders.*|payments`,
-    );
   }
 }

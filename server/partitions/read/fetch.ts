@@ -12,6 +12,7 @@ import { type BufferLease, OffsetOutOfRangeError } from "../../common/mod.ts";
 import {
   type FoldedRange,
   isFolded,
+  isRecopied,
   leaderEpochOf,
   logStartOffsetOf,
   openSegmentOf,
@@ -142,6 +143,13 @@ async function retryWhileStale(
       startOffset: logStartOffsetOf(info),
       leaderEpoch: leaderEpochOf(info),
     };
+    // ⛔ MR14. The new copy may start later than the one that the consumer was reading.
+    if (
+      spec.maySkipToStart && spec.offset < place.startOffset && isRecopied(info) &&
+      info.deleteRecordsOffset === 0
+    ) {
+      spec = { ...spec, offset: place.startOffset };
+    }
     try {
       validateOffset(info, spec.offset);
       if (spec.count === 0) return emptyFetchAt(routes, viewOf(routes, info), spec.offset)!;

@@ -18,6 +18,8 @@ export interface FetchSpec extends Isolation, BlockingMode {
   topicId?: string | null;
   /** Whether the consumer is in this node's zone. If so, the fetch waits for the local replica to catch up. */
   isZoneLocal?: boolean;
+  /** Whether the fetch passes over offsets that a recopy has removed. An error would send a Kafka client to the end. */
+  maySkipToStart?: boolean;
 }
 
 /**

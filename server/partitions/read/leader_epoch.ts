@@ -7,6 +7,7 @@
 
 import { FencedLeaderEpochError, UnknownLeaderEpochError } from "../../common/mod.ts";
 import {
+  commonEndOf,
   endOfEarlierEpoch,
   type EpochEnd,
   leaderEpochOf,
@@ -72,7 +73,9 @@ export async function routeEpochEnd(
     const endOffset = await findHighWatermark(routes, partition);
     // If the epoch has ended in the meantime, `endOffset` belongs to a later one.
     info = await routes.mustFindPartition(partition);
-    if (leaderEpoch === leaderEpochOf(info)) return { leaderEpoch, endOffset };
+    if (leaderEpoch === leaderEpochOf(info)) {
+      return { leaderEpoch, endOffset: Math.max(endOffset, commonEndOf(info)) };
+    }
   }
   const end = endOfEarlierEpoch(info, leaderEpoch);
   return { ...end, endOffset: Math.max(end.endOffset, logStartOffsetOf(info)) };

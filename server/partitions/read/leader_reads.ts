@@ -6,7 +6,7 @@
  */
 
 import { OffsetOutOfRangeError, UnavailableError } from "../../common/mod.ts";
-import { openSegmentOf } from "../../metadata/mod.ts";
+import { commonEndOf, openSegmentOf } from "../../metadata/mod.ts";
 import type { OpenSegment } from "../../replication/mod.ts";
 import { binary, defineService, rpc } from "../../rpc/mod.ts";
 import { readFromDisk } from "../cache/mod.ts";
@@ -105,7 +105,8 @@ export async function readLeaderSegment(
 ): Promise<OpenSegmentRecords> {
   const { offset, count, maxBytes } = request;
   const { highWatermark, transactions } = led;
-  if (offset > highWatermark) {
+  // ⛔ MR14. A consumer that is ahead of a replaced copy waits. An error would reset its position.
+  if (offset > highWatermark && offset > commonEndOf(routes.partitionNow(request.partition))) {
     throw new OffsetOutOfRangeError(
       `offset ${offset} is beyond the high watermark ${highWatermark} of ${request.partition}`,
     );

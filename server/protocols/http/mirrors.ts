@@ -149,7 +149,7 @@ export const MIRROR_ROUTES: readonly Route[] = [
     summary: "Copy topics again",
     params: MirrorPath,
     json: only({ topics: listOf(TopicName) }).openapi("MirrorRecopy"),
-    response: noContent("The copies are deleted. The mirror creates them again"),
+    response: noContent("The copies are empty, and the mirror fills them again"),
   }, ({ broker, json, params }) => broker.mirrors.recopy(params.name, json.topics)),
 
   route(

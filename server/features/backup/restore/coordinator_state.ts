@@ -23,7 +23,7 @@ import {
   type PartitionIdentity,
   type StoredOffset,
 } from "../../groups/offsets/mod.ts";
-import { type PartitionInfo, topicOfPartition } from "../../../metadata/mod.ts";
+import { hasTopicEpoch, type PartitionInfo, topicOfPartition } from "../../../metadata/mod.ts";
 import { KeyedMessages, ValueBatches } from "../../../records/mod.ts";
 import { TransactionalId } from "../../transactions/transactional_id.ts";
 
@@ -76,7 +76,7 @@ export class CoordinatorState {
   offsetsOf(
     partition: PartitionInfo,
   ): { group: string; owner: string; offset: number; metadata: string | null }[] {
-    const { name, topic: { name: topic }, topicEpoch } = partition;
+    const { name, topic: { name: topic } } = partition;
     if (this.#ofTopic?.topic !== topic) {
       const all = this.#table.groups.values().flatMap(({ offsets, owner }) =>
         offsets.filter((each) => topicOfPartition(each.partition.name) === topic).map((each) => ({
@@ -86,9 +86,11 @@ export class CoordinatorState {
       );
       this.#ofTopic = { topic, offsets: Map.groupBy(all, (each) => each.partition.name) };
     }
-    return (this.#ofTopic.offsets.get(name) ?? []).filter((each) =>
-      each.partition.topicEpoch === topicEpoch
-    ).map((stored) => {
+    const oldestFirst = (this.#ofTopic.offsets.get(name) ?? [])
+      .filter((each) => hasTopicEpoch(partition, each.partition.topicEpoch))
+      .sort((a, b) => a.partition.topicEpoch - b.partition.topicEpoch);
+    const newest = new Map(oldestFirst.map((each) => [each.groupId, each]));
+    return Array.from(newest.values(), (stored) => {
       const { commitMetadata, offset } = inCurrentEpoch(partition, stored),
         { groupId: group, owner } = stored;
       return { group, owner, offset, metadata: commitMetadata?.metadata ?? null };

@@ -32,6 +32,7 @@ import {
   encodeSnapshot,
   FIRST_SECRET,
   hasLogins,
+  hasTopicEpoch,
   type MetadataState,
   NEW_BACKUP_HISTORY,
 } from "../../../metadata/mod.ts";
@@ -125,7 +126,7 @@ async function writeDirectory(
     if (plan.cursors !== null) {
       const ends = new Map(plan.partitions.map((planned) => [planned.info.name, planned]));
       const endOf = ({ topicEpoch, name }: { topicEpoch: number; name: string }) =>
-        ends.get(name)?.info.topicEpoch === topicEpoch ? ends.get(name)!.endOffset : null;
+        hasTopicEpoch(ends.get(name)?.info, topicEpoch) ? ends.get(name)!.endOffset : null;
       partitions.push(new RestoredPartition(deps, plan.cursors));
       const records = plan.coordinator.rewritten({ clock, random, crc32c, endOf, newProducerId });
       await partitions.at(-1)!.replaceWith(records);

@@ -20,8 +20,13 @@ import {
   TOPIC_SETTINGS,
 } from "../../../metadata/mod.ts";
 import { fetchPartition, findHighWatermark, type Routes } from "../../../partitions/mod.ts";
-import { type CommitMetadata, decodeOffsetRecord } from "./offset_record.ts";
+import {
+  type CommitMetadata,
+  decodeOffsetRecord,
+  type PartitionIdentity,
+} from "./offset_record.ts";
 import { OffsetTable, type OffsetTableOptions } from "./offset_table.ts";
+import { afterRecopy, ReplacedOffsets, withLeaderEpoch } from "./recopied_offsets.ts";
 
 /** The name of the offsets topic. It is not a valid name for a client's topic. */
 export const INTERNAL_OFFSETS_TOPIC = "$offsets";
@@ -60,8 +65,11 @@ export interface CommittedGroupOffset {
  */
 export function inCurrentEpoch(
   partition: PartitionInfo,
-  stored: CommittedGroupOffset,
+  stored: CommittedGroupOffset & { readonly partition?: PartitionIdentity },
 ): CommittedGroupOffset {
+  if (partition.topic.firstTopicEpoch !== undefined) {
+    return afterRecopy(partition, { partition, ...stored });
+  }
   const { commitMetadata, offset } = stored, leaderEpoch = leaderEpochOf(partition);
   if (commitMetadata === null || commitMetadata.leaderEpoch >= leaderEpoch) return stored;
   // Clients that track no epoch commit -1 or 0. A topic's first epoch is at least 1.
@@ -127,7 +135,7 @@ export class CommittedOffsets {
       first = logStartOffsetOf(partition),
       found = new Map<string, number>();
     await this.#routes.clock.scheduler.forEach(groups.active, (name) => {
-      const stored = groups.offsetIn(groups.peek(name), partition);
+      const stored = groups.currentOffsetIn(groups.peek(name), partition);
       if (stored) found.set(name, Math.max(inCurrentEpoch(partition, stored).offset, first));
     });
     return found;
@@ -151,10 +159,16 @@ export class CommittedOffsets {
     const found = new Map<string, CommittedGroupOffset>();
     const all = () =>
       this.table.groups.get(groupId)?.offsets.map(({ partition }) => partition.name) ?? [];
+    const { groups } = this.table;
+    const group = groups.get(groupId);
+    const replaced = new ReplacedOffsets(group);
     for (const name of partitions ?? all()) {
       const partition = this.#routes.partitionNow(name);
-      const stored = partition && this.table.offsetOf(partition, groupId);
-      if (stored !== undefined) found.set(name, inCurrentEpoch(partition!, stored));
+      if (partition === undefined) continue;
+      const stored = groups.currentOffsetIn(group, partition) ?? replaced.startOf(partition);
+      if (stored === undefined) continue;
+      const current = inCurrentEpoch(partition, stored);
+      found.set(name, partition.topic.mirror ? withLeaderEpoch(partition, current) : current);
     }
     return found;
   }

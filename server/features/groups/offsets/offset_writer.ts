@@ -169,8 +169,18 @@ export class OffsetWriter {
     { owner, quotaOwner }: Accounting,
   ): Promise<void> {
     const append = this.begin(quotaOwner);
-    for (const commit of commits) append.commit(commit, owner);
+    for (const commit of commits) {
+      this.#maybeDeleteEarlier(append, commit);
+      append.commit(commit, owner);
+    }
     return this.append(append);
+  }
+
+  /** A tombstone also deletes the offsets in replaced copies (MR14). Otherwise they would apply again. */
+  #maybeDeleteEarlier(append: OffsetAppend, { groupId, offset, partition }: OffsetCommit): void {
+    if (offset !== null) return;
+    const { groups } = this.#table;
+    for (const each of groups.earlierOffsetsIn(groups.get(groupId), partition)) append.delete(each);
   }
 
   /**
@@ -182,6 +192,7 @@ export class OffsetWriter {
     const append = this.begin(quotaOwner);
     const renewalMs = Math.min(COMMIT_RENEWAL_MS, this.#retentionMs() / RENEWALS_MIN);
     for (const commit of commits) {
+      this.#maybeDeleteEarlier(append, commit);
       if (!this.#isRedundant(commit, { append, owner, renewalMs })) append.commit(commit, owner);
     }
     const isSkipped = commits.length > 0 && append.entries.count === 0;

@@ -20,6 +20,7 @@ import {
   type StoredOffset,
 } from "./stored_group.ts";
 import { wrapU32 } from "../../../../world/mod.ts";
+import { hasTopicEpoch, type PartitionInfo } from "../../../metadata/mod.ts";
 
 /** Fraction of the pool that resident groups may use even if the pool is full. */
 const CACHE_FRACTION_MIN = 1 / 8;
@@ -102,6 +103,28 @@ export class StoredGroups {
   offsetIn(group: StoredGroup | undefined, partition: PartitionIdentity): StoredOffset | undefined {
     const numbered = this.#find(partition);
     return numbered && group?.records.get(numbered);
+  }
+
+  /** Returns the record that applies to a partition: its own, or else that of the newest copy that it has replaced. */
+  currentOffsetIn(
+    group: StoredGroup | undefined,
+    partition: PartitionInfo,
+  ): StoredOffset | undefined {
+    const own = this.offsetIn(group, partition);
+    if (own !== undefined || partition.topic.firstTopicEpoch === undefined) return own;
+    return this.earlierOffsetsIn(group, partition)
+      .find((stored) => hasTopicEpoch(partition, stored.partition.topicEpoch));
+  }
+
+  /** Returns a group's records for the earlier topic epochs of a partition, newest first. */
+  earlierOffsetsIn(
+    group: StoredGroup | undefined,
+    { name, topicEpoch }: PartitionIdentity,
+  ): StoredOffset[] {
+    return (this.#named.get(name) ?? [])
+      .filter((each) => each.topicEpoch < topicEpoch)
+      .sort((a, b) => b.topicEpoch - a.topicEpoch)
+      .flatMap((each) => group?.records.get(each) ?? []);
   }
 
   /** Applies the record at the log offset `at`. */

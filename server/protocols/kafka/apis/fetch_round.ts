@@ -5,7 +5,7 @@
  * @module
  */
 
-import { OffsetOutOfRangeError, READ_BYTES_MAX } from "../../../common/mod.ts";
+import { READ_BYTES_MAX } from "../../../common/mod.ts";
 import { INTERNAL_OFFSETS_TOPIC } from "../../../features/groups/offsets/mod.ts";
 import { partitionName } from "../../../metadata/mod.ts";
 import {
@@ -248,11 +248,14 @@ export class FetchRound implements PollResult {
   async #requireInRange(partition: string, offset: number): Promise<void> {
     const { broker } = this.#call;
     // This rejects an offset below the log start offset. Only the leader knows whether one is beyond the end.
-    const { highWatermark = 0 } = await broker.fetch(partition, { offset, count: 0, maxBytes: 0 });
+    const spec = { offset, count: 0, maxBytes: 0, maySkipToStart: true };
+    const { highWatermark = 0 } = await broker.fetch(partition, spec);
     if (offset <= highWatermark || offset <= (await broker.listOffsets(partition)).highWatermark) {
       return;
     }
-    throw new OffsetOutOfRangeError(`offset ${offset} is beyond the end of ${partition}`);
+    // The leader rejects this read, unless the consumer waits for a replaced copy.
+    const found = await broker.fetch(partition, { ...spec, count: 1, maxBytes: 1 });
+    found.release?.();
   }
 
   /** Returns "full" if there is no memory for a large batch, or "inFlight" if the data is still in flight. */
@@ -354,7 +357,15 @@ export class FetchRound implements PollResult {
     const { bytes, count } = isOffsets ? OFFSETS_READ_MAX : NO_LIMITS;
     const maxBytes = Math.max(bytesMin, Math.min(partitionMaxBytes, leftBytes, bytes));
     const isZoneLocal = this.#zone?.isLocal ?? false;
-    const spec = { offset, count, maxBytes, isNonBlocking, isZoneLocal, isUncommitted };
+    const spec = {
+      offset,
+      count,
+      maxBytes,
+      isNonBlocking,
+      isZoneLocal,
+      isUncommitted,
+      maySkipToStart: true,
+    };
     // The first batch of the response may exceed the limit, but later partitions get no such exception.
     const isFull = this.#isNearlyFull || (leftBytes <= 0 && this.bytes > 0);
     const read = isFull

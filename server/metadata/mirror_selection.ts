@@ -1,0 +1,43 @@
+/**
+ * Matches topic names against the patterns of mirrors.
+ *
+ * @module
+ */
+
+import { RE2JS } from "re2js";
+import { RejectedError } from "../common/mod.ts";
+import type { MirrorInfo, MirrorSpec } from "./mirror_info.ts";
+
+type Selector = (topic: string) => boolean;
+
+/** Returns a test for the names that a spec selects. @throws {RejectedError} if a pattern is invalid. */
+export function selectorOf(spec: MirrorSpec): Selector {
+  const include = compile(spec.include);
+  const exclude = compile(spec.exclude);
+  return (topic) => include.matches(topic) && !exclude.matches(topic);
+}
+
+/** Caches the compiled patterns, because clients ask for a missing topic again and again. */
+export class MirrorSelectors {
+  readonly #selectors = new WeakMap<MirrorSpec, Selector>();
+
+  /** Returns the name of a mirror that would copy a source topic of this name, now or after a pause. */
+  find(mirrors: ReadonlyMap<string, MirrorInfo>, topic: string): string | undefined {
+    return mirrors.values().find(({ isPromoted, promoted, spec }) =>
+      !isPromoted && !promoted.has(topic) &&
+      this.#selectors.getOrInsertComputed(spec, selectorOf)(topic)
+    )?.spec.name;
+  }
+}
+
+function compile(pattern: string): RE2JS {
+  try {
+    return RE2JS.compile(pattern);
+  } catch (error) {
+    throw new RejectedError(
+      `invalid topic pattern ${pattern}: ${
+        (error as Error).message
+      }. Use a regular expression, such as orders.*|payments`,
+    );
+  }
+}
