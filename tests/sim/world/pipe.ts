@@ -31,6 +31,8 @@ export interface LinkLimits {
   readonly packetBytesMax?: number;
   /** The rate of each connection. */
   readonly bytesPerSecond?: number;
+  /** Additional one-way delay of data. */
+  readonly delayMs?: number;
 }
 
 interface PendingWrite {
@@ -154,10 +156,11 @@ export class Pipe {
     }
     this.#giveUp?.cancel();
     this.#giveUp = null;
-    const { bytesPerSecond = Infinity, packetBytesMax = Infinity } = this.#options.limits() ?? {};
+    const { bytesPerSecond = Infinity, delayMs = 0, packetBytesMax = Infinity } =
+      this.#options.limits() ?? {};
     const dropped = this.#queued.findIndex((chunk) => (chunk?.length ?? 0) > packetBytesMax);
     for (const chunk of this.#queued.splice(0, dropped < 0 ? Infinity : dropped)) {
-      this.#lastArrivalMs = Math.max(this.#lastArrivalMs, clock.nowMs() + latencyMs()) +
+      this.#lastArrivalMs = Math.max(this.#lastArrivalMs, clock.nowMs() + latencyMs() + delayMs) +
         1000 * (chunk?.length ?? 0) / bytesPerSecond;
       clock.after(this.#lastArrivalMs - clock.nowMs(), () => this.#onArrival(chunk));
     }
