@@ -83,6 +83,11 @@ export function endRecopy(partition: PartitionInfo, end: number, changes: Change
   changes.push({ kind: "partition", partition: partition.name, segment: null });
 }
 
+/** Returns the leader epoch for a commit that names none, or -1. {@link endRecopy} lowers only a commit with an epoch. */
+export function defaultCommitEpochOf(partition: PartitionInfo): number {
+  return isRecopied(partition) ? leaderEpochOf(partition) : -1;
+}
+
 /** Whether offsets that were committed in a topic epoch apply to the partition: its own, or a replaced copy's. */
 export function hasTopicEpoch(partition: PartitionInfo | undefined, topicEpoch: number): boolean {
   if (partition === undefined || topicEpoch > partition.topicEpoch) return false;

@@ -4,11 +4,17 @@
  * @module
  */
 
-import { logStartOffsetOf, type PartitionInfo } from "../../metadata/mod.ts";
+import { hasTopicEpoch, logStartOffsetOf, type PartitionInfo } from "../../metadata/mod.ts";
 import type { Routes } from "../../partitions/mod.ts";
 import type { GroupCoordinator } from "./coordinator.ts";
 import { validateNames } from "./group_names.ts";
-import type { OffsetCommit, OffsetTable, StoredGroup, StoredOffset } from "./offsets/mod.ts";
+import {
+  inCurrentEpoch,
+  type OffsetCommit,
+  type OffsetTable,
+  type StoredGroup,
+  type StoredOffset,
+} from "./offsets/mod.ts";
 
 type Partitions = Pick<Routes, "partitionNow">;
 
@@ -17,7 +23,7 @@ export function isMirrored({ commitMetadata }: StoredOffset): boolean {
   return commitMetadata?.isMirrored ?? false;
 }
 
-/** Returns a group's offsets by partition, without those of deleted topics. */
+/** Returns a group's offsets by partition, without those of deleted topics. Those of replaced copies count (MR14). */
 function currentOffsetsOf(
   group: StoredGroup | undefined,
   routes: Partitions,
@@ -25,7 +31,10 @@ function currentOffsetsOf(
   const offsets = new Map<PartitionInfo, StoredOffset>();
   for (const stored of group?.offsets ?? []) {
     const info = routes.partitionNow(stored.partition.name);
-    if (info?.topicEpoch === stored.partition.topicEpoch) offsets.set(info, stored);
+    const { topicEpoch } = stored.partition;
+    if (info === undefined || !hasTopicEpoch(info, topicEpoch)) continue;
+    if (topicEpoch < (offsets.get(info)?.partition.topicEpoch ?? 0)) continue;
+    offsets.set(info, { ...stored, ...inCurrentEpoch(info, stored) });
   }
   return offsets;
 }

@@ -8,6 +8,7 @@ import { OffsetOutOfRangeError } from "../../common/mod.ts";
 import type { CommitMetadata, OffsetCommit } from "./offsets/mod.ts";
 import type { Routes } from "../../partitions/mod.ts";
 import { GroupError } from "./group_error.ts";
+import { defaultCommitEpochOf } from "../../metadata/mod.ts";
 
 /** Maximum length of the metadata string of a commit, in characters. This is Kafka's default. */
 export const METADATA_CHARS_MAX = 4096;
@@ -40,7 +41,8 @@ export async function commitOf(
   { isPermanent, leaderEpoch, metadata, offset, partition, topicId }: OffsetToCommit,
   { committedMs, groupId, routes }: Commit,
 ): Promise<OffsetCommit> {
-  const { topicEpoch, name } = await routes.mustFindPartition(partition, topicId);
+  const info = await routes.mustFindPartition(partition, topicId);
+  const { topicEpoch, name } = info;
   if (offset > Number.MAX_SAFE_INTEGER) {
     throw new OffsetOutOfRangeError(`offset ${offset} is out of range for ${partition}`);
   }
@@ -53,6 +55,7 @@ export async function commitOf(
   // Accept a negative offset as "no offset". KafkaJS commits such an offset after an out-of-range error, and crashes
   // if the commit fails.
   if (offset < 0) return { ...commit, ...DELETED };
-  const commitMetadata = { leaderEpoch: Math.max(-1, leaderEpoch), metadata, committedMs };
+  const epoch = leaderEpoch < 0 ? defaultCommitEpochOf(info) : leaderEpoch;
+  const commitMetadata = { leaderEpoch: epoch, metadata, committedMs };
   return { ...commit, offset, commitMetadata: isPermanent ? null : commitMetadata };
 }

@@ -7,6 +7,8 @@
 
 import { forEachConcurrently, UnavailableError } from "../../common/mod.ts";
 import {
+  commonEndOf,
+  defaultCommitEpochOf,
   logStartOffsetOf,
   type PartitionInfo,
   partitionName,
@@ -261,7 +263,8 @@ export class GroupSync {
     const isCurrent = old?.offset === offset && old.commitMetadata?.metadata === metadata &&
       committedMs - old.commitMetadata.committedMs < COMMIT_RENEWAL_MS;
     // With the source's leader epoch, Java's consumer would wait forever for newer metadata.
-    const commitMetadata = { leaderEpoch: -1, committedMs, metadata, isMirrored: true } as const;
+    const leaderEpoch = defaultCommitEpochOf(info);
+    const commitMetadata = { leaderEpoch, committedMs, metadata, isMirrored: true } as const;
     return isCurrent ? [] : [{ ...key, offset, commitMetadata }];
   }
 
@@ -296,7 +299,9 @@ export class GroupSync {
     const end = copy?.offset ?? Infinity;
     const expected = Math.max(start, Math.min(commit.offset, end));
     if (stored.offset === expected) return null;
-    if (stored.offset < start || stored.offset > end) return "outOfRange";
+    if (stored.offset < start || stored.offset > Math.max(end, commonEndOf(info))) {
+      return "outOfRange";
+    }
     const hasMoved = local.movedTopics.has(info.topic.name);
     if (stored.offset > expected) return hasMoved ? "advanced" : "ahead";
     return hasMoved || (copy?.verifiedMs ?? -Infinity) > group.readMs ? "overtaken" : "unverified";

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { forEachConcurrently, RejectedError } from "../../common/mod.ts";
+import { forEachConcurrently, RejectedError, SerialTasks } from "../../common/mod.ts";
 import {
   formatOfCommand,
   isSkippable,
@@ -25,13 +25,16 @@ import {
 } from "./context.ts";
 import { type CopyEnd, copyEndOf } from "./copied_records.ts";
 import { mirroredSettingsOf } from "./mirrored_settings.ts";
-import type { OrError, Source, SourceTopic } from "./source.ts";
+import type { OrError, Source, SourcePartition, SourceTopic } from "./source.ts";
+import { findDifference, readLastMessages } from "./log_comparison.ts";
 
 /** One `recopy` call. The `MirrorAdmin` of any node runs it. */
 export class Recopy {
   readonly #context: MirrorContext;
   readonly #source: Source;
   readonly #spec: MirrorSpec;
+  /** The source allows one fetch per broker at a time. */
+  readonly #fetches = new SerialTasks();
 
   constructor(context: MirrorContext, { source, spec }: { source: Source; spec: MirrorSpec }) {
     this.#context = context;
@@ -134,10 +137,40 @@ export class Recopy {
         diverged.add(source.index);
       }
     }
+    for (const source of sources) {
+      if (mirror.sourceId !== "" && source.leaderEpoch >= 0) continue;
+      const end = { info: partitions[source.index]!, endOffset: ends[source.index]!.offset };
+      if (await this.#fetches.run(() => this.#mayDiffer(source, end))) diverged.add(source.index);
+    }
     const sourceEnds = mustSucceed(copy, await this.#source.offsets(sources, "highWatermark"));
     return ends.map(({ offset }, index) =>
       diverged.has(index) || offset > sourceEnds[index]!.offset ? 0 : offset
     );
+  }
+
+  /** Compares the last messages. Nothing else reveals a replaced log in a source without topic ids or epochs. */
+  async #mayDiffer(
+    source: SourcePartition,
+    end: { info: PartitionInfo; endOffset: number },
+  ): Promise<boolean> {
+    const last = await readLastMessages(this.#context, end);
+    if (last === null) return true;
+    const results = await this.#source.fetch({
+      partitions: [{ source, offset: last.lastOffset }],
+      // The response has one whole batch.
+      maxBytes: 1,
+      partitionMaxBytes: 1,
+      waitMs: 0,
+      allocate: (lengthBytes) => {
+        if (lengthBytes <= 2 * this.#context.config.maxFrameBytes) {
+          return Promise.resolve(new Uint8Array(lengthBytes));
+        }
+        throw new RejectedError(`the source's response of ${lengthBytes} bytes is too large`);
+      },
+    });
+    if (results[0]!.error === "OFFSET_OUT_OF_RANGE") return true;
+    const { records } = mustSucceed(end.info.topic, results)[0]!;
+    return await findDifference(this.#context, { last, records }) !== null;
   }
 
   async #readEnd(partition: PartitionInfo): Promise<CopyEnd> {

@@ -158,6 +158,29 @@ for (const values of ["xy", "xyz"]) {
   });
 }
 
+Deno.test("recopy compares the last messages with a source that has no topic ids", async () => {
+  using _ = oldSource();
+  const pair = await ClusterPair.start("recopy old");
+  const { source, target } = pair;
+  const offsetAfterRecopy = async () => {
+    await target.administer(({ mirrors }) => mirrors.recopy(MIRROR, ["t"]));
+    await pair.assertCopied("t");
+    return await committed(target, "t");
+  };
+  await pair.produce("t", "a", "b");
+  await pair.startMirror();
+  await pair.assertCopied("t");
+  await target.administer((broker) => commit(broker, { partition: "t", offset: 2 }));
+  assert.equal(await offsetAfterRecopy(), 2);
+  await target.administer(({ mirrors }) => mirrors.pause(MIRROR));
+  await target.clock.runFor(1000);
+  await source.administer((broker) => broker.deleteTopic("t").then(() => broker.register("t")));
+  await pair.produce("t", "x", "y", "z");
+  await target.administer(({ mirrors }) => mirrors.resume(MIRROR));
+  assert.equal(await offsetAfterRecopy(), 0);
+  pair.finish();
+});
+
 Deno.test("A mirror stops if the source has lost its end, and has grown again", async () => {
   const pair = await ClusterPair.start("truncated", { sourceShape: { durability: "none" } });
   const text = await stoppedBy(pair, async () => {

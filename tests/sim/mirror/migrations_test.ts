@@ -13,7 +13,9 @@ const PARTITIONS = ["t", "t/1", "u"];
 const GROUPS = ["billing", "shipping"];
 const BACKLOG_BATCH_BYTES = 10_000;
 /** Matches the warning of a forced promotion that could not read the source's groups. */
-const UNKNOWN_GROUPS = /groups.* unknown|unknown.* groups/;
+const UNKNOWN_GROUPS = /groups are unknown/;
+/** Matches the warnings that say that a group may skip records. Others name groups too, but excuse nothing. */
+const RISK = /skip|no offset|outside of the copy/;
 
 /** Owns the operator and the consumers of one history. */
 class Migration {
@@ -90,7 +92,7 @@ class Migration {
     if (kind === "orderly" && await this.#isAccepted(promote(false))) return [];
     const hadFairTime = target.clock.nowMs() >= this.#fairMs;
     if (kind === "source down") source.machines.forEach((machine) => machine.kill());
-    const warnings = JSON.stringify((await promote(true)).warnings);
+    const warnings = (await promote(true)).warnings.filter((text) => RISK.test(text)).join("; ");
     this.#events.push(`${hadFairTime ? "after" : "before"} the fair time: ${warnings}`);
     if (!hadFairTime && UNKNOWN_GROUPS.test(warnings)) return GROUPS;
     return GROUPS.filter((group) => warnings.includes(group));

@@ -92,7 +92,9 @@ for (const [name, end] of Object.entries(ENDINGS)) {
     await recopyAndCut(pair);
     running.restart();
     await running.drain(target);
+    await target.administer((broker) => commit(broker, { partition: "t", offset: 3 }));
     await target.administer(end);
+    assert.equal(await committed(target, "t"), 0, "a commit without a leader epoch");
     await target.administer((broker) => broker.openAppends().append("t", batchOf([..."wxyz"])));
     await assertReceived("wxyz");
     pair.finish();

@@ -78,6 +78,15 @@ export const PLANTED_MIRROR_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "digests.get(offset) !== digest",
     to: "false",
   }),
+  recopyLosesOffsets: foundBy(
+    { file: "tests/sim/mirror/recopy_test.ts", filter: "keeps offsets" },
+    {
+      rule: "MR14: the offsets of a replaced copy are not swept",
+      file: "server/features/groups/group_expiry.ts",
+      from: "!hasTopicEpoch(routes.partitionNow(name), topicEpoch)",
+      to: "true",
+    },
+  ),
   mirrorCopiesLate: foundBy({ file: PROMOTION, filter: "cut off" }, {
     rule: "MR7: a promotion waits for the leaders",
     file: `${MIRROR}promotion.ts`,
