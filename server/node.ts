@@ -265,6 +265,7 @@ export class RunningNode implements Node {
       identity: this.#identity,
       secret: this.#secret,
       passwords: this.#access.passwords,
+      isOpen: () => this.#access.control.isOpen,
       rpcServer: this.#rpcServer!,
       self: this.#self,
       machine: this.#machine,

@@ -98,6 +98,7 @@ export interface ServicesDeps extends NodeComponents {
   identity: Identity;
   secret: NodeSecret;
   passwords: Passwords;
+  isOpen: () => boolean;
   rpcServer: RpcServer;
   urgent: Set<string>;
   rollbackDetector: RollbackDetector;

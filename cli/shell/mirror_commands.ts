@@ -76,7 +76,7 @@ function startCommand(deps: ShellDeps): Command {
     name: "start",
     summary: "Start a mirror, or change its options.",
     note: "If the mirror exists, omitted options keep their values. A pattern must match\n" +
-      "the entire name, and doesn't affect topics that are already mirrored.\n" +
+      "the entire name. Only --exclude ends the copying of a mirrored topic.\n" +
       "Each node reads the --config file itself, so it must exist on all nodes.",
     examples: ["mirror start --from kafka1:9092 --dry-run", "mirror start --max-rate 50MiB"],
   }).option("--from <host:port,…>", "brokers of the source cluster", bootstrap)

@@ -195,7 +195,7 @@ groups:
           runbook_url: docs/operating/runbooks/backup-incomplete.md
 
       - alert: WalrusMirrorStopped
-        expr: sum by (job, mirror) (walrus_mirror_stopped_partitions) > 0
+        expr: sum by (job, mirror) (walrus_mirror_problems{kind="stopped"}) > 0
         for: 1m
         labels: { severity: warning }
         annotations:
@@ -204,12 +204,23 @@ groups:
           runbook_url: docs/operating/runbooks/mirror-stopped.md
 
       - alert: WalrusMirrorDiverged
-        expr: max by (job, mirror) (walrus_mirror_diverged) > 0
+        expr: max by (job, mirror) (walrus_mirror_problems{kind="diverged"}) > 0
         labels: { severity: warning }
         annotations:
           summary: "The source of mirror {{ $labels.mirror }} has messages that its promoted topics lack"
           description: "A producer may still write to the source. Run `walrus cli mirror status`."
           runbook_url: docs/operating/runbooks/mirror-diverged.md
+
+      - alert: WalrusMirrorNotFollowing
+        expr: >-
+          sum by (job, mirror) (walrus_mirror_problems{kind=~"failing|detached"}) > 0
+          unless on (job, mirror) walrus_mirror_paused > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Mirror {{ $labels.mirror }} doesn't follow some topics or groups of its source"
+          description: "A failover would lack them. Run `walrus cli mirror status`."
+          runbook_url: docs/operating/runbooks/mirror-not-following.md
 
       - alert: WalrusMirrorLag
         expr: >-

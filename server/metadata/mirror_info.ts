@@ -14,7 +14,7 @@ export interface MirrorSpec {
   /** See `SourceAddress`. */
   readonly bootstrap: string;
   readonly configFile: string;
-  /** RE2 patterns for the entire name of a topic. They select new topics only. `exclude` may be "". */
+  /** RE2 patterns for the entire name of a topic. `include` selects new topics only. `exclude` may be "". */
   readonly include: string;
   readonly exclude: string;
   /** Limit for the cluster, of which each node gets an equal part. 0 means none. */

@@ -22,6 +22,7 @@ export * from "./batch_validation.ts";
 export * from "./batch_writer.ts";
 export * from "./committed_batches.ts";
 export * from "./kafka_records.ts";
+export * from "./legacy_messages.ts";
 export * from "./marker.ts";
 export * from "./message.ts";
 export * from "./message_reader.ts";

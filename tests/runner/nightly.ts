@@ -105,7 +105,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
   ]),
   mirror: filePart(
     "a mirror of Kafka, with kills and a switch-over",
-    clusterFiles("mirror_kafka", "mirror_gaps", "mirror_switch"),
+    clusterFiles("mirror_kafka", "mirror_old_kafka", "mirror_gaps", "mirror_switch"),
   ),
   upgrades: {
     ...filePart("upgrades to a newer format, on real nodes and in the simulation", [

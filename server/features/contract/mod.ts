@@ -89,6 +89,8 @@ export interface BaseContext extends NodeComponents {
   readonly metadata: Metadata;
   readonly isLive: (node: number) => boolean;
   readonly isRaftLeader: () => boolean;
+  /** Whether clients need no login. */
+  readonly isOpen: () => boolean;
   readonly isDiskFull: () => boolean;
   /** Measures the data file system. Reusable space in data files counts as free. Returns `null` if unknown. */
   readonly measure: () => Promise<{ sizeBytes: number; freeBytes: number } | null>;

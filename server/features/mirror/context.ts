@@ -4,7 +4,14 @@
  * @module
  */
 
-import type { MirrorInfo } from "../../metadata/mod.ts";
+import {
+  excluderOf,
+  type MetadataState,
+  type MirrorInfo,
+  type MirrorSpec,
+  type TopicInfo,
+  topicsOfMirror,
+} from "../../metadata/mod.ts";
 import type { NodeContext } from "../contract/mod.ts";
 import type { OpenSource, SourceAddress, SourcePartition, SourceTopic } from "./source.ts";
 import type { GroupsFeature } from "../groups/feature.ts";
@@ -19,6 +26,7 @@ export interface MirrorContext extends
     | "config"
     | "crc32c"
     | "isLive"
+    | "isOpen"
     | "isRaftLeader"
     | "jobs"
     | "logger"
@@ -44,6 +52,19 @@ export function addressOf(
   { clusterId, spec }: Pick<MirrorInfo, "clusterId" | "spec">,
 ): SourceAddress {
   return { bootstrap: spec.bootstrap, configFile: spec.configFile, clusterId };
+}
+
+/** Returns a mirror's copies. An excluded one is read-only too, but no longer follows the source. */
+export function copiesOf(
+  state: MetadataState,
+  spec: MirrorSpec,
+): { followed: TopicInfo[]; excluded: TopicInfo[] } {
+  const isExcluded = excluderOf(spec);
+  const { excluded = [], followed = [] } = Object.groupBy(
+    topicsOfMirror(state, spec.name),
+    ({ name }) => isExcluded(name) ? "excluded" : "followed",
+  );
+  return { excluded, followed };
 }
 
 /** Returns the partitions of a source topic, by index. */

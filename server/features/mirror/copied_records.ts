@@ -5,6 +5,7 @@
  * | ------------- | ----------- |
  * | a committed batch | the same batch, without its producer id and transaction flag |
  * | a compacted or partly deleted batch | a batch from its first to its last remaining message |
+ * | messages in format v0 or v1 | a batch with the same messages and codec |
  * | an aborted batch, a marker, or nothing | a gap record |
  *
  * A gap at the end closes with a marker, because a Kafka consumer advances only by batches. Fetches hide it from
@@ -25,11 +26,13 @@ import {
   assignBatch,
   type BatchHeader,
   BatchReader,
+  convertLegacyMessages,
   decodeBatchHeader,
   type DecompressionBudget,
   encodeGapMarker,
   filterBatch,
   intactBatchHeader,
+  isLegacyMessage,
   isTimestamp,
   plainBatch,
   RecordBatchError,
@@ -99,7 +102,7 @@ export class CopiedRecords {
     { skipsUnreadable }: { skipsUnreadable: boolean },
   ): Promise<void> {
     const { crc32c, out } = this.#deps, aborts = new AbortFilter(fetched.aborted);
-    for (const batch of wholeBatchesIn(fetched.records)) {
+    for await (const { batch, problem } of currentBatchesIn(fetched.records, this.#deps)) {
       const offset = getInt64(batch, 0), header = intactBatchHeader(batch, crc32c);
       if (out.lengthBytes > 0 && out.lengthBytes + batch.length > COPY_BYTES_MAX) return;
       // ⛔ MR3. The outcome of a later batch is not decided yet.
@@ -107,7 +110,9 @@ export class CopiedRecords {
       this.wasCompacted ||= header !== null && offset > this.end.offset;
       if (offset - this.#firstOffset > APPEND_OFFSETS_MAX) return this.skipTo(offset);
       try {
-        if (header === null) throw unreadableError(batch);
+        if (header === null) {
+          throw problem ?? new RecordBatchError("CORRUPT_MESSAGE", "it is corrupt");
+        }
         await this.#addBatch(batch, { header, isCommitted: aborts.isCommitted(batch, header) });
       } catch (error) {
         if (!(error instanceof RecordBatchError)) throw error;
@@ -236,12 +241,32 @@ export function* wholeBatchesIn(records: Uint8Array): Generator<Uint8Array> {
   }
 }
 
-function unreadableError(batch: Uint8Array): RecordBatchError {
-  const magic = batch[MAGIC_AT]!;
-  const text = magic < 2
-    ? `it has message format v${magic}, from before Kafka 0.11`
-    : "it is corrupt";
-  return new RecordBatchError("CORRUPT_MESSAGE", text);
+/** Like {@link wholeBatchesIn}, but converts old formats. A message that has a `problem` is yielded as it is. */
+export async function* currentBatchesIn(
+  records: Uint8Array,
+  { crc32c, decompression }: Pick<CopyDeps, "crc32c" | "decompression">,
+): AsyncGenerator<{ batch: Uint8Array; problem?: RecordBatchError }> {
+  let convertedEnd = 0;
+  for (const batch of wholeBatchesIn(records)) {
+    const at = batch.byteOffset - records.byteOffset;
+    if (at < convertedEnd) continue;
+    if (!isLegacyMessage(batch)) {
+      yield { batch };
+      continue;
+    }
+    if (decompression.isSpent) await decompression.next();
+    const startMs = decompression.nowMs();
+    let result;
+    try {
+      result = convertLegacyMessages(records.subarray(at), crc32c);
+      convertedEnd = at + result.readBytes;
+    } catch (problem) {
+      if (!(problem instanceof RecordBatchError)) throw problem;
+      result = { batch, problem };
+    }
+    decompression.spendSince(startMs);
+    yield result;
+  }
 }
 
 function requireSize({ length }: Uint8Array, bytesMax: number): void {

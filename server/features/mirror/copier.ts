@@ -7,7 +7,7 @@
 
 import { RecordBatchBuilder } from "../../../storage/mod.ts";
 import { forEachConcurrently, SerialTasks } from "../../common/mod.ts";
-import type { MirrorSpec } from "../../metadata/mod.ts";
+import { excluderOf, type MirrorSpec } from "../../metadata/mod.ts";
 import { COMMAND_LIMIT, type MirrorContext } from "./context.ts";
 import { CopyRate } from "./copy_rate.ts";
 import { Fetcher, type FetcherDeps } from "./fetcher.ts";
@@ -45,6 +45,7 @@ export class Copier {
   readonly copies: Map<string, PartitionCopy> = new Map();
   readonly rate: CopyRate;
   readonly #name: string;
+  readonly #isExcluded: (topic: string) => boolean;
   readonly #deps: FetcherDeps;
   /** The brokers whose fetchers are running. */
   readonly #brokers: Set<number> = new Set();
@@ -57,6 +58,7 @@ export class Copier {
   constructor(context: MirrorContext, { source, spec }: { source: Source; spec: MirrorSpec }) {
     const { clock, metadata } = context;
     this.#name = spec.name;
+    this.#isExcluded = excluderOf(spec);
     this.#startMs = clock.wallMs();
     const rate = this.rate = new CopyRate(
       clock,
@@ -84,6 +86,7 @@ export class Copier {
         ? undefined
         : routes.partitionNow(name);
       if (info?.topic.mirror?.name !== this.#name || segment.number < info.topicEpoch) continue;
+      if (this.#isExcluded(info.topic.name)) continue;
       this.copies.set(
         name,
         new PartitionCopy(this.#deps.context, { info, segment, copierStartMs: this.#startMs }),
@@ -91,7 +94,7 @@ export class Copier {
     }
     const copies = [...this.copies.values()];
     if (this.#deps.isPaused()) { for (const copy of copies) copy.onPaused(); }
-    const unsettled = copies.filter(({ isLoaded, isStopped }) => !isLoaded || isStopped);
+    const unsettled = copies.filter((copy) => copy.needsMaintenance);
     if (unsettled.length > 0 && this.#loads < LOADS_MAX) {
       this.#loads++;
       forEachConcurrently(unsettled, (copy) => copy.maintain(), COMMAND_LIMIT).finally(() =>

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { excluderOf } from "../../metadata/mod.ts";
 import { commandOf, isRecreated, listing, partitionsOf } from "./context.ts";
 import type { MirrorProblem } from "./mirror_api.ts";
 import type { MirrorSession } from "./mirror_session.ts";
@@ -18,7 +19,10 @@ export async function findDivergence(session: MirrorSession): Promise<MirrorProb
   const sync = new TopicSync(context, { source, spec });
   const selected = mirror.isPromoted ? sync.select(all).map(({ name }) => name) : [];
   const uncopied = new Set([...selected, ...sync.skipped.map(({ topic }) => topic)]);
-  const topics = all.filter(({ name }) => mirror.promoted.has(name) || uncopied.has(name));
+  const isExcluded = excluderOf(spec);
+  const topics = all.filter(({ name }) =>
+    !isExcluded(name) && (mirror.promoted.has(name) || uncopied.has(name))
+  );
   const copiedEnds = new Map(topics.map((topic) => {
     const copy = mirror.promoted.get(topic.name);
     return [topic.name, copy === undefined || isRecreated(copy, topic) ? [] : copy.ends];

@@ -10,7 +10,7 @@ import type { Feature } from "../contract/mod.ts";
 import type { MirrorContext } from "./context.ts";
 import { MirrorAdmin } from "./mirror_admin.ts";
 import type { MirrorLag, Mirrors } from "./mirror_api.ts";
-import type { NodeProblem } from "./progress.ts";
+import { type NodeProblem, PROBLEM_KINDS } from "./progress.ts";
 import { RunningMirror } from "./running_mirror.ts";
 import { MirrorNodes } from "./mirror_nodes.ts";
 
@@ -64,6 +64,14 @@ export function mirrorFeature(context: MirrorContext): MirrorFeature {
         isPaused: metadata.state.mirrors.get(mirror)?.isPaused ?? true,
       }
     ));
+  const problemRows = () =>
+    rows().flatMap(({ mirror, progress }) =>
+      PROBLEM_KINDS.map((kind) => ({
+        mirror,
+        kind,
+        problems: progress.problems.filter((each) => each.kind === kind),
+      }))
+    );
   const nodes = new MirrorNodes(context, {
     progress: () => rows().map(({ progress }) => progress),
     async drain() {
@@ -85,29 +93,37 @@ export function mirrorFeature(context: MirrorContext): MirrorFeature {
   return {
     calls: { mirrors },
     endpoints: [mirrors.endpoints],
-    metrics: [defineRowMetrics({ rows, labels: ["mirror"] }, {
-      walrus_mirror_lag_records: gauge(
-        "Offsets that the source is ahead, in the partitions that this node leads. Absent while unknown.",
-        (row) => row.progress.lagRecords,
-      ),
-      walrus_mirror_lag_seconds: gauge(
-        "Age of the oldest copy among the partitions that this node leads.",
-        (row) => row.progress.lagMs / 1000,
-      ),
-      walrus_mirror_stopped_partitions: gauge(
-        "Partitions that this node leads and that wait for an operator. See `walrus cli mirror status`.",
-        (row) => row.progress.topics.reduce((sum, topic) => sum + topic.stoppedPartitions, 0),
-      ),
-      walrus_mirror_diverged: gauge(
-        "1 if the source has records that came too late for a promotion. Only the Raft leader reports that.",
-        (row) => row.progress.problems.some(({ kind }) => kind === "diverged"),
-      ),
-      walrus_mirror_paused: gauge("1 if the mirror is paused.", (row) => row.isPaused),
-      walrus_mirror_copied_bytes_total: counter(
-        "Bytes that this node has fetched from the source.",
-        (row) => row.copiedBytes,
-      ),
-    })],
+    metrics: [
+      defineRowMetrics({ rows, labels: ["mirror"] }, {
+        walrus_mirror_lag_records: gauge(
+          "Offsets that the source is ahead, in the partitions that this node leads. Absent while unknown.",
+          (row) => row.progress.lagRecords,
+        ),
+        walrus_mirror_lag_seconds: gauge(
+          "Age of the oldest copy among the partitions that this node leads.",
+          (row) => row.progress.lagMs / 1000,
+        ),
+        walrus_mirror_stopped_partitions: gauge(
+          "Deprecated: use `walrus_mirror_problems`. Partitions that this node leads and that wait for an operator.",
+          (row) => row.progress.topics.reduce((sum, topic) => sum + topic.stoppedPartitions, 0),
+        ),
+        walrus_mirror_diverged: gauge(
+          "Deprecated: use `walrus_mirror_problems`. 1 if the source has records that came too late for a promotion.",
+          (row) => row.progress.problems.some(({ kind }) => kind === "diverged"),
+        ),
+        walrus_mirror_paused: gauge("1 if the mirror is paused.", (row) => row.isPaused),
+        walrus_mirror_copied_bytes_total: counter(
+          "Bytes that this node has fetched from the source.",
+          (row) => row.copiedBytes,
+        ),
+      }),
+      defineRowMetrics({ rows: problemRows, labels: ["mirror", "kind"] }, {
+        walrus_mirror_problems: gauge(
+          "Partitions, topics and groups that this node reports in `walrus cli mirror status`, by the kind of problem.",
+          (row) => row.problems.reduce((sum, { names }) => sum + (names?.length || 1), 0),
+        ),
+      }),
+    ],
     onRegistered() {
       isActive = true;
       reconcile();

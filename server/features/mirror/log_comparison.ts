@@ -10,7 +10,7 @@ import { logStartOffsetOf, type PartitionInfo } from "../../metadata/mod.ts";
 import { fetchPartition } from "../../partitions/mod.ts";
 import { BatchReader, intactBatchHeader, RecordBatchError } from "../../records/mod.ts";
 import type { MirrorContext } from "./context.ts";
-import { wholeBatchesIn } from "./copied_records.ts";
+import { currentBatchesIn } from "./copied_records.ts";
 
 /** Maximum number of compared messages, from the end of the last batch. Thousands of partitions may hold theirs. */
 const MESSAGES_MAX = 32;
@@ -65,8 +65,9 @@ export async function findDifference(
   { last, records }: { last: LastMessages; records: Uint8Array },
 ): Promise<number | null> {
   const { digests, lastOffset } = last;
-  for (const batch of wholeBatchesIn(records)) {
-    const header = intactBatchHeader(batch, deps.crc32c);
+  const { crc32c, routes: { decompression } } = deps;
+  for await (const { batch } of currentBatchesIn(records, { crc32c, decompression })) {
+    const header = intactBatchHeader(batch, crc32c);
     if (header === null || header.baseOffset > lastOffset) break;
     const { baseOffset } = header;
     for (const [offset, digest] of await digestsOf(batch, { ...deps, baseOffset, lastOffset })) {

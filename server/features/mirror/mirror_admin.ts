@@ -73,14 +73,18 @@ export class MirrorAdmin implements Mirrors {
     this.#running = running;
   }
 
-  async plan(spec: MirrorSpec): Promise<MirrorPlan> {
+  plan(spec: MirrorSpec): Promise<MirrorPlan> {
+    return this.#plan(spec, { isDryRun: true });
+  }
+
+  async #plan(spec: MirrorSpec, { isDryRun }: { isDryRun: boolean }): Promise<MirrorPlan> {
     const { metadata, peers } = this.#context;
     validateSpec(spec);
     await metadata.refresh();
     requireFormat(metadata.state, MIRRORS);
     const plan = await this.#withSource(
       addressOf({ spec, clusterId: "" }),
-      (source) => planOf(this.#context, { source, spec }),
+      (source) => planOf(this.#context, { source, spec, isDryRun }),
     );
     await Promise.all(this.#nodes.peers.map(async (node) => {
       const problem = await MIRROR_RPC.probe.call(peers, node, addressOf({ spec, ...plan }));
@@ -92,7 +96,7 @@ export class MirrorAdmin implements Mirrors {
   }
 
   async start(spec: MirrorSpec): Promise<MirrorPlan> {
-    const { clock, metadata } = this.#context, plan = await this.plan(spec);
+    const { clock, metadata } = this.#context, plan = await this.#plan(spec, { isDryRun: false });
     const { clusterId, skipped: [skipped], topics } = plan;
     if (topics.length === 0 && skipped !== undefined && !metadata.state.mirrors.has(spec.name)) {
       throw new RejectedError(`no topic can be copied. For ${skipped.topic}: ${skipped.reason}`);

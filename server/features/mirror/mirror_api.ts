@@ -40,8 +40,11 @@ export interface MirrorLag {
 
 /** Something that stands still. */
 export interface MirrorProblem {
-  /** `stopped` and `diverged` need an operator, `failing` is retried, and `waiting` is no fault of the mirror. */
-  readonly kind: "stopped" | "diverged" | "failing" | "waiting";
+  /**
+   * `stopped` and `diverged` need an operator, and `failing` is retried. A `detached` group runs in the source, but no
+   * longer follows it. `waiting` is no fault of the mirror.
+   */
+  readonly kind: "stopped" | "diverged" | "failing" | "detached" | "waiting";
   readonly text: string;
   /** All partitions, topics or groups that the text ends with. */
   readonly names: readonly string[];

@@ -26,7 +26,7 @@ export function mirroredSettingsOf(
     followed.map(({ name }) => [name, null]),
   );
   const omitted: string[] = [];
-  for (const [name, text] of Object.entries(values)) {
+  for (const [name, text] of Object.entries(withTimestampLimits(values))) {
     if (!EFFECTIVE.test(name) && !explicit.includes(name)) continue;
     // Kafka treats every negative limit as none.
     const value = name.startsWith("retention.") && Number(text) < 0 ? "-1" : text;
@@ -43,4 +43,16 @@ export function mirroredSettingsOf(
     }
   }
   return { settings, omitted };
+}
+
+/** Before Kafka 3.6, one setting limits timestamps in both directions. Until 4.0, it is their default (KIP-937). */
+function withTimestampLimits(values: Record<string, string>): Record<string, string> {
+  const { "message.timestamp.difference.max.ms": difference, ...rest } = values;
+  if (difference === undefined) return values;
+  for (
+    const { name } of [TOPIC_SETTINGS.timestampBeforeMsMax, TOPIC_SETTINGS.timestampAfterMsMax]
+  ) {
+    if (!Number.isSafeInteger(Number(rest[name]))) rest[name] = difference;
+  }
+  return rest;
 }

@@ -29,6 +29,13 @@ const UNOBSERVED_MS_MAX = 1500;
 /** Time for which a response shows the source's current end, in milliseconds. */
 const FRESH_MS = 5000;
 
+/** A backlog is copied from its oldest records, which the source's retention deletes next. That needs no operator. */
+const FIRST_COPY = {
+  cause: "deleted",
+  text: "the first copy has not caught up",
+  isSkipping: true,
+} as const;
+
 /** Owns the position of one copy, and decides when it must stop. Called by the `Copier` and its fetchers. */
 export class PartitionCopy {
   /** The end of the accepted appends, or `null` until it is read from the log. */
@@ -51,6 +58,8 @@ export class PartitionCopy {
   servedAt = 0;
   /** When a quota of the source last rejected a fetch. */
   throttledMs = -Infinity;
+  /** When the source last deleted records ahead of the first copy. */
+  overtakenMs = -Infinity;
   readonly comparison: LogComparison = new LogComparison();
   readonly segment: OpenSegment;
   readonly #context: MirrorContext;
@@ -59,6 +68,8 @@ export class PartitionCopy {
   /** Wall-clock time at which the copy last had all of the source's records. */
   #caughtUpMs = 0;
   #hasFetched = false;
+  /** Whether the partition was unused when the first response arrived, until that is processed. */
+  #isNew = false;
   /** Whether a pause, a restart or a lasting failure has interrupted the copy. */
   #wasInterrupted: boolean;
   /** Wall-clock time up to which the source's tombstones are copied, or their possible loss is reported. */
@@ -98,6 +109,22 @@ export class PartitionCopy {
 
   get isStopped(): boolean {
     return this.stop?.isSkipping === false;
+  }
+
+  /** Whether {@link maintain} has work. */
+  get needsMaintenance(): boolean {
+    return !this.isLoaded || this.#newStop !== null;
+  }
+
+  get #isFirstCopy(): boolean {
+    return this.stop?.text === FIRST_COPY.text;
+  }
+
+  /** Whether the partition is as it was created. */
+  get #isUnused(): boolean {
+    const { info } = this;
+    return this.end?.offset === logStartOffsetOf(info) && info.deleteRecordsOffset === 0 &&
+      this.segment.number === info.topicEpoch && !this.#hasFetched;
   }
 
   /** Whether all that the next fetch needs has been read from the log. */
@@ -200,6 +227,7 @@ export class PartitionCopy {
       return false;
     }
     this.#wasInterrupted ||= this.#hasFetched && request.answeredMs - this.verifiedMs > FRESH_MS;
+    this.#isNew ||= this.#isUnused;
     this.verifiedMs = request.sentMs;
     return true;
   }
@@ -262,7 +290,7 @@ export class PartitionCopy {
   onOutOfRange(
     { highWatermark, logStartOffset }: { logStartOffset: number; highWatermark: number },
   ): boolean {
-    const { offset } = this.end!, { info } = this;
+    const { offset } = this.end!;
     const { state } = this.comparison;
     if (state.name === "fetching" && state.last.lastOffset < logStartOffset) {
       // The source has deleted all that could be compared.
@@ -270,9 +298,9 @@ export class PartitionCopy {
       return false;
     }
     if (offset < logStartOffset) {
-      const isUnused = offset === logStartOffsetOf(info) && info.deleteRecordsOffset === 0 &&
-        this.segment.number === info.topicEpoch && !this.#hasFetched;
-      return isUnused ||
+      this.#isNew ||= this.#isUnused;
+      if (this.#isFirstCopy) this.overtakenMs = this.#context.clock.nowMs();
+      return this.#isNew ||
         this.#mayLose(
           "deleted",
           `the source has deleted offsets ${offset} to ${
@@ -307,6 +335,10 @@ export class PartitionCopy {
     this.onSourceEnd(highWatermark);
     // An append that fails again and again is one failure.
     if (this.pending > 0 || this.end === null) this.failure = failure;
+    if (this.#isNew && !isAtEnd && this.stop === undefined) {
+      this.#newStop = { ...FIRST_COPY, index: this.info.index };
+    }
+    this.#isNew = false;
     this.#hasFetched ||= isAtEnd || records.length > 0;
     if (isAtEnd) this.#tombstonesMs = clock.wallMs() - (clock.nowMs() - this.verifiedMs);
     // Otherwise the next response would be discarded.
@@ -351,8 +383,7 @@ export class PartitionCopy {
     const wallMs = this.#context.clock.wallMs();
     const lastMs = timestampMs <= wallMs + FRESH_MS ? timestampMs : 0;
     const copiedMs = Math.max(this.#tombstonesMs, this.#createdMs, lastMs);
-    const isFirstCopy = copiedMs === this.#createdMs && this.#tombstonesMs === 0 &&
-      !this.#wasInterrupted;
+    const isFirstCopy = this.#isFirstCopy && !this.#wasInterrupted;
     const lagMsMax = Math.max(retentionMs, isFirstCopy ? FIRST_COPY_MS : UNOBSERVED_MS_MAX);
     if (wallMs - copiedMs <= lagMsMax) return true;
     // Report it once. Otherwise this stop and that of an unreadable batch would replace each other forever.
@@ -372,7 +403,10 @@ export class PartitionCopy {
     this.#skipEnd = null;
     const isAccepted = stop?.cause === cause;
     const message = isAccepted ? "mirror skipped records" : "mirror stopped a partition";
-    this.#context.logger.log(isAccepted ? "debug" : "warn", message, { partition, reason: text });
+    this.#context.logger.log(!isAccepted ? "warn" : this.#isFirstCopy ? "info" : "debug", message, {
+      partition,
+      reason: text,
+    });
     if (!isAccepted) void this.#propose(this.#newStop = { index, cause, text, isSkipping: false });
     return isAccepted;
   }

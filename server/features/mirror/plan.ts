@@ -7,6 +7,7 @@
 import { RejectedError } from "../../common/mod.ts";
 import type { MirrorSpec } from "../../metadata/mod.ts";
 import { listing, type MirrorContext, partitionsOf } from "./context.ts";
+import { FirstBatches } from "./first_batches.ts";
 import type { MirrorPlan } from "./mirror_api.ts";
 import { FIRST_COPY_MS } from "./partition_copy.ts";
 import type { Source, SourcePartition } from "./source.ts";
@@ -18,6 +19,10 @@ import { type MirroredAcls, mirroredAclsOf } from "./mirrored_acls.ts";
 const PROBE_BYTES_MAX = 4 * 1024 * 1024;
 const PROBED_PARTITIONS_MAX = 5000;
 
+const OPEN_CLUSTER =
+  "The source is secured, but this cluster has no users: anyone who can connect can read the copies without a login. First run: walrus cli users add";
+const OPEN_TRANSACTIONS =
+  "Transactions are open. One that hangs blocks the copy and the promotion, until kafka-transactions.sh aborts it";
 const SHORT_TOMBSTONES =
   "delete.retention.ms is short, so a key that is deleted during the first copy may stay, and an interruption may stop the copy. Raise it in the source";
 
@@ -30,7 +35,7 @@ const ALWAYS_DIFFERENT = [
 /** Examines the source. @throws {RejectedError | UnavailableError} if it can't be mirrored at all. */
 export async function planOf(
   context: MirrorContext,
-  { source, spec }: { source: Source; spec: MirrorSpec },
+  { isDryRun, source, spec }: { source: Source; spec: MirrorSpec; isDryRun: boolean },
 ): Promise<MirrorPlan> {
   const sync = new TopicSync(context, { source, spec }), { broker, metadata } = context;
   const { clusterId, topics: all } = await source.metadata(null);
@@ -60,8 +65,17 @@ export async function planOf(
     const records = own.reduce((sum, row) => sum + row.records, 0);
     return [{ name, partitions, records, bytes: Number.isNaN(bytes) ? null : bytes }];
   });
+  const readable = rows.filter(({ error }) => error === null);
+  const starts = readable.filter(({ stable, start }) => start < stable).map((
+    { source, start },
+  ) => ({ source, offset: start }));
+  const undecided = readable.filter(({ offset, stable }) => stable < offset)
+    .map(({ source, stable }) => `${source.topic}/${source.index} at offset ${stable}`);
   const differences = [
-    ...settingDifferences(described),
+    ...context.isOpen() && await hasLogins(source, spec) ? [OPEN_CLUSTER] : [],
+    ...isDryRun ? await new FirstBatches(context, source).read(starts) : [],
+    ...undecided.length > 0 ? [listing(OPEN_TRANSACTIONS, undecided).text] : [],
+    ...settingDifferences(described, context.config.maxFrameBytes),
     ...await clientDifferences(source, { ...spec, format: metadata.state.format }),
     ...ALWAYS_DIFFERENT,
   ];
@@ -82,11 +96,15 @@ async function rowsOf(source: Source, partitions: readonly SourcePartition[]) {
   const starts = await source.offsets(partitions, "logStartOffset");
   const ends = await source.offsets(partitions, "highWatermark"),
     sizes = await source.sizes(partitions);
+  const stables = await source.offsets(partitions, "lastStableOffset");
   const rows = partitions.map((partition, at) => {
+    const stable = stables[at]!;
     const start = starts[at]!, end = ends[at]!, offset = end.error === null ? end.offset : 0;
     const records = start.error === null ? Math.max(0, offset - start.offset) : 0;
     return {
       source: partition,
+      start: offset - records,
+      stable: stable.error === null ? stable.offset : offset,
       offset,
       records,
       bytes: sizes[at]!,
@@ -111,12 +129,28 @@ async function rowsOf(source: Source, partitions: readonly SourcePartition[]) {
   return rows;
 }
 
-function settingDifferences(topics: readonly DescribedTopic[]): string[] {
+/** The mirror may use a listener without logins, so ACLs count too. */
+async function hasLogins(source: Source, { configFile }: MirrorSpec): Promise<boolean> {
+  if (configFile !== "") return true;
+  return await source.acls().then(
+    (acls) => acls !== null && acls.length > 0,
+    (error) => error instanceof RejectedError,
+  );
+}
+
+function settingDifferences(topics: readonly DescribedTopic[], batchBytesMax: number): string[] {
   const all = topics.flatMap(({ omitted, settings, topic: { name } }) => {
     const texts = omitted.map((setting) => `The setting ${setting} is not copied`);
     const codec = settings["compression.type"] ?? "producer";
-    if (codec !== "producer") {
-      texts.push(`compression.type=${codec} doesn't recompress new messages`);
+    if (codec !== "producer" && codec !== "uncompressed") {
+      texts.push(
+        `compression.type=${codec} has no effect here. Producers must compress, or new messages need more disk`,
+      );
+    }
+    if (Number(settings["max.message.bytes"]) > batchBytesMax) {
+      texts.push(
+        `A batch above ${batchBytesMax} bytes would stop the copy. If there are any, raise socket.request.max.bytes`,
+      );
     }
     const tombstonesMs = Number(settings["delete.retention.ms"] ?? Infinity);
     if (settings["cleanup.policy"]?.includes("compact") && tombstonesMs < FIRST_COPY_MS) {

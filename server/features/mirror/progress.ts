@@ -10,18 +10,26 @@ import {
   type MetadataState,
   type MirrorInfo,
   type PartitionInfo,
-  topicsOfMirror,
 } from "../../metadata/mod.ts";
-import { commandOf, listing } from "./context.ts";
+import { commandOf, copiesOf, listing } from "./context.ts";
 import type { Copier } from "./copier.ts";
 import type { MirroredTopicStatus, MirrorLag, MirrorProblem, MirrorStatus } from "./mirror_api.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
 
-const KINDS: readonly MirrorProblem["kind"][] = ["stopped", "diverged", "failing", "waiting"];
+/** The kinds of problems, the most severe first. */
+export const PROBLEM_KINDS: readonly MirrorProblem["kind"][] = [
+  "stopped",
+  "diverged",
+  "failing",
+  "detached",
+  "waiting",
+];
 /** Time after which a retried failure or an open transaction is reported, in milliseconds. */
 const REPORTED_AFTER_MS = 2000;
 /** Time for which a throttled fetch is reported, in milliseconds. */
 const THROTTLED_MS = 30_000;
+/** Time for which records that the first copy has missed are reported, in milliseconds. */
+const OVERTAKEN_MS = 600_000;
 
 /** A problem, and how long it has lasted in milliseconds. */
 export interface NodeProblem extends Omit<MirrorProblem, "names"> {
@@ -88,7 +96,7 @@ export function hasSalvageLoss(info: PartitionInfo): boolean {
 }
 
 function problemOf(
-  { blockedMs, failure, info, segment, stop, throttledMs }: PartitionCopy,
+  { blockedMs, failure, info, overtakenMs, segment, stop, throttledMs }: PartitionCopy,
   { name, nowMs }: { name: string; nowMs: number },
 ): NodeProblem | null {
   const topic = info.topic.name, recopy = commandOf(name, `recopy ${topic}`);
@@ -120,7 +128,14 @@ function problemOf(
     const advice = "To copy faster, raise consumer_byte_rate for the mirror's user in the source";
     return { kind: "waiting", text: "a quota of the source delays fetches", advice, forMs: 0 };
   }
-  if (blockedMs === null || nowMs - blockedMs < REPORTED_AFTER_MS) return null;
+  if (blockedMs === null || nowMs - blockedMs < REPORTED_AFTER_MS) {
+    return nowMs - overtakenMs >= OVERTAKEN_MS ? null : {
+      kind: "waiting",
+      text: "the source has deleted its oldest records during the first copy",
+      advice: "The copy goes on without them. To keep such records, raise the source's retention",
+      forMs: 0,
+    };
+  }
   const text = `the source has an open transaction at offset ${segment.highWatermark}`;
   const advice =
     "The copy continues when it ends. If it hangs, abort it with kafka-transactions.sh";
@@ -133,7 +148,20 @@ export function statusOf(
   { nodes, state }: { nodes: readonly NodeProgress[]; state: MetadataState },
 ): MirrorStatus {
   const byTopic = Map.groupBy(nodes.flatMap(({ topics }) => topics), ({ name }) => name);
-  const topics = topicsOfMirror(state, spec.name).map(
+  const { excluded, followed } = copiesOf(state, spec);
+  const problems = nodes.flatMap((node) => node.problems);
+  if (excluded.length > 0) {
+    problems.push({
+      kind: "waiting",
+      ...listing(
+        "copies are excluded, and no longer follow the source",
+        excluded.map(({ name }) => name),
+      ),
+      advice: "To delete one, run: walrus cli topics delete TOPIC",
+      forMs: 0,
+    });
+  }
+  const topics = followed.map(
     ({ mirror, name, partitions: { length } }) => {
       const parts = byTopic.get(name) ?? [], { lagMs, lagRecords } = totalLag(parts);
       return {
@@ -155,7 +183,7 @@ export function statusOf(
     copiedBytesPerSecond: Math.round(sumOf(nodes, (node) => node.bytesPerSecond)),
     copiedRecordsPerSecond: Math.round(sumOf(nodes, (node) => node.recordsPerSecond)),
     topics: topics.sort((a, b) => a.name < b.name ? -1 : 1),
-    problems: mostSevere(nodes.flatMap(({ problems }) => problems)).map((
+    problems: mostSevere(problems).map((
       { advice, kind, names = [], text },
     ) => ({ kind, text, names, advice })),
   };
@@ -163,7 +191,7 @@ export function statusOf(
 
 /** Sorts problems by severity. */
 export function mostSevere(problems: readonly NodeProblem[]): NodeProblem[] {
-  return KINDS.flatMap((kind) => problems.filter((each) => each.kind === kind));
+  return PROBLEM_KINDS.flatMap((kind) => problems.filter((each) => each.kind === kind));
 }
 
 /** Combines the lags of partitions, topics or nodes. */

@@ -6,14 +6,9 @@
 
 import { assert, sleep } from "../../../world/mod.ts";
 import { RejectedError, type SerialTasks, UnavailableError, withLimit } from "../../common/mod.ts";
-import {
-  openSegmentOf,
-  partitionName,
-  type TopicInfo,
-  topicsOfMirror,
-} from "../../metadata/mod.ts";
+import { openSegmentOf, partitionName, type TopicInfo } from "../../metadata/mod.ts";
 import { findEndOffsets } from "../../partitions/mod.ts";
-import { commandOf, explain, listing, partitionsOf } from "./context.ts";
+import { commandOf, copiesOf, explain, listing, partitionsOf } from "./context.ts";
 import { GROUP_FINDINGS, GroupSync } from "./group_sync.ts";
 import type { Promotion, PromotionRequest } from "./mirror_api.ts";
 import type { CopyState } from "./mirror_nodes.ts";
@@ -46,6 +41,8 @@ export class Promoter {
   readonly #obstacles: Map<string, string[]> = new Map();
   readonly #warnings: string[] = [];
   #topics: readonly TopicInfo[] = [];
+  /** The excluded copies that a promotion of all topics makes writable as they are. */
+  #excluded: readonly TopicInfo[] = [];
   /** The copies that were verified during this attempt, by partition. */
   #ends: ReadonlyMap<string, CopyState> = new Map();
   /** The partitions whose last batches were not found equal to the source's. */
@@ -84,7 +81,9 @@ export class Promoter {
         throw new RejectedError(
           `nothing was promoted, because ${
             obstacles.join("; ")
-          }; retry when that has ended, or pass --force`,
+          }; retry when that has ended, leave a topic behind with ${
+            commandOf(name, "start --exclude PATTERN")
+          }, or pass --force`,
         );
       }
       if (isForced) {
@@ -101,14 +100,14 @@ export class Promoter {
   /** A repeated request omits what it has already promoted. */
   #select(): void {
     const { state } = this.#session.context.metadata, { name, topics } = this.#request;
-    this.#topics = topics === null
-      ? topicsOfMirror(state, name)
-      : [...new Set(topics)].flatMap((each) => {
-        const topic = state.topics.get(each);
-        if (topic?.mirror?.name === name) return topic;
-        if (state.mirrors.get(name)?.promoted.has(each)) return [];
-        throw new RejectedError(`the mirror ${name} doesn't copy a topic named ${each}`);
-      });
+    const { excluded, followed } = copiesOf(state, this.#session.spec);
+    this.#excluded = topics === null ? excluded : [];
+    this.#topics = topics === null ? followed : [...new Set(topics)].flatMap((each) => {
+      const topic = state.topics.get(each);
+      if (topic?.mirror?.name === name) return topic;
+      if (state.mirrors.get(name)?.promoted.has(each)) return [];
+      throw new RejectedError(`the mirror ${name} doesn't copy a topic named ${each}`);
+    });
   }
 
   #object(text: string, name: string): void {
@@ -217,7 +216,10 @@ export class Promoter {
         this.#object(`copies have lost messages (${commandOf(spec.name, "recopy TOPIC")})`, name);
       }
       if (!names.has(name)) {
-        this.#object("the source has deleted, re-created or hidden topics", name);
+        this.#object(
+          "topics are excluded, or the source has deleted, re-created or hidden them",
+          name,
+        );
       }
     }
     const updateSettings = async () => {
@@ -301,13 +303,20 @@ export class Promoter {
     const { metadata, routes } = this.#session.context,
       { isForced, name: mirror, topics: names } = this.#request;
     if (isForced) this.#select();
-    const all = this.#topics.flatMap(({ partitions }) => partitions.map(({ name }) => name));
-    const current = isForced ? await findEndOffsets(routes, all) : null;
-    const topics = this.#topics.map(({ name: topic, partitions, topicEpoch }) => ({
+    const promoted = [...this.#topics, ...this.#excluded];
+    if (this.#excluded.length > 0) {
+      const text = "excluded topics are now writable, but may lack messages and offsets";
+      this.#warnings.push(listing(text, this.#excluded.map(({ name }) => name)).text);
+    }
+    const unchecked = (isForced ? promoted : this.#excluded).flatMap(({ partitions }) =>
+      partitions.map(({ name }) => name)
+    );
+    const current = await findEndOffsets(routes, unchecked);
+    const topics = promoted.map(({ name: topic, partitions, topicEpoch }) => ({
       topic,
       topicEpoch,
       ends: partitions.map((each) =>
-        current?.get(each.name)?.next ?? this.#ends.get(each.name)?.offset ??
+        current.get(each.name)?.next ?? this.#ends.get(each.name)?.offset ??
           openSegmentOf(each).baseOffset
       ),
     }));

@@ -4,8 +4,8 @@
  * @module
  */
 
-import { type MirrorInfo, type MirrorSpec, topicsOfMirror } from "../../metadata/mod.ts";
-import { addressOf, commandOf, listing, type MirrorContext } from "./context.ts";
+import type { MirrorInfo, MirrorSpec } from "../../metadata/mod.ts";
+import { addressOf, commandOf, copiesOf, listing, type MirrorContext } from "./context.ts";
 import { Copier } from "./copier.ts";
 import type { MirrorProblem, Promotion, PromotionRequest, SkippedTopic } from "./mirror_api.ts";
 import { type NodeProgress, progressOf } from "./progress.ts";
@@ -37,7 +37,7 @@ const GROUP_PROBLEMS: Partial<Record<GroupFinding, Pick<MirrorProblem, "advice" 
   missing: { kind: "failing", advice: "It is retried. Don't move these groups yet" },
   unverified: { kind: "waiting", advice: "They follow when the source accepts the next fetch" },
   overtaken: {
-    kind: "waiting",
+    kind: "detached",
     advice:
       "To continue elsewhere, stop the consumers here, and run: walrus cli groups reset GROUP TOPIC --to TARGET",
   },
@@ -153,7 +153,7 @@ export class RunningMirror implements MirrorSession {
   }
 
   async #syncGroups(): Promise<Sync["problems"]> {
-    const topics = topicsOfMirror(this.context.metadata.state, this.spec.name).map(({ name }) =>
+    const topics = copiesOf(this.context.metadata.state, this.spec).followed.map(({ name }) =>
       name
     );
     const { failures, findings } = await new GroupSync(this, new Set(topics)).run();

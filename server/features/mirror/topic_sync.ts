@@ -5,7 +5,7 @@
  */
 
 import { forEachConcurrently, RejectedError, type SettingChanges } from "../../common/mod.ts";
-import { type MirrorSpec, selectorOf } from "../../metadata/mod.ts";
+import { excluderOf, type MirrorSpec, selectorOf } from "../../metadata/mod.ts";
 import {
   COMMAND_LIMIT,
   explain,
@@ -48,7 +48,9 @@ export class TopicSync {
   /** Returns the topics that the mirror copies or should copy. @throws {RejectedError} if a pattern is invalid. */
   select(topics: readonly SourceTopic[]): SourceTopic[] {
     const isSelected = selectorOf(this.#spec);
+    const isExcluded = excluderOf(this.#spec);
     return topics.filter((topic) => {
+      if (isExcluded(topic.name)) return false;
       const { error, isInternal, name } = topic,
         local = this.#context.metadata.state.topics.get(name);
       // The partitions report these faults.

@@ -101,3 +101,22 @@ Deno.test("recopy keeps a copy that it can't replace", async () => {
   assert.equal((await readAll(target, "t")).messages.size, 1);
   pair.finish();
 });
+
+Deno.test("The source's retention stops a copy only after it has first caught up", async () => {
+  const pair = await ClusterPair.start("first copy");
+  const { source, target, target: { machines: [machine] } } = pair;
+  for (let i = 0; i < 40; i++) await pair.produce("t", "x".repeat(930));
+  await pair.startMirror({ bytesPerSecond: 1000 });
+  await target.clock.runFor(3000);
+  machine!.kill();
+  await source.administer((broker) => broker.deleteRecords("t", 30));
+  machine!.start();
+  await pair.until(({ lagRecords }) => lagRecords === 0);
+  await target.clock.runFor(3000);
+  await duringPause(pair, async () => {
+    await pair.produce("t", "a", "b");
+    await source.administer((broker) => broker.deleteRecords("t", 41));
+  });
+  await assertStopped(pair, "deleted");
+  pair.finish();
+});

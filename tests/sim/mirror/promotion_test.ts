@@ -210,3 +210,19 @@ Deno.test("A promotion names a partition that the source adds during its checks"
   await promote(pair);
   pair.finish();
 });
+
+Deno.test("An excluded copy keeps its messages, and doesn't delay a promotion", async () => {
+  const pair = await mirroredPair("excluded");
+  await pair.startMirror({ exclude: "t" });
+  await pair.target.clock.runFor(1000);
+  await pair.produce("t", "d");
+  await assert.rejects(promote(pair, { topics: ["t"] }), /topics are excluded/);
+  assert.match((await promote(pair)).warnings.join(), /^excluded topics.*: t$/);
+  await pair.target.clock.runFor(5000);
+  await pair.until(({ problems }) => problems.length === 0);
+  assert.equal(
+    (await pair.target.administer((broker) => broker.listOffsets("t"))).highWatermark,
+    3,
+  );
+  pair.finish();
+});

@@ -23,6 +23,7 @@ import {
   DisconnectedError,
   excerpt,
   InvalidResponseError,
+  type PipelinedRequests,
   SOURCE_APIS,
   type SourceApi,
   type SourceRequest,
@@ -50,7 +51,9 @@ const LIMITS: { readonly [N in SourceApi]?: { bytesMax: number; elementsMax: num
   Fetch: { bytesMax: 128 * MIB, elementsMax: 300_000 },
 };
 
-/** Sends one request at a time, and bounds its response. The owner must close it after any failure. */
+type RequestHeader = Parameters<typeof decodeResponseInSteps<ApiSchema>>[0];
+
+/** Serves one call at a time, and bounds its responses. The owner must close it after any failure. */
 export class BrokerConnection {
   /** Time from which the SASL session is too old for a new request. */
   expiryMs = Infinity;
@@ -88,12 +91,40 @@ export class BrokerConnection {
 
   /** @throws {BrokerError | RejectedError} or the error of `allocate`. */
   async ask<N extends SourceApi>(request: SourceRequest<N>): Promise<SourceResponse<N>> {
-    const { allocate, api, body, waitMs = 0 } = request, { scheduler } = this.#clock;
-    const schema: ApiSchema = SOURCE_APIS[api], version = this.#versionOf(request);
-    const { bytesMax, elementsMax } = LIMITS[api] ?? DEFAULT_LIMITS;
-    const correlationId = this.#correlationId = (this.#correlationId + 1) % 2 ** 31;
-    const header = { schema, version, correlationId, clientId: CLIENT_ID, elementsMax };
-    await this.#write(await scheduler.run(encodeRequestInSteps(header, body)));
+    return (await this.askEach({ ...request, bodies: () => [request.body] }))[0]!;
+  }
+
+  /** Like {@link ask}, with one round trip for all requests. A broker responds in their order. */
+  async askEach<N extends SourceApi>(request: PipelinedRequests<N>): Promise<SourceResponse<N>[]> {
+    const schema: ApiSchema = SOURCE_APIS[request.api];
+    const version = this.#versionOf(request);
+    const { elementsMax } = LIMITS[request.api] ?? DEFAULT_LIMITS;
+    const headers: RequestHeader[] = [];
+    const frames: Uint8Array[] = [];
+    for (const body of request.bodies(version)) {
+      this.#correlationId = (this.#correlationId + 1) % 2 ** 31;
+      const header = {
+        schema,
+        version,
+        correlationId: this.#correlationId,
+        clientId: CLIENT_ID,
+        elementsMax,
+      };
+      headers.push(header);
+      frames.push(frameOf(await this.#clock.scheduler.run(encodeRequestInSteps(header, body))));
+    }
+    await this.#write(concatBytes(frames));
+    const responses: SourceResponse<N>[] = [];
+    for (const header of headers) responses.push(await this.#receive(request, header));
+    return responses;
+  }
+
+  async #receive<N extends SourceApi>(
+    { allocate, api, waitMs = 0 }: PipelinedRequests<N>,
+    header: RequestHeader,
+  ): Promise<SourceResponse<N>> {
+    const { scheduler } = this.#clock;
+    const { bytesMax } = LIMITS[api] ?? DEFAULT_LIMITS;
     const length = await this.#readLength(waitMs + this.#throttleMs);
     const lengthMax = allocate === undefined ? SMALL_BYTES_MAX : bytesMax;
     if (length < LENGTH_BYTES || length > lengthMax) {
@@ -107,7 +138,7 @@ export class BrokerConnection {
     const { throttleTimeMs = 0 } = response as { throttleTimeMs?: number };
     this.#throttleMs = Math.max(0, Math.min(throttleTimeMs, THROTTLE_MS_MAX));
     this.#usedMs = this.#clock.nowMs();
-    return { ...response, version } as SourceResponse<N>;
+    return { ...response, version: header.version } as SourceResponse<N>;
   }
 
   /** Waits for `work`, unless it times out or the connection is closed. */
@@ -132,10 +163,8 @@ export class BrokerConnection {
     );
   }
 
-  async #write(parts: readonly Uint8Array[]): Promise<void> {
+  async #write(frame: Uint8Array): Promise<void> {
     this.#closed.signal.throwIfAborted();
-    const frame = concatBytes([new Uint8Array(LENGTH_BYTES), ...parts]);
-    putInt32(frame, 0, frame.length - LENGTH_BYTES);
     const written = this.#socket!.write(frame).catch((error) => {
       throw new DisconnectedError(this.#describeLoss(error));
     });
@@ -193,4 +222,10 @@ export class BrokerConnection {
         : `${this.name} sent an invalid ${api} response. ${problem}`,
     );
   }
+}
+
+function frameOf(parts: readonly Uint8Array[]): Uint8Array {
+  const frame = concatBytes([new Uint8Array(LENGTH_BYTES), ...parts]);
+  putInt32(frame, 0, frame.length - LENGTH_BYTES);
+  return frame;
 }

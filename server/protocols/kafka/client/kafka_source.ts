@@ -37,9 +37,11 @@ const CHUNK = {
   topics: 1000,
   settings: 200,
   partitions: 2000,
-  coordinators: 1000,
+  coordinators: 100,
   commits: 100,
 } as const;
+/** The first versions that take several groups (KIP-699, KIP-709). Older ones need a request for each. */
+const BATCHED = { coordinators: 4, commits: 8 } as const;
 const GROUPS_MAX = 200_000;
 /** The replica id of a consumer. */
 const CONSUMER = -1;
@@ -66,6 +68,8 @@ interface PartitionItem {
 class KafkaSource implements Source {
   readonly #brokers: SourceBrokers;
   readonly #scheduler: Scheduler;
+  /** The broker that has last listed each group, which is its coordinator. `null` if several have. */
+  #listedBy: ReadonlyMap<string, string | null> = new Map();
 
   constructor(world: SourceWorld, address: SourceAddress) {
     this.#brokers = new SourceBrokers(world, address);
@@ -213,32 +217,46 @@ class KafkaSource implements Source {
 
   async groups() {
     const allocate = callBudget(), groups = new Map<string, SourceGroup>();
+    const listedBy = new Map<string, string | null>();
     for (const address of new Set((await this.#brokers.metadata([])).brokers.map(addressText))) {
       const response = await this.#brokers.ask(address, { api: "ListGroups", body: {}, allocate });
       mustSucceed(response.errorCode, "list its groups");
       for (const { groupId: name, groupState: state, protocolType } of response.groups) {
+        listedBy.set(name, listedBy.has(name) ? null : address);
         groups.set(name, { name, protocolType, state });
       }
       if (groups.size > GROUPS_MAX) {
         throw new RejectedError(`the source has over ${GROUPS_MAX} groups; delete unused groups`);
       }
     }
+    this.#listedBy = listedBy;
     return [...groups.values()];
   }
 
   async commits(groups: readonly string[]) {
     const allocate = callBudget();
     const send = async (address: string, chunk: string[]) => {
-      const all = chunk.map((groupId) => ({ groupId, topics: null })), first = all[0]!;
-      const body = { ...first, groups: all, requireStable: true };
-      const response = await this.#brokers.ask(address, { api: "OffsetFetch", body, allocate });
-      const isBatch = response.version >= 8;
-      const found = isBatch ? response.groups : [{ ...first, ...response }];
+      const all = chunk.map((groupId) => ({ groupId, topics: null, requireStable: true }));
+      const bodies = (version: number) =>
+        version >= BATCHED.commits ? [{ groups: all, requireStable: true }] : all;
+      const responses = await this.#brokers.askEach(address, {
+        api: "OffsetFetch",
+        bodies,
+        allocate,
+      });
+      const found = responses.flatMap((response, at) =>
+        response.version >= BATCHED.commits
+          ? response.groups
+          : [{ ...response, groupId: chunk[at]! }]
+      );
       const entries = new Entries(found.map((each) => [each.groupId, each]));
-      return (isBatch ? chunk : [first.groupId]).map((name) => entries.result(name, commitsOf));
+      return chunk.map((name) => entries.result(name, commitsOf));
     };
+    const listedBy = this.#listedBy;
+    const unlisted = groups.filter((name) => !listedBy.get(name));
+    const coordinators = (await this.#coordinators(unlisted)).values();
     return await byBroker(groups, {
-      routes: await this.#coordinators(groups),
+      routes: groups.map((name) => listedBy.get(name) || coordinators.next().value!),
       send: (address, names) =>
         inChunks(names, { size: CHUNK.commits, send: (chunk) => send(address, chunk) }),
     });
@@ -271,12 +289,20 @@ class KafkaSource implements Source {
   #coordinators(groups: readonly string[]): Promise<(string | Failure)[]> {
     const allocate = callBudget();
     const send = async (chunk: string[]) => {
-      const key = chunk[0]!, body = { key, coordinatorKeys: chunk };
-      const response = await this.#brokers.askAny({ api: "FindCoordinator", body, allocate });
-      const isBatch = response.version >= 4;
-      const found = isBatch ? response.coordinators : [{ ...response, key }];
+      const bodies = (version: number) =>
+        version >= BATCHED.coordinators
+          ? [{ coordinatorKeys: chunk }]
+          : chunk.map((key) => ({ key }));
+      const responses = await this.#brokers.withAny((address) =>
+        this.#brokers.askEach(address, { api: "FindCoordinator", bodies, allocate })
+      );
+      const found = responses.flatMap((response, at) =>
+        response.version >= BATCHED.coordinators
+          ? response.coordinators
+          : [{ ...response, key: chunk[at]! }]
+      );
       const entries = new Entries(found.map((each) => [each.key, each]));
-      return (isBatch ? chunk : [key]).map((name) => entries.result(name, addressText));
+      return chunk.map((name) => entries.result(name, addressText));
     };
     return inChunks(groups, { size: CHUNK.coordinators, send });
   }

@@ -259,7 +259,7 @@ Deno.test("A source handles 10,000 topics with 50,000 partitions", async () => {
 
 Deno.test("Source.commits() handles many groups, large groups and old brokers", async () => {
   for (
-    const [count, size, versions] of [[20_000, 1, {}], [60, 2000, {}], [3, 1, KAFKA_2_1]] as const
+    const [count, size, versions] of [[20_000, 1, {}], [60, 2000, {}], [250, 1, KAFKA_2_1]] as const
   ) {
     const partitions = range(size).map((partitionIndex) => ({ partitionIndex }));
     const topics = [{

@@ -67,6 +67,11 @@ export interface SourceRequest<N extends SourceApi> {
   readonly allocate?: Allocate;
 }
 
+/** Small requests that are sent without waiting for each other. Their number may depend on the negotiated version. */
+export interface PipelinedRequests<N extends SourceApi> extends Omit<SourceRequest<N>, "body"> {
+  readonly bodies: (version: number) => SourceRequest<N>["body"][];
+}
+
 /** A response, with the negotiated version. */
 export type SourceResponse<N extends SourceApi> =
   & Decoded<typeof SOURCE_APIS[N]["response"]>

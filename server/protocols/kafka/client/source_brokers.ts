@@ -15,6 +15,7 @@ import {
   DisconnectedError,
   excerpt,
   InvalidResponseError,
+  type PipelinedRequests,
   type SourceApi,
   type SourceRequest,
   type SourceResponse,
@@ -98,11 +99,16 @@ export class SourceBrokers {
   }
 
   /** Sends a request to the first broker that responds. */
-  async askAny<N extends SourceApi>(request: SourceRequest<N>): Promise<SourceResponse<N>> {
+  askAny<N extends SourceApi>(request: SourceRequest<N>): Promise<SourceResponse<N>> {
+    return this.withAny((address) => this.ask(address, request));
+  }
+
+  /** Tries brokers until one responds. */
+  async withAny<Result>(ask: (address: string) => Promise<Result>): Promise<Result> {
     const failures: Error[] = [];
     for (const address of [...this.#candidates].slice(0, ATTEMPTS_MAX)) {
       try {
-        return await this.ask(address, request);
+        return await ask(address);
       } catch (error) {
         if (!(error instanceof BrokerError || error instanceof RejectedError)) throw error;
         failures.push(error);
@@ -116,6 +122,14 @@ export class SourceBrokers {
     address: string,
     request: SourceRequest<N>,
   ): Promise<SourceResponse<N>> {
+    return (await this.askEach(address, { ...request, bodies: () => [request.body] }))[0]!;
+  }
+
+  /** Sends several requests to one broker, in one round trip. */
+  async askEach<N extends SourceApi>(
+    address: string,
+    request: PipelinedRequests<N>,
+  ): Promise<SourceResponse<N>[]> {
     const channel = this.#channel(request.api === "Fetch" ? `fetch ${address}` : address);
     const earlierFailure = channel.failure;
     channel.requests++;
@@ -142,11 +156,11 @@ export class SourceBrokers {
   }
 
   async #send<N extends SourceApi>(
-    request: SourceRequest<N>,
+    request: PipelinedRequests<N>,
     { address, channel }: { address: string; channel: Channel },
-  ): Promise<SourceResponse<N>> {
+  ): Promise<SourceResponse<N>[]> {
     try {
-      if (channel.connection?.isReusable) return await channel.connection.ask(request);
+      if (channel.connection?.isReusable) return await channel.connection.askEach(request);
     } catch (error) {
       // Brokers close idle connections. A retry is safe, because no request writes.
       if (!(error instanceof DisconnectedError)) throw error;
@@ -163,7 +177,7 @@ export class SourceBrokers {
     const connection = new BrokerConnection(`source broker ${address}`, world.clock);
     channel.connection = connection;
     await handshake(connection, { world, source: this.#source, address: parsed, isAdvertised });
-    return await connection.ask(request);
+    return await connection.askEach(request);
   }
 
   #channel(key: string): Channel {
