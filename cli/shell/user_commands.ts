@@ -23,9 +23,11 @@ import {
 } from "./parts.ts";
 import {
   ANONYMOUS,
+  BASIC_OPERATIONS,
   EVERYONE,
   isExternalPrincipal,
   isPrincipal,
+  isSuperuserAcl,
   isUserName,
   NO_QUOTA,
   OPERATIONS,
@@ -301,11 +303,12 @@ function aclsCommand(deps: ShellDeps, name: "grant" | "revoke"): Command {
     name,
     summary: isGrant ? "Add ACLs for a user." : "Remove ACLs from a user.",
     note: isGrant
-      ? `Operations: ${OPERATIONS.join(", ")}.\n` +
+      ? `Operations: ${BASIC_OPERATIONS.join(", ")},\n` +
+        `${OPERATIONS.slice(BASIC_OPERATIONS.length).join(", ")}.\n` +
         "A name that ends with * is a prefix pattern. Quote it in the shell.\n" +
         `The user '${EVERYONE}' is every authenticated client, and ${ANONYMOUS} every other client.\n` +
         "A token has the user oidc:<sub>, and the groups group:oidc:<name>.\n" +
-        "A user with alter on the cluster is a superuser."
+        "A user with alter or all on the cluster is a superuser."
       : "Specify an ACL exactly as it was granted. Run users to list the ACLs.",
     examples: [`${name} alice read,write topic 'logs*'`, `${name} carol alter cluster`],
   }).argument("<user>", "", principal)
@@ -365,11 +368,6 @@ function parseChoice<Word extends string>(
   if (found !== undefined) return found;
   const expected = `expected one of ${choices.join(", ")}.`;
   throw new UsageError(`Unknown ${what} ${word}: ${expected}${hintFor(word, choices)}`);
-}
-
-/** Returns whether the ACL makes its user a superuser. */
-export function isSuperuserAcl({ operation, resource }: AclBinding): boolean {
-  return operation === "alter" && resource === "cluster";
 }
 
 /** Warns if no superuser remains. The owner token can still create one. @param left The remaining users. */

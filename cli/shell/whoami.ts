@@ -5,11 +5,12 @@
  */
 
 import type { Command } from "commander";
+import { isSuperuserAcl } from "../../server/common/acls.ts";
 import type { Session } from "../../server/protocols/http/api.ts";
 import { printableText } from "../../world/mod.ts";
 import { EXIT } from "../common/mod.ts";
 import { type JsonFlag, printTable, shellCommand, type ShellDeps } from "./parts.ts";
-import { aclsByResource, isSuperuserAcl } from "./user_commands.ts";
+import { aclsByResource } from "./user_commands.ts";
 
 const LABEL_COLUMNS = 9;
 

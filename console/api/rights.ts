@@ -6,6 +6,7 @@
 
 import { createContext } from "preact";
 import { useContext } from "preact/hooks";
+import { isSuperuserAcl, operationsAllowedBy } from "../../server/common/acls.ts";
 import type { AclBinding } from "../../server/protocols/http/api.ts";
 
 /** Checks the user's ACLs. Without a name, it checks whether any resource of the type allows the operation. */
@@ -19,15 +20,13 @@ export type May = (
 export function mayOf(acls: readonly AclBinding[]): May {
   return (operation, resource, name) =>
     acls.some((acl) => {
-      if (acl.resource === "cluster") {
-        if (acl.operation === "alter") return true;
-        if (acl.operation === "write") return false;
-        if (resource === "topic") return operation === "create" && acl.operation === "create";
+      if (isSuperuserAcl(acl)) return true;
+      if (acl.resource === "cluster" && resource === "topic") {
+        return operation === "create" && acl.operation === "create";
       }
       const isMatch = name === undefined || name === acl.name ||
         (acl.name.endsWith("*") && name.startsWith(acl.name.slice(0, -1)));
-      const isImplied = operation === "describe" && acl.operation !== "create";
-      return acl.resource === resource && isMatch && (acl.operation === operation || isImplied);
+      return acl.resource === resource && isMatch && operationsAllowedBy(acl).includes(operation);
     });
 }
 

@@ -47,7 +47,8 @@ export function Settings({ nodeCount, onChanged, topic }: {
   onChanged: () => void;
 }): JSX.Element {
   const [update, setUpdate] = useState<Update>({ settings: {} });
-  const may = useMay(), mayAlter = may("alter", "topic", topic.name);
+  const may = useMay();
+  const mayAlter = may("alterConfigs", "topic", topic.name);
   const [isSaved, setSaved] = useState(false);
   /** The update that awaits confirmation. The form may have been edited since its dry run. */
   const [pending, setPending] = useState<{ body: Update; warnings: string[] } | null>(null);
@@ -84,16 +85,18 @@ export function Settings({ nodeCount, onChanged, topic }: {
           description="Can be increased, but not decreased."
           mark={update.partitions === undefined ? null : "unsaved"}
         >
-          {!mayAlter ? <span class="fixed">{topic.partitionCount}</span> : (
-            <Input
-              type="number"
-              aria-label="partitions"
-              min={topic.partitionCount}
-              max={10_000}
-              value={update.partitions ?? topic.partitionCount}
-              onText={edit("partitions", topic.partitionCount)}
-            />
-          )}
+          {!may("alter", "topic", topic.name)
+            ? <span class="fixed">{topic.partitionCount}</span>
+            : (
+              <Input
+                type="number"
+                aria-label="partitions"
+                min={topic.partitionCount}
+                max={10_000}
+                value={update.partitions ?? topic.partitionCount}
+                onText={edit("partitions", topic.partitionCount)}
+              />
+            )}
         </SettingRow>
         <SettingRow
           name={REPLICATION_FACTOR}

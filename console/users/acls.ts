@@ -4,10 +4,11 @@
  * @module
  */
 
+import { isSuperuserAcl } from "../../server/common/acls.ts";
 import type { AclBinding } from "../api/mod.ts";
 
 /** The ACL that makes a user a superuser. */
-export const SUPERUSER: Readonly<AclBinding> = aclEntryOf("alter", "cluster", "");
+const SUPERUSER: Readonly<AclBinding> = aclEntryOf("alter", "cluster", "");
 
 /** Common sets of ACLs, by label. */
 export const COMMON_ACLS: Readonly<Record<string, readonly AclBinding[]>> = {
@@ -32,7 +33,7 @@ export function aclEntryOf(
 
 /** Summarizes a user's ACLs in one line: `read, write topics shop.*`. */
 export function aclsText(acls: readonly AclBinding[]): string {
-  if (acls.some((acl) => isSame(acl, SUPERUSER))) return "superuser";
+  if (acls.some(isSuperuserAcl)) return "superuser";
   const texts = [...Map.groupBy(acls, targetText)].map(([target, same]) =>
     `${same.map(({ operation }) => operation).join(", ")} ${target}`
   );

@@ -8,8 +8,8 @@
  * @module
  */
 
-import { type Broker, KAFKA_OFFSETS_TOPIC, wouldAlter } from "../broker/mod.ts";
-import { UnknownTopicError } from "../common/mod.ts";
+import { ALL_NODES, type Broker, KAFKA_OFFSETS_TOPIC, wouldAlter } from "../broker/mod.ts";
+import { type SettingChanges, UnknownTopicError } from "../common/mod.ts";
 import { errorOf } from "../features/groups/mod.ts";
 import { GROUP_STATE } from "../features/groups/offsets/mod.ts";
 import { topicOfPartition } from "../metadata/mod.ts";
@@ -118,11 +118,12 @@ function withAcls(check: Authorizer): Broker {
     },
 
     async register(name, spec) {
-      if (!canDescribeTopic(name)) topic("create", name);
+      if (!check.may("describeConfigs", "topic", name)) topic("create", name);
       // ⛔ Also check a caller that has only `create`. Otherwise it could alter a topic that it cannot describe.
       const existing = await broker.describeTopic(name);
       if (existing === null) topic("create", name);
-      else if (wouldAlter(existing, spec)) topic("alter", name);
+      else if ((spec?.partitions ?? 0) > existing.partitions.length) topic("alter", name);
+      else if (wouldAlter(existing, spec)) topic("alterConfigs", name);
       // ⛔ Authorize again when the change is applied. Another client may create or delete the topic meanwhile.
       await broker.register(name, spec, { ...owned({}), authorize: (what) => topic(what, name) });
     },
@@ -130,9 +131,9 @@ function withAcls(check: Authorizer): Broker {
       await topic("create", name).createTopic(name, spec, owned({ ...options })),
     addPartitions: async (name, ...rest) => await topic("alter", name).addPartitions(name, ...rest),
     changeSettings: async (name, ...rest) =>
-      await topic("alter", name).changeSettings(name, ...rest),
+      await topic("alterConfigs", name).changeSettings(name, ...rest),
     previewSettings: async (name, ...rest) =>
-      await topic("alter", name).previewSettings(name, ...rest),
+      await topic("alterConfigs", name).previewSettings(name, ...rest),
     // A reassignment moves data between nodes, so `alter` on the topic is not sufficient. Kafka has the same rule.
     reassign: async (name, target) => await cluster("alter").reassign(name, target),
     deleteTopic: async (name, id) => await topic("delete", name).deleteTopic(name, id),
@@ -140,6 +141,7 @@ function withAcls(check: Authorizer): Broker {
       await topic("delete", name).deleteRecords(name, ...rest),
 
     async describeTopic(name, options) {
+      if (options?.isForSettings) return await topic("describeConfigs", name).describeTopic(name);
       const create = options?.create === true && check.may("create", "topic", name);
       return await topic("describe", name).describeTopic(name, owned({ create }));
     },
@@ -214,7 +216,12 @@ function withAcls(check: Authorizer): Broker {
     nodeSettings: async (node) => await loggedIn().nodeSettings(node),
     restorePoints: async () => await cluster("describe").restorePoints(),
 
-    changeNodeSettings: async (...args) => await cluster("alter").changeNodeSettings(...args),
+    changeNodeSettings: async (node, changes, options) =>
+      await cluster("alterConfigs").changeNodeSettings(
+        node,
+        await authorizedChanges(check, { changes, node }),
+        options,
+      ),
     removeNode: async (id, options) => await cluster("alter").removeNode(id, options),
     expectNodes: async (count) => await cluster("alter").expectNodes(count),
     finalizeUpgrade: async () => await cluster("alter").finalizeUpgrade(),
@@ -222,6 +229,27 @@ function withAcls(check: Authorizer): Broker {
     moveBackup: async () => await cluster("alter").moveBackup(),
     acceptLoss: async (damage) => await cluster("alter").acceptLoss(damage),
   };
+}
+
+/**
+ * ⛔ Only a superuser changes the backup's settings, because the backup undoes the mistakes of other users. Kafka's
+ * AlterConfigs lists all settings, so unchanged ones are dropped instead of denied.
+ */
+async function authorizedChanges(
+  check: Authorizer,
+  { changes, node }: { changes: SettingChanges; node: number },
+): Promise<SettingChanges> {
+  if (check.may("alter", "cluster", "")) return changes;
+  const allowed = { ...changes };
+  for (const { setting: { name }, synonyms } of await check.broker.nodeSettings(node)) {
+    if (!name.startsWith("backup.") || changes[name] === undefined) continue;
+    const dynamic = synonyms.find(({ source }) =>
+      source === (node === ALL_NODES ? "cluster" : "node")
+    );
+    if (changes[name] !== (dynamic?.value ?? null)) check.cluster("alter");
+    delete allowed[name];
+  }
+  return allowed;
 }
 
 function authorizedAppends(check: Authorizer, appends: OrderedAppends): OrderedAppends {

@@ -553,3 +553,34 @@ Deno.test("authorizedBroker() opens the append path as its caller, and leaves a 
   broker.openAppends({ owner: "mallory" }).begin("logs", batch.slice(), waiter);
   assert.deepEqual(received, [{ owner: "alice" }, batch]);
 });
+
+Deno.test("authorizedBroker() lets the ACLs for settings allow nothing else", async () => {
+  const backup = {
+    setting: { name: "backup.retention.ms" },
+    synonyms: [{ source: "cluster", value: "9" }],
+  };
+  const inner: Broker = new Proxy(recording([]), {
+    get: (target, name: keyof Broker) =>
+      name === "nodeSettings" ? () => Promise.resolve([backup]) : target[name],
+  });
+  const onCluster = (["alterConfigs", "clusterAction", "idempotentWrite"] as const).map((
+    operation,
+  ) => aclFor(operation, "", "cluster"));
+  const broker = authorizedBroker(
+    inner,
+    callerWith([aclFor("alterConfigs", "logs"), aclFor("describeConfigs", "other"), ...onCluster]),
+  );
+  await broker.changeSettings("logs", {});
+  await broker.describeTopic("other", { isForSettings: true });
+  await broker.changeNodeSettings(0, { "num.partitions": "2", "backup.retention.ms": "9" });
+  const denied = [
+    () => broker.changeSettings("other", {}),
+    () => broker.describeTopic("other"),
+    () => broker.addPartitions("logs", 9),
+    () => broker.changeNodeSettings(0, { "backup.retention.ms": "0" }),
+    () => broker.changeNodeSettings(0, { "backup.retention.ms": null }),
+    () => broker.users.list(),
+    () => broker.metrics(),
+  ];
+  for (const call of denied) await assert.rejects(call, /not authorized/);
+});

@@ -161,10 +161,11 @@ export function authorizedQueues(check: Authorizer): QueueApi {
       return isVisible ? queues.rejectionOf(owned(name), options) : null;
     },
     configured: async () => (await loggedIn().queues.configured()).filter(canDescribeGroup),
-    explicitSettings: async (name) => await group("describe", name).queues.explicitSettings(name),
+    explicitSettings: async (name) =>
+      await group("describeConfigs", name).queues.explicitSettings(name),
     // ⛔ Require topic ACLs too, because queue settings control where messages are copied and when they are dropped.
     async configure(queue, changes) {
-      const { queues } = group("alter", queue);
+      const { queues } = group("alterConfigs", queue);
       const deadLetters = changes[GROUP_SETTINGS.deadLetterTopic.name];
       if (deadLetters) topic("write", deadLetters);
       for (const each of await queues.list({ queue })) topic("read", each.topic);
@@ -230,7 +231,7 @@ export function authorizedMirrors({ cluster }: Authorizer): Mirrors {
 /** Only superusers can list and change users. */
 export function authorizedUsers({ cluster, superuser }: Authorizer): UserApi {
   return {
-    list: async () => await cluster("alter").users.list(),
+    list: async (options) => await cluster("alter").users.list(options),
     put: async (...args) => await superuser().users.put(...args),
     rotatePassword: async (...args) => await superuser().users.rotatePassword(...args),
     removeCredential: async (...args) => await superuser().users.removeCredential(...args),

@@ -66,13 +66,16 @@ export class Authorizer {
       ? "the cluster"
       : `${resourceWord(resource)} ${nameOf(resource, name)}`;
     const pattern = resource === "cluster" ? "" : ` ${nameOf(resource, name)}`;
+    const action = operation.replace("Configs", "");
     // Consumers fail on `describe` first. The hint saves them a second denial for `read`.
     const hint = operation === "describe" && resource !== "cluster"
       ? " (read implies describe)"
+      : action !== operation && resource !== "cluster"
+      ? ` (${action} implies ${operation})`
       : "";
     throw new ForbiddenError(
       resource,
-      `${who} is not authorized to ${operation} ${what}: a superuser can grant access with ` +
+      `${who} is not authorized to ${action} ${what}: a superuser can grant access with ` +
         `walrus cli grant ${shellWordOf(who)} ${operation} ${
           resourceWord(resource)
         }${pattern}${hint}`,

@@ -5,15 +5,18 @@
  * @module
  */
 
-import type { AclBinding, Operation, Resource } from "../common/mod.ts";
+import {
+  type AclBinding,
+  type Operation,
+  operationsAllowedBy,
+  type Resource,
+} from "../common/mod.ts";
 import { OPERATIONS, topicOfPartition } from "../metadata/mod.ts";
 
 /** Maximum number of cached results per resource type. */
 const CACHE_ENTRIES_MAX = 10_000;
 /** Maximum length of a cached name. No topic name is longer, and a Kafka client could fill memory with longer ones. */
 const CACHED_NAME_CHARS_MAX = 300;
-/** Operations that imply `describe`, as in Kafka. */
-const IMPLY_DESCRIBE: readonly Operation[] = ["read", "write", "delete", "alter"];
 const EVERYTHING = 2 ** OPERATIONS.length - 1;
 
 /** A bit set of operations. */
@@ -32,10 +35,7 @@ export class UserAcls {
 
   constructor(acls: readonly AclBinding[]) {
     const of = (resource: Resource) => acls.filter((acl) => acl.resource === resource);
-    // ⛔ `write` on the cluster permits nothing, not even `describe`. It is stored only because Kafka's tools grant it
-    // (protocols/kafka/apis/acls.ts).
-    const clusterAcls = of("cluster").filter(({ operation }) => operation !== "write");
-    this.#cluster = new NamePatterns(clusterAcls).maskOf("");
+    this.#cluster = new NamePatterns(of("cluster")).maskOf("");
     this.#topics = new NamePatterns(of("topic"), topicOfPartition);
     this.#groups = new NamePatterns(of("group"));
     this.#transactions = new NamePatterns(of("transactionalId"));
@@ -74,10 +74,12 @@ class NamePatterns {
   /** @param nameOf Maps a requested name to the name that ACLs use. */
   constructor(acls: readonly AclBinding[], nameOf: (requested: string) => string = (name) => name) {
     this.#nameOf = nameOf;
-    for (const { isPrefix, name, operation } of acls) {
-      const included = IMPLY_DESCRIBE.includes(operation) ? bitOf("describe") : 0;
+    for (const acl of acls) {
+      const { isPrefix, name } = acl;
+      const allowed = operationsAllowedBy(acl).reduce((mask, each) => mask | bitOf(each), 0);
+      if (allowed === 0) continue;
       const masks = isPrefix ? this.#prefixes : this.#names;
-      masks.set(name, (masks.get(name) ?? 0) | bitOf(operation) | included);
+      masks.set(name, (masks.get(name) ?? 0) | allowed);
     }
     this.#lengths = [...new Set([...this.#prefixes.keys()].map(({ length }) => length))];
   }

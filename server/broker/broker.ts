@@ -195,11 +195,11 @@ export interface Broker {
 
   /**
    * Describes a topic. Returns `null` if it doesn't exist even after a metadata refresh. With `create`, auto-creates it
-   * if that is enabled.
+   * if that is enabled. `isForSettings` promises that the client gets only the settings, which need another ACL.
    */
   describeTopic(
     topic: string,
-    options?: { create?: boolean } & Owned,
+    options?: { create?: boolean; isForSettings?: boolean } & Owned,
   ): Promise<TopicDescription | null>;
   /** Describes a topic after waiting for the failover of any partitions that have just lost their leader. */
   awaitLeaders(topic: string): Promise<TopicDescription | null>;

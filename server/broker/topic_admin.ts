@@ -104,7 +104,7 @@ export interface ChangeOptions {
 /** Options of {@link TopicAdmin.register}. */
 export interface RegisterOptions extends Pick<ChangeOptions, "owner"> {
   /** Called before the topic is created or altered. Throws if the caller is not authorized. */
-  authorize?: (operation: "alter" | "create") => void;
+  authorize?: (operation: "alter" | "alterConfigs" | "create") => void;
 }
 
 /** Validates topic changes and proposes them. The broker and topic imports call it. */
@@ -142,9 +142,8 @@ export class TopicAdmin implements MirroredTopics {
       const count = partitions ?? existing.partitions.length;
       if (count < existing.partitions.length) throw partitionCountError(existing, count);
       const isChanged = changesSettings(existing.ownSettings, settings);
-      if (count > existing.partitions.length || isChanged) {
-        authorize?.("alter");
-      }
+      if (count > existing.partitions.length) authorize?.("alter");
+      if (isChanged) authorize?.("alterConfigs");
       await this.#proposeSettings(existing, settings, { validateOnly: !isChanged });
       if (count > existing.partitions.length) await this.#proposePartitions(existing, count);
       const latest = this.#findLocally(topic);

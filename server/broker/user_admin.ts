@@ -8,6 +8,7 @@ import type { Random } from "../../world/mod.ts";
 import {
   type AclBinding,
   EVERYONE,
+  EXACT_ACLS_FORMAT,
   InvalidSettingError,
   isExternalPrincipal,
   isSaslText,
@@ -23,7 +24,9 @@ import {
 } from "../common/mod.ts";
 import {
   aclKeyOf,
+  basicAclsOf,
   type CommandOf,
+  exactAclsOf,
   EXTERNAL_LOGINS,
   type Metadata,
   newUserSecret,
@@ -57,8 +60,8 @@ export interface UserAdminDeps {
 
 /** Administration of users and ACLs. A change takes effect on all nodes within a second, also on open connections. */
 export interface UserApi {
-  /** Lists all users, and all other principals that have ACLs. */
-  list(): Promise<readonly UserReport[]>;
+  /** Lists all users, and all other principals that have ACLs. `isExact` converts ACLs of an older metadata version. */
+  list(options?: { isExact?: boolean }): Promise<readonly UserReport[]>;
   /**
    * Creates or alters a user. Returns the result, because a caller that changes its own password can't query it
    * afterwards. `mustBeNew` rejects an existing user.
@@ -91,12 +94,13 @@ export class UserAdmin implements UserApi {
     this.#deps = deps;
   }
 
-  async list(): Promise<readonly UserReport[]> {
+  async list({ isExact = false }: { isExact?: boolean } = {}): Promise<readonly UserReport[]> {
     await this.#deps.metadata.refresh();
-    const { byName, acls, quotas } = this.#deps.metadata.state.users;
-    return [...new Set([...byName.keys(), ...acls.keys(), ...quotas.keys()])].sort().map((name) =>
-      this.#reportOf(name)
-    );
+    const { format, users: { byName, acls, quotas } } = this.#deps.metadata.state;
+    const names = new Set([...byName.keys(), ...acls.keys(), ...quotas.keys()]);
+    const reports = [...names].sort().map((name) => this.#reportOf(name));
+    if (!isExact || format >= EXACT_ACLS_FORMAT) return reports;
+    return reports.map((report) => ({ ...report, acls: exactAclsOf(report.acls) }));
   }
 
   #reportOf(name: string): UserReport {
@@ -175,16 +179,15 @@ export class UserAdmin implements UserApi {
 
   async alterAcls(
     name: string,
-    { add = [], remove = [] }: { add?: readonly AclBinding[]; remove?: readonly AclBinding[] },
+    change: { add?: readonly AclBinding[]; remove?: readonly AclBinding[] },
   ): Promise<UserReport> {
     const { metadata } = this.#deps;
-    if (isExternalPrincipal(name) && metadata.state.format < EXTERNAL_LOGINS.format) {
-      await metadata.refresh();
-      requireFormat(metadata.state, EXTERNAL_LOGINS);
-    }
+    if (metadata.state.format < EXACT_ACLS_FORMAT) await metadata.refresh();
+    if (isExternalPrincipal(name)) requireFormat(metadata.state, EXTERNAL_LOGINS);
+    const add = this.#storedFormOf(change.add ?? []);
+    const remove = this.#storedFormOf(change.remove ?? []);
     if (name === EVERYONE && metadata.state.format < WILDCARD_LOGIN_FORMAT) {
       // ⛔ At this version, the ACL would also apply without a login. Accept it only if that opens nothing new.
-      await metadata.refresh();
       const open = new Set(publicAclsOf(metadata.state).map(aclKeyOf));
       if (add.some((acl) => !open.has(aclKeyOf(acl)))) {
         requireFormat(metadata.state, {
@@ -195,6 +198,17 @@ export class UserAdmin implements UserApi {
     }
     await metadata.propose({ kind: "alterAcls", user: name, add, remove });
     return this.#reportOf(name);
+  }
+
+  /** UP1. @throws {RejectedError} if the metadata version can't store one of the ACLs. */
+  #storedFormOf(acls: readonly AclBinding[]): readonly AclBinding[] {
+    const { state } = this.#deps.metadata;
+    if (state.format >= EXACT_ACLS_FORMAT) return acls;
+    const newer = acls.find((acl) => basicAclsOf(acl).length === 0);
+    if (newer !== undefined) {
+      requireFormat(state, { name: `an ACL for ${newer.operation}`, format: EXACT_ACLS_FORMAT });
+    }
+    return acls.flatMap(basicAclsOf);
   }
 
   #put(

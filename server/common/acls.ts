@@ -4,7 +4,7 @@
  * @module
  */
 
-/** An ACL operation. `read`, `write`, `delete` and `alter` imply `describe`. */
+/** An ACL operation. See {@link operationsAllowedBy} for those that it implies. */
 export type Operation = typeof OPERATIONS[number];
 
 /** An ACL resource type. */
@@ -41,8 +41,33 @@ export const NO_QUOTA: Quota = {
   groupBytes: null,
 };
 
+/** The operations that all metadata versions can store. */
+export const BASIC_OPERATIONS = ["read", "write", "create", "delete", "alter", "describe"] as const;
 /** All ACL operations. Metadata stores an operation as its index in this list. */
-export const OPERATIONS = ["read", "write", "create", "delete", "alter", "describe"] as const;
+export const OPERATIONS = [
+  ...BASIC_OPERATIONS,
+  "all",
+  "describeConfigs",
+  "alterConfigs",
+  "idempotentWrite",
+  "clusterAction",
+] as const;
+/** The first metadata version that stores all {@link OPERATIONS}. */
+export const EXACT_ACLS_FORMAT = 3;
+/** The codes of the operations in Kafka's protocol. */
+export const OPERATION_CODES: Readonly<Record<Operation, number>> = {
+  all: 2,
+  read: 3,
+  write: 4,
+  create: 5,
+  delete: 6,
+  alter: 7,
+  describe: 8,
+  clusterAction: 9,
+  describeConfigs: 10,
+  alterConfigs: 11,
+  idempotentWrite: 12,
+};
 /** All ACL resource types. Metadata stores a type as its index in this list. */
 export const RESOURCES = ["topic", "group", "cluster", "transactionalId"] as const;
 /** The principal of unauthenticated clients. No user can have this name. */
@@ -62,6 +87,35 @@ export const WILDCARD_LOGIN_FORMAT = 3;
  */
 export function publicPrincipalsAt(format: number): readonly string[] {
   return format < WILDCARD_LOGIN_FORMAT ? [EVERYONE, ANONYMOUS] : [ANONYMOUS];
+}
+
+/** ⛔ Unlike in Kafka, `describe` and `alter` include the settings. The ACLs of 0.2 rely on that. */
+const ALLOWED: Readonly<Record<Operation, readonly Operation[]>> = {
+  all: OPERATIONS,
+  read: ["read", "describe", "describeConfigs"],
+  write: ["write", "describe", "describeConfigs"],
+  create: ["create"],
+  delete: ["delete", "describe", "describeConfigs"],
+  alter: ["alter", "alterConfigs", "describe", "describeConfigs"],
+  describe: ["describe", "describeConfigs"],
+  describeConfigs: ["describeConfigs"],
+  alterConfigs: ["alterConfigs", "describeConfigs"],
+  // Any producer may be idempotent, and nodes don't replicate over Kafka's protocol.
+  idempotentWrite: [],
+  clusterAction: [],
+};
+
+/** Returns the operations that an ACL allows on its resource. */
+export function operationsAllowedBy(
+  { operation, resource }: Pick<AclBinding, "operation" | "resource">,
+): readonly Operation[] {
+  // ⛔ 0.2 stores `idempotentWrite` in this form, so it must not imply `describe`.
+  return resource === "cluster" && operation === "write" ? [] : ALLOWED[operation];
+}
+
+/** Whether the ACL makes its principal a superuser. */
+export function isSuperuserAcl(acl: Pick<AclBinding, "operation" | "resource">): boolean {
+  return acl.resource === "cluster" && operationsAllowedBy(acl).includes("alter");
 }
 
 /** The naming rule, for error messages. */

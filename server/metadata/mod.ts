@@ -41,3 +41,4 @@ export * from "./topic_id.ts";
 export * from "./topic_settings.ts";
 export * from "./users.ts";
 export * from "./versions.ts";
+export { basicAclsOf, exactAclsOf } from "./acl_formats.ts";

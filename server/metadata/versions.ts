@@ -6,8 +6,10 @@
  * @module
  */
 
-import { RejectedError, WILDCARD_LOGIN_FORMAT } from "../common/mod.ts";
+import { EXACT_ACLS_FORMAT, RejectedError, WILDCARD_LOGIN_FORMAT } from "../common/mod.ts";
 import { type NodeInfo, validateFormat } from "./command.ts";
+import { upgradeAcls } from "./acl_formats.ts";
+import type { MirrorInfo } from "./mirror_info.ts";
 import type { Change } from "./outcome.ts";
 import type { UserTable } from "./users.ts";
 
@@ -16,6 +18,7 @@ export interface VersionedState {
   readonly nodes: ReadonlyMap<number, NodeInfo>;
   readonly declaredLost: ReadonlySet<number>;
   readonly users: UserTable;
+  readonly mirrors: ReadonlyMap<string, MirrorInfo>;
   format: number;
 }
 
@@ -77,6 +80,7 @@ export function raiseFormat(
   }
   const previous = state.format;
   state.format = validateFormat(format, "log");
+  if (previous < EXACT_ACLS_FORMAT && format >= EXACT_ACLS_FORMAT) upgradeAcls(state, changes);
   if (previous < WILDCARD_LOGIN_FORMAT && format >= WILDCARD_LOGIN_FORMAT) {
     state.users.retainPublicAcls(previous, changes);
   }

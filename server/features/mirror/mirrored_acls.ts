@@ -7,17 +7,19 @@
 import {
   type AclBinding,
   EVERYONE,
+  EXACT_ACLS_FORMAT,
   forEachConcurrently,
   GROUP_PREFIX,
   isExternalPrincipal,
   isUserName,
   KAFKA_ANONYMOUS,
   type Operation,
+  OPERATION_CODES,
   OPERATIONS,
   type Resource,
   WILDCARD_LOGIN_FORMAT,
 } from "../../common/mod.ts";
-import { aclKeyOf, isValidAcl } from "../../metadata/mod.ts";
+import { aclKeyOf, basicAclsOf, isValidAcl } from "../../metadata/mod.ts";
 import { COMMAND_LIMIT } from "./context.ts";
 import type { SourceAcl } from "./source.ts";
 import type { MirrorSession } from "./mirror_session.ts";
@@ -29,16 +31,18 @@ const RESOURCES: Readonly<Record<number, Resource>> = {
   4: "cluster",
   5: "transactionalId",
 };
-const GRANTS: Readonly<Record<number, readonly Operation[]>> = {
-  2: OPERATIONS,
-  3: ["read"],
-  4: ["write"],
-  5: ["create"],
-  6: ["delete"],
-  7: ["alter"],
-  8: ["describe"],
-};
-const ALTER = 7, DESCRIBE_CONFIGS = 10, ALTER_CONFIGS = 11, IDEMPOTENT_WRITE = 12;
+/** The operations on the cluster that allow no more here than in the source. */
+const CLUSTER_OPERATIONS: readonly Operation[] = [
+  "create",
+  "describeConfigs",
+  "idempotentWrite",
+  "clusterAction",
+];
+/** `describe` and `write` include these two, so an older metadata version does without them. */
+const IMPLIED_CODES: readonly number[] = [
+  OPERATION_CODES.describeConfigs,
+  OPERATION_CODES.idempotentWrite,
+];
 const LITERAL = 3, PREFIXED = 4, ALLOW = 3;
 /** Above this number of deny rules for a user, each is taken to cover all. It bounds the comparisons. */
 const DENIES_MAX = 100;
@@ -69,8 +73,7 @@ export function mirroredAclsOf(acls: readonly SourceAcl[], format: number): Mirr
   const keys = new Set(allowed.map(keyOf)),
     result: MirroredAcls = { byUser: new Map(), omitted: new Map() };
   for (const acl of allowed) {
-    // Here, `describe` and `write` include these two.
-    if (acl.operation === DESCRIBE_CONFIGS || acl.operation === IDEMPOTENT_WRITE) continue;
+    if (format < EXACT_ACLS_FORMAT && IMPLIED_CODES.includes(acl.operation)) continue;
     const isDenied = deniesOf(acl.principal)
       .some((rules) => rules.length > DENIES_MAX || rules.some((rule) => overlaps(rule, acl)));
     const bindings = isDenied
@@ -102,26 +105,30 @@ function bindingsOf(
     return "their principal is no valid user name";
   }
   if (host !== "*") return "they name a host";
-  if (resource === "cluster") {
-    const isCreate = GRANTS[code]?.join() === "create" && resourceName === "kafka-cluster";
-    return isCreate
-      ? [{ operation: "create", resource, name: "", isPrefix: false }]
-      : "rights on the cluster allow more here";
+  const operation = OPERATIONS.find((each) => OPERATION_CODES[each] === code);
+  const isKnown = resourceName !== "" && [LITERAL, PREFIXED].includes(patternType);
+  const pattern = resource === "cluster" ? { name: "", isPrefix: false } : patternOf(acl);
+  const binding = operation && resource && { operation, resource, ...pattern };
+  if (!isKnown || !binding || !isValidAcl(binding)) {
+    return "their resource or operation doesn't exist here";
   }
-  const isAlter = code === ALTER || code === ALTER_CONFIGS;
   if (
-    isAlter &&
-    ![ALTER, ALTER_CONFIGS].every((operation) => allowed.has(keyOf({ ...acl, operation })))
+    resource === "cluster" &&
+    !(CLUSTER_OPERATIONS.includes(binding.operation) && resourceName === "kafka-cluster")
   ) {
-    return "Alter and AlterConfigs are one right here";
+    return "rights on the cluster allow more here";
   }
-  const operations = GRANTS[isAlter ? ALTER : code],
-    isKnown = resourceName !== "" && [LITERAL, PREFIXED].includes(patternType);
-  const bindings = resource && isKnown &&
-    operations?.map((operation) => ({ operation, resource, ...patternOf(acl) }));
-  return bindings && bindings.every(isValidAcl)
-    ? bindings
-    : "their resource or operation doesn't exist here";
+  const has = (other: Operation) =>
+    allowed.has(keyOf({ ...acl, operation: OPERATION_CODES[other] }));
+  if (operation === "alter" && !has("alterConfigs") && !has("all")) {
+    return "Alter includes AlterConfigs here";
+  }
+  if (format >= EXACT_ACLS_FORMAT) return [binding];
+  if (operation === "alterConfigs" && has("alter")) return [];
+  const basic = basicAclsOf(binding);
+  return basic.length > 0
+    ? basic
+    : "their operation can't be stored until the upgrade is finalized";
 }
 
 /** An unknown kind of pattern matches all names. */

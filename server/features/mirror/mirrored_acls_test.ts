@@ -24,7 +24,14 @@ Deno.test("mirroredAclsOf() copies the rules that mean the same here", () => {
     granted({}, PREFIX, { resourceName: "*" }),
     "read topic logs,read topic lo*,read topic *",
   );
-  assert.equal(granted({ operation: 7 }, { operation: 11 }), "alter topic logs");
+  assert.equal(
+    granted({ operation: 7 }, { operation: 11 }),
+    "alter topic logs,alterConfigs topic logs",
+  );
+  assert.equal(
+    granted({ operation: 2 }, { operation: 10 }),
+    "all topic logs,describeConfigs topic logs",
+  );
   assert.equal(granted({ principal: "User:CN=Zoë,O=Shop Ltd" }), "read topic logs");
   assert.equal(
     granted({}, { ...DENY, principal: "User:eve" }, { ...DENY, resourceName: "lo" }),
@@ -43,7 +50,11 @@ Deno.test("mirroredAclsOf() never grants more than the source", () => {
     [{ host: "10.0.0.1" }],
     ["User:ANONYMOUS", "User:anonymous", "Group:bob", "User:group:oidc:a", "User:@local"]
       .map((principal) => ({ principal })),
-    [{ resourceType: 4, resourceName: "kafka-cluster", operation: 7 }],
+    [2, 7, 8, 11].map((operation) => ({
+      resourceType: 4,
+      resourceName: "kafka-cluster",
+      operation,
+    })),
     [{ operation: 7 }],
     [{ ...PREFIX, resourceName: "" }, { patternType: 9 }],
   ];
@@ -58,4 +69,12 @@ Deno.test("mirroredAclsOf() copies the ACLs of User:* once they require a login"
   ];
   assert.deepEqual([...mirroredAclsOf(acls, 3).byUser.keys()], ["*"]);
   assert.equal(mirroredAclsOf(acls, 2).byUser.size, 0);
+});
+
+Deno.test("mirroredAclsOf() uses only the operations of 0.2 until the upgrade is finalized", () => {
+  const { byUser } = mirroredAclsOf(
+    [2, 9, 10, 11, 12].map((operation) => ({ ...READ, operation })),
+    2,
+  );
+  assert.equal(aclsText(byUser.get("bob")!), "read,write,create,delete,alter,describe topic logs");
 });

@@ -148,7 +148,7 @@ export const SETTINGS: Area = {
 const UNKNOWN = 0, ANY = 1;
 const TYPE = anyOf(2, 3, 5), LITERAL_OR_PREFIXED = anyOf(3, 4), MATCH = 2, ALLOW = 3, DENY = 2;
 const ACL_NAME = mostly(anyOf("log", "logs", "*"), "");
-const ACL_OPERATION = mostly(anyOf(2, 3, 8), UNKNOWN, ANY, 4, 5, 6, 7, 10, 11);
+const ACL_OPERATION = mostly(anyOf(2, 3, 8), UNKNOWN, ANY, 4, 5, 6, 7, 9, 10, 11, 12);
 const PRINCIPAL: Readonly<Placeholder> = new Placeholder(
   "User:ann",
   ({ prefix }) => `User:${prefix}ann`,

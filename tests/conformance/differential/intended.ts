@@ -472,23 +472,13 @@ export const INTENDED: readonly Intended[] = [
     ),
   },
   {
-    request: "An ACL that denies, names a host, or has `DescribeConfigs` or `AlterConfigs`",
+    request: "An ACL that denies, or names a host",
     kafka: "Stores it",
     walrus: "`INVALID_REQUEST`",
     reason: "See [authentication](../guides/kafka-authentication.md#differences-from-kafka).",
     matches: like(
       /CreateAcls (error: NONE, INVALID_REQUEST|results: .*)/,
-      sends(/"permissionType":[12]|"host":"1|"operation":1[01]?,|Type":[12],"pr|resourceType":1/),
-    ),
-  },
-  {
-    request: "An ACL for `All`, and another for the same user and resource",
-    kafka: "Stores both",
-    walrus: "Stores only `All`",
-    reason: "`All` is the set of all operations.",
-    matches: like(
-      /(Describe|Delete)Acls \w+: (?!.*operation:2).*, absent/,
-      after(/^CreateAcls.*"operation":2/m),
+      sends(/"permissionType":[12]|"host":"1|"operation":1,|Type":[12],"pr|resourceType":1/),
     ),
   },
   {

@@ -23,7 +23,7 @@ export function memoryUsers(
   broker: () => Partial<Broker>,
   /** If true, the response to each command is lost, so that the command is sent twice. */
   { isReplyLost = false } = {},
-): { users: UserAdmin; control: AccessControl } {
+): { users: UserAdmin; control: AccessControl; state: MetadataState } {
   const state = new MetadataState();
   state.format = METADATA_FORMAT;
   const random = new RealRandom();
@@ -55,5 +55,5 @@ export function memoryUsers(
     loginThrottle: new LoginThrottle({ clock, logger: silentLogger, random: new RealRandom() }),
     random,
   });
-  return { users, control };
+  return { users, control, state };
 }

@@ -4,9 +4,7 @@
  * | Kafka | Walrus |
  * | --- | --- |
  * | a literal name, a prefix, or the literal name `*` | a name, a prefix, or the prefix "" |
- * | operation `All` | one ACL for each operation |
  * | `User:alice` | the user alice |
- * | `IdempotentWrite` on the cluster | `write` on the cluster, with no effect: any producer may be idempotent |
  * | `Group:oidc:admins` | `group:oidc:admins`: a group in the tokens of the issuer `oidc` |
  * | `User:*` | `*`: all authenticated clients |
  * | `User:ANONYMOUS` | `anonymous`: only unauthenticated clients |
@@ -17,13 +15,14 @@
 
 import {
   type AclBinding,
+  BASIC_OPERATIONS,
   GROUP_PREFIX,
   KAFKA_ANONYMOUS,
   type Operation,
+  OPERATION_CODES,
   type Resource,
-  resourceText,
 } from "../../../common/mod.ts";
-import { ANONYMOUS, OPERATIONS } from "../../../metadata/mod.ts";
+import { ANONYMOUS } from "../../../metadata/mod.ts";
 import type { Broker } from "../../../broker/mod.ts";
 import type { Decoded, Encodable } from "../codec/mod.ts";
 import {
@@ -41,20 +40,6 @@ import { isInternalTopic } from "./names.ts";
 const ANY = 1;
 const RESOURCE = { topic: 2, group: 3, cluster: 4, transactionalId: 5 } as const;
 const PATTERN = { any: ANY, match: 2, literal: 3, prefixed: 4 } as const;
-const ALL_OPERATIONS = 2;
-const OPERATION: Readonly<Record<Operation, number>> = {
-  read: 3,
-  write: 4,
-  create: 5,
-  delete: 6,
-  alter: 7,
-  describe: 8,
-};
-const CLUSTER_ACTION = 9;
-const DESCRIBE_CONFIGS = 10;
-const ALTER_CONFIGS = 11;
-const CONFIG_OPERATIONS: readonly number[] = [DESCRIBE_CONFIGS, ALTER_CONFIGS];
-const IDEMPOTENT_WRITE = 12;
 const PERMISSION = { any: ANY, deny: 2, allow: 3 } as const;
 
 /** Kafka's resource name for the cluster. */
@@ -91,10 +76,10 @@ const RESOURCE_PATTERN = {
   patternType: { type: "int8", default: PATTERN.literal },
 } as const;
 
-/** One Kafka ACL, with the Walrus ACLs that it represents. */
+/** One Kafka ACL, with the Walrus ACL that it represents. */
 interface Acl extends Encodable<typeof ENTRY>, Required<Encodable<typeof RESOURCE_PATTERN>> {
   readonly user: string;
-  readonly bindings: readonly AclBinding[];
+  readonly binding: AclBinding;
 }
 
 /** Creates ACLs. All versions have the same fields. */
@@ -109,7 +94,7 @@ export const CreateAcls = api({
   // Apply them sequentially, because each change replaces all of the user's ACLs in metadata.
   for (const creation of creations) {
     const grant = () => {
-      const add = grantedAclsOf(creation);
+      const add = [bindingOf(creation)];
       return users.alterAcls(userOf(creation.principal), { add });
     };
     results.push(await outcomeOf(grant));
@@ -154,7 +139,7 @@ export const DeleteAcls = api({
     const remove = async () => {
       const found = await aclsOf(broker, filter);
       for (const [user, acls] of Map.groupBy(found, ({ user }) => user)) {
-        await broker.users.alterAcls(user, { remove: acls.flatMap(({ bindings }) => bindings) });
+        await broker.users.alterAcls(user, { remove: acls.map(({ binding }) => binding) });
       }
       return { matchingAcls: found.map((acl) => ({ ...NO_ERROR, ...acl })) };
     };
@@ -163,8 +148,8 @@ export const DeleteAcls = api({
   return { filterResults };
 });
 
-/** Converts a Kafka ACL to Walrus ACLs. */
-function grantedAclsOf(creation: Decoded<typeof CREATION>): readonly AclBinding[] {
+/** Converts a Kafka ACL to a Walrus ACL. */
+function bindingOf(creation: Decoded<typeof CREATION>): AclBinding {
   const { host, operation: code, resourceType } = creation;
   if (creation.permissionType !== PERMISSION.allow) {
     throw invalidRequest("Deny ACLs are not supported: use Allow ACLs only");
@@ -178,21 +163,13 @@ function grantedAclsOf(creation: Decoded<typeof CREATION>): readonly AclBinding[
       `unsupported resource type ${resourceType}: use Topic, Group, TransactionalId or Cluster`,
     );
   }
-  if (CONFIG_OPERATIONS.includes(code)) {
+  const operation = keyOf(OPERATION_CODES, code);
+  if (operation === null) {
     throw invalidRequest(
-      "DescribeConfigs and AlterConfigs ACLs are not supported: use Describe or Alter",
+      `unsupported operation ${code}: use one of ${Object.keys(OPERATION_CODES).join(", ")}`,
     );
   }
-  const isIdempotentWrite = resource === "cluster" && code === IDEMPOTENT_WRITE;
-  const operation = isIdempotentWrite ? "write" : keyOf(OPERATION, code);
-  if (operation === null && code !== ALL_OPERATIONS) {
-    throw invalidRequest(
-      `unsupported operation ${code}: use Read, Write, Create, Delete, Alter, Describe or All`,
-    );
-  }
-  const pattern = patternFor(resource, creation);
-  return (operation === null ? OPERATIONS : [operation])
-    .map((operation) => ({ operation, resource, ...pattern }));
+  return { operation, resource, ...patternFor(resource, creation) };
 }
 
 function patternFor(
@@ -222,33 +199,28 @@ function userOf(principal: string): string {
     );
   }
   const name = principal.slice(USER_PREFIX.length);
+  // ⛔ In Kafka, this is an ordinary user. Here its ACLs would need no login.
+  if (name === ANONYMOUS) {
+    throw invalidRequest(
+      `the principal ${principal} is reserved: for clients without a login, use ${USER_PREFIX}${KAFKA_ANONYMOUS}`,
+    );
+  }
   return name === KAFKA_ANONYMOUS ? ANONYMOUS : name;
 }
 
-/** Returns the ACLs that match the filter. A full set of operations on a resource becomes one `All` ACL. */
+/** Returns the ACLs that match the filter. */
 async function aclsOf(broker: Broker, filter: Decoded<typeof FILTER>): Promise<Acl[]> {
-  const users = await broker.users.list();
+  const users = await broker.users.list({ isExact: true });
   const all = users.flatMap(({ name: user, acls: granted }) => {
     const principal = user.startsWith(GROUP_PREFIX)
       ? KAFKA_GROUP_PREFIX + user.slice(GROUP_PREFIX.length)
       : USER_PREFIX + (user === ANONYMOUS ? KAFKA_ANONYMOUS : user);
     const entry = { user, principal, host: WILDCARD, permissionType: PERMISSION.allow };
-    return [...Map.groupBy(granted, resourceText).values()].flatMap((bindings): Acl[] => {
-      const resourceFields = { ...entry, ...resourceOf(bindings[0]!) };
-      if (bindings.length === OPERATIONS.length) {
-        return [{ ...resourceFields, operation: ALL_OPERATIONS, bindings }];
-      }
-      return bindings.map((binding) => (
-        { ...resourceFields, operation: operationOf(binding), bindings: [binding] }
-      ));
-    });
+    return granted.map((binding) => (
+      { ...entry, ...resourceOf(binding), operation: OPERATION_CODES[binding.operation], binding }
+    ));
   });
   return all.filter((acl) => matchesFilter(acl, filter));
-}
-
-function operationOf({ operation, resource }: AclBinding): number {
-  if (resource === "cluster" && operation === "write") return IDEMPOTENT_WRITE;
-  return OPERATION[operation];
 }
 
 function resourceOf(
@@ -289,25 +261,28 @@ function keyOf<K extends string>(codes: Readonly<Record<K, number>>, code: numbe
   return (Object.keys(codes) as K[]).find((key) => codes[key] === code) ?? null;
 }
 
-/** Kafka's operations for each resource type, with the Walrus operation that each requires. */
-const REQUIRED: Readonly<Record<"cluster" | "group" | "topic", readonly [number, Operation][]>> = {
-  topic: OPERATIONS.map((operation) => [OPERATION[operation], operation]),
-  group: [[OPERATION.read, "read"], [OPERATION.delete, "delete"], [OPERATION.describe, "describe"]],
+const CONFIG_OPERATIONS = ["describeConfigs", "alterConfigs"] as const;
+/** The operations that Kafka reports for each resource type. */
+const REPORTED = {
+  topic: [...BASIC_OPERATIONS, ...CONFIG_OPERATIONS],
+  group: ["read", "delete", "describe", ...CONFIG_OPERATIONS],
   cluster: [
-    [OPERATION.create, "create"],
-    [OPERATION.alter, "alter"],
-    [OPERATION.describe, "describe"],
-    [CLUSTER_ACTION, "alter"],
-    [IDEMPOTENT_WRITE, "describe"],
+    "create",
+    "alter",
+    "describe",
+    "clusterAction",
+    "idempotentWrite",
+    ...CONFIG_OPERATIONS,
   ],
-};
+} as const;
+const READ_ONLY_OPERATIONS: readonly Operation[] = ["read", "describe", "describeConfigs"];
 
 /** Computes `authorizedOperations`, a bit set of the client's allowed operations, if the request asks for it. */
 export function authorizedOperations(
   { may }: Call,
   { isRequested, name = "", resource }: {
     isRequested: boolean;
-    resource: keyof typeof REQUIRED;
+    resource: keyof typeof REPORTED;
     name?: string;
   },
 ): number {
@@ -315,9 +290,10 @@ export function authorizedOperations(
   if (!may("describe", resource, name)) return 0;
   const isReadOnly = resource === "topic" && isInternalTopic(name);
   const can = (operation: Operation) =>
-    (!isReadOnly || operation === "read" || operation === "describe") &&
-    may(operation, resource, name);
-  const configBits = 1 << DESCRIBE_CONFIGS | (can("alter") ? 1 << ALTER_CONFIGS : 0);
-  return REQUIRED[resource].filter(([, operation]) => can(operation))
-    .reduce((bits, [number]) => bits | 1 << number, configBits);
+    (!isReadOnly || READ_ONLY_OPERATIONS.includes(operation)) &&
+    (operation === "idempotentWrite" || may(operation, resource, name));
+  return REPORTED[resource].filter(can).reduce(
+    (bits, each) => bits | 1 << OPERATION_CODES[each],
+    0,
+  );
 }

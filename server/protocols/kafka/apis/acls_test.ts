@@ -12,9 +12,9 @@ const [DENY, ALLOW] = [2, 3];
 
 function clientWithUsers() {
   const broker = new MemoryBroker();
-  const { users } = memoryUsers(() => broker);
+  const { state, users } = memoryUsers(() => broker);
   Object.assign(broker, { users });
-  return { client: new TestClient(broker), users };
+  return { client: new TestClient(broker), state, users };
 }
 
 type Creation = SentRequest<"CreateAcls">["creations"] extends readonly (infer C)[] | undefined ? C
@@ -76,10 +76,10 @@ Deno.test("CreateAcls creates ACLs, and DescribeAcls lists them", async () => {
       ["read", "topic", "logs", false],
       ["write", "topic", "lo", true],
       ["alter", "cluster", "", false],
-      ["write", "cluster", "", false],
+      ["idempotentWrite", "cluster", "", false],
     ],
   );
-  assert.equal(everyone?.acls.length, 6);
+  assert.equal(everyone?.acls.length, 1);
   const logs = `User:alice ${READ} ${TOPIC} ${LITERAL} logs`;
   const prefix = `User:alice ${WRITE} ${TOPIC} ${PREFIXED} lo`;
   const groups = `User:* ${ALL} ${GROUP} ${LITERAL} *`;
@@ -109,7 +109,7 @@ Deno.test("CreateAcls rejects unsupported ACLs with a reason", async () => {
     { permissionType: DENY },
     { host: "10.0.0.1" },
     { resourceType: DELEGATION_TOKEN },
-    { operation: ALTER_CONFIGS },
+    { principal: "User:anonymous" },
     { principal: "Group:ops" },
     { resourceType: CLUSTER, resourceName: "mine" },
     { operation: 13 },
@@ -119,7 +119,7 @@ Deno.test("CreateAcls rejects unsupported ACLs with a reason", async () => {
     /Deny ACLs are not supported/,
     /host-specific ACLs are not supported/,
     /unsupported resource type/,
-    /use Describe or Alter/,
+    /is reserved/,
     /principal/,
     /kafka-cluster/,
   ];
@@ -140,8 +140,42 @@ Deno.test("DeleteAcls deletes only the ACLs that match a filter", async () => {
   const left = [
     `User:alice ${WRITE} ${TOPIC} ${LITERAL} logs`,
     `User:bob ${ALL} ${TOPIC} ${LITERAL} logs`,
+    `User:bob ${READ} ${TOPIC} ${LITERAL} logs`,
   ];
   assert.deepEqual(await list(client), left);
   await client.ask("DeleteAcls", 3, { filters: [EVERYTHING] });
   assert.deepEqual(await list(client), []);
+});
+
+Deno.test("Each operation is stored and deleted on its own", async () => {
+  const { client } = clientWithUsers();
+  const codes = Array.from({ length: 11 }, (_, i) => ALL + i);
+  await create(client, ...codes.map((operation) => ({ operation })));
+  for (const [i, operation] of codes.entries()) {
+    assert.deepEqual(
+      (await list(client)).map((text) => Number(text.split(" ")[1])),
+      codes.slice(i),
+    );
+    await client.ask("DeleteAcls", 3, { filters: [{ ...EVERYTHING, operation }] });
+  }
+});
+
+Deno.test("The ACLs of 0.2 keep their stored form until the finalization, and their listing after it", async () => {
+  const { client, state } = clientWithUsers();
+  state.format = 2;
+  const idempotent = {
+    operation: IDEMPOTENT_WRITE,
+    resourceType: CLUSTER,
+    resourceName: "kafka-cluster",
+  };
+  const errors = await create(client, { operation: ALL }, idempotent, { operation: ALTER_CONFIGS });
+  assert.match(errors[2]!, /upgrade finalize/);
+  const stored = () => state.users.acls.get("alice")!.map(({ operation }) => operation).join();
+  assert.equal(stored(), "read,write,create,delete,alter,describe,write");
+  const before = await list(client);
+  assert.ok(state.apply({ kind: "raiseFormat", format: 3 }, []).ok);
+  assert.deepEqual(await list(client), before);
+  await create(client, { operation: READ });
+  await client.ask("DeleteAcls", 3, { filters: [{ ...EVERYTHING, operation: ALL }] });
+  assert.equal(stored(), "idempotentWrite,read");
 });

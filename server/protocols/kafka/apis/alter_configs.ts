@@ -125,7 +125,7 @@ function changeAll(
         return validateOnly ? undefined : await broker.queues.configure(resourceName, changes);
       }
       if (resourceType !== RESOURCE.topic) throw unknownResource(resourceType);
-      const topic = await broker.describeTopic(resourceName);
+      const topic = await broker.describeTopic(resourceName, { isForSettings: true });
       if (topic === null) throw new UnknownTopicError(resourceName);
       const changes = parseSettings(TOPIC_SETTINGS, changesTo(broker.settingValues(topic)));
       await broker.changeSettings(resourceName, changes, { validateOnly });

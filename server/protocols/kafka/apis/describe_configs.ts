@@ -104,7 +104,7 @@ async function configsOf(
   }
   if (resourceType !== RESOURCE.topic) throw unknownResource(resourceType);
   if (!isInternalTopic(name)) validateTopicName(name);
-  const topic = await findTopic(call.broker, name);
+  const topic = await findTopic(call.broker, name, { isForSettings: true });
   if (topic === null) throw new UnknownTopicError(name);
   return topicConfigs(call.broker, topic);
 }

@@ -42,7 +42,7 @@ export function validateTopicName(name: string): void {
 export async function findTopic(
   broker: Broker,
   name: string,
-  options: { create?: boolean } = {},
+  options: { create?: boolean; isForSettings?: boolean } = {},
 ): Promise<TopicDescription | null> {
   if (name !== OFFSETS_TOPIC) return await broker.describeTopic(name, options);
   // A coordinator lookup creates the offsets topic. Create it here too, because Burrow exits if the topic is missing.
