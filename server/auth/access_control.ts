@@ -30,6 +30,7 @@ import {
   ANONYMOUS,
   type Change,
   EVERYONE,
+  passwordVersionOf,
   type ScramCredential,
   type UserPassword,
   type UserTable,
@@ -99,8 +100,8 @@ export class AccessControl {
   readonly #owners: readonly Owner[];
   readonly tokens: SessionTokens;
   readonly #anonymous: AnonymousCaller;
-  /** Authenticated users, by password version. A user has two during a rotation. */
-  readonly #callers: Map<number, UserCaller> = new Map();
+  /** Authenticated users, by the stored key of their credential and their name. */
+  readonly #callers: Map<string, UserCaller> = new Map();
   /** Created on first use, so that a node without users draws no random numbers for its key. */
   #checks: PasswordChecks | null = null;
   #sharedAcls = new SharedAcls();
@@ -174,11 +175,13 @@ export class AccessControl {
     if (change !== null && change.kind !== "user") return;
     this.#sharedAcls = new SharedAcls();
     const isForAll = change === null || change.user === EVERYONE;
-    const changed = this.#callers.values().filter(({ name }) => isForAll || name === change.user);
+    const changed = this.#callers.entries().filter(([, { name }]) =>
+      isForAll || name === change.user
+    );
     if (isForAll || change.user === ANONYMOUS) this.#anonymous.invalidateAcls();
-    for (const caller of changed) {
+    for (const [id, caller] of changed) {
       caller.invalidateAcls();
-      if (caller.mustLogIn) this.#callers.delete(caller.version);
+      if (caller.mustLogIn) this.#callers.delete(id);
     }
   }
 
@@ -334,12 +337,10 @@ export class AccessControl {
   /** Returns the caller for a verified credential, or `null` if that was revoked during authentication. */
   callerOf(name: string, { storedKey }: ScramCredential): BrokerCaller | null {
     const key = storedKey.toBase64();
-    const version = this.#passwordsOf(name).find(({ credentials }) =>
-      credentials.some((each) => each.storedKey.toBase64() === key)
-    )?.version;
+    const version = passwordVersionOf(this.#knownUsers().byName.get(name), key);
     if (version === undefined) return null;
-    const create = () => new UserCaller({ name, version }, this.#deps);
-    return this.#callers.getOrInsertComputed(version, create);
+    const create = () => new UserCaller({ key, name, version }, this.#deps);
+    return this.#callers.getOrInsertComputed(`${key} ${name}`, create);
   }
 }
 

@@ -16,6 +16,7 @@ import {
   EVERYONE,
   hasPassword,
   type MetadataState,
+  passwordVersionOf,
   publicAclsOf,
   type UserInfo,
   type UserTable,
@@ -100,27 +101,34 @@ export class OwnerCaller extends BrokerCaller {
   }
 }
 
-/** An authenticated user. `version` identifies the password that the user authenticated with. */
+/** An authenticated user. `version` and `key` identify the password and the credential that the user authenticated with. */
 export class UserCaller extends BrokerCaller {
   readonly name: string;
-  readonly version: number;
+  /** `undefined` after a revocation. ⛔ That is final, because the cached ACLs are no longer updated. */
+  #version: number | undefined;
+  readonly #key: string;
   readonly storageQuotas: Caller["storageQuotas"];
   readonly #users: () => UserTable;
 
   constructor(
-    { name, version }: Pick<UserInfo, "name" | "version">,
+    { key = "", name, version }: Pick<UserInfo, "name" | "version"> & { key?: string },
     { storageQuotas, users }: Pick<Caller, "storageQuotas"> & { readonly users: () => UserTable },
   ) {
     super();
     this.storageQuotas = storageQuotas;
     this.name = name;
-    this.version = version;
+    this.#version = version;
+    this.#key = key;
     this.#users = users;
   }
 
   /** True after the user is deleted or this password is revoked. */
   get mustLogIn(): boolean {
-    return !hasPassword(this.#users().byName.get(this.name), this.version);
+    if (this.#version === undefined) return true;
+    const user = this.#users().byName.get(this.name);
+    // A change to another mechanism creates a new version, which still has this credential.
+    if (!hasPassword(user, this.#version)) this.#version = passwordVersionOf(user, this.#key);
+    return this.#version === undefined;
   }
 
   get mayChangeUsers(): boolean {

@@ -43,11 +43,14 @@ const SALT_BYTES_MAX = 256;
 /** Maximum SCRAM iteration count. Each login pays this cost, and a few slow logins would block all others. */
 const ITERATIONS_MAX = 1_000_000;
 
+/** Maximum number of attempts to change credentials that other requests also change. */
+const UPDATE_ATTEMPTS_MAX = 5;
+
 /** A change to a user. Omitted fields are unchanged. */
 export interface UserChange {
   /** The new password. It replaces all credentials. */
   readonly password?: string;
-  /** SCRAM credentials that the client derived, instead of a password. They replace all credentials. */
+  /** SCRAM credentials that the client derived, instead of a password. Those of other mechanisms remain. */
   readonly credentials?: readonly ScramCredential[];
   readonly quota?: Quota;
 }
@@ -131,9 +134,24 @@ export class UserAdmin implements UserApi {
       return this.#reportOf(name);
     }
     credentials?.forEach(validateCredential);
-    const derived = password === undefined ? credentials : await this.#derive(password);
-    const expectedVersion = mustBeNew ? 0 : null;
-    await this.#put(name, { credentials: derived ?? null, quota: quota ?? null, expectedVersion });
+    if (credentials !== undefined && password === undefined && !mustBeNew) {
+      // The first credential verifies plain passwords, so the newest one goes there.
+      const merge = (current: readonly ScramCredential[]) => [
+        ...credentials,
+        ...current.filter((each) =>
+          !credentials.some(({ mechanism }) => mechanism === each.mechanism)
+        ),
+      ];
+      await this.#updateCredentials(name, { update: merge, quota: quota ?? null });
+    } else {
+      const derived = password === undefined ? credentials : await this.#derive(password);
+      const expectedVersion = mustBeNew ? 0 : null;
+      await this.#put(name, {
+        credentials: derived ?? null,
+        quota: quota ?? null,
+        expectedVersion,
+      });
+    }
     return this.#reportOf(name);
   }
 
@@ -154,13 +172,37 @@ export class UserAdmin implements UserApi {
   }
 
   async removeCredential(name: string, mechanism: ScramMechanism): Promise<void> {
-    await this.#deps.metadata.refresh();
-    const user = this.#user(name);
-    const left = user?.credentials.filter((credential) => credential.mechanism !== mechanism);
-    if (user === undefined || left!.length === user.credentials.length) {
+    const update = (current: readonly ScramCredential[]) => {
+      const left = current.filter((credential) => credential.mechanism !== mechanism);
+      if (left.length < current.length) return left;
       throw new RejectedError(`user ${name} has no credential for ${mechanism}`);
+    };
+    await this.#updateCredentials(name, { update, quota: null });
+  }
+
+  /** Retries after a concurrent change, because tools such as Terraform set both mechanisms in parallel. */
+  async #updateCredentials(
+    name: string,
+    { quota, update }: {
+      update: (current: readonly ScramCredential[]) => ScramCredential[];
+      quota: Quota | null;
+    },
+  ): Promise<void> {
+    await this.#deps.metadata.refresh();
+    for (let attempt = 1;; attempt++) {
+      const { credentials = [], version = 0 } = this.#user(name) ?? {};
+      try {
+        return await this.#put(name, {
+          credentials: update(credentials),
+          quota,
+          expectedVersion: version,
+        });
+      } catch (error) {
+        const isConflict = error instanceof RejectedError &&
+          (this.#user(name)?.version ?? 0) !== version;
+        if (!isConflict || attempt === UPDATE_ATTEMPTS_MAX) throw error;
+      }
     }
-    await this.#put(name, { credentials: left!, quota: null, expectedVersion: user.version });
   }
 
   async remove(name: string): Promise<void> {

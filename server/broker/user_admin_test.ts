@@ -58,3 +58,12 @@ Deno.test("UserAdmin.put() rejects a quota that isn't a positive integer", async
   }
   await users.put("alice", { quota: { ...NO_QUOTA, connections: 1 } });
 });
+
+Deno.test("UserAdmin.put() keeps both of two concurrent credentials", async () => {
+  const { state, users } = memoryUsers(() => ({}));
+  await users.put("model", { password: "secret" });
+  const { credentials } = state.users.byName.get("model")!;
+  const create = users.put("alice", { credentials: credentials.slice(0, 1) });
+  await Promise.all([create, users.put("alice", { credentials: credentials.slice(1) })]);
+  assert.equal(state.users.byName.get("alice")!.credentials.length, 2);
+});

@@ -83,6 +83,13 @@ export function hasPassword(user: UserInfo | undefined, version: number): boolea
   return user?.version === version || user?.old?.version === version;
 }
 
+/** Returns the version of the user's valid password that has this stored key, which is in Base64. */
+export function passwordVersionOf(user: UserInfo | undefined, key: string): number | undefined {
+  return [user, user?.old].find((password) =>
+    password?.credentials.some(({ storedKey }) => storedKey.toBase64() === key)
+  )?.version;
+}
+
 /** The commands that {@link UserTable} applies. */
 export type UserCommand = CommandOf<
   "putUser" | "rotatePassword" | "removeUser" | "alterAcls" | "enableExternalLogins" | "putQuota"

@@ -86,11 +86,11 @@ export const AlterUserScramCredentials = api({
   const results = await Promise.all([...names].map(async (user) => ({
     user,
     ...await outcomeOf(async () => {
-      const credentials = added.get(user);
-      if (credentials) return users.put(user, { credentials: credentialsOf(credentials) });
-      for (const { mechanism } of removed.get(user)!) {
-        await users.removeCredential(user, mechanismOf(mechanism));
-      }
+      const credentials = credentialsOf(added.get(user) ?? []);
+      const deleted = (removed.get(user) ?? []).map(({ mechanism }) => mechanismOf(mechanism))
+        .filter((mechanism) => !credentials.some((each) => each.mechanism === mechanism));
+      if (credentials.length > 0) await users.put(user, { credentials });
+      for (const mechanism of deleted) await users.removeCredential(user, mechanism);
     }),
   })));
   return { results };

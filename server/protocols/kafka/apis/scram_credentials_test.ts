@@ -93,3 +93,20 @@ Deno.test("AlterUserScramCredentials doesn't take quadratic time in the number o
   assert.equal(results.length, deletions.length);
   assert.ok(reads < 5 * deletions.length, `${reads} looks`);
 });
+
+Deno.test("AlterUserScramCredentials changes only the named mechanism, and ends only its sessions", async () => {
+  const { client, control } = setup();
+  const alter = (request: object) => client.ask("AlterUserScramCredentials", 0, request);
+  await alter({ upsertions: [upsertion("alice", SHA_256)] });
+  const access = control.open({ remote: "127.0.0.1:1" });
+  await access.logIn("alice", new TextEncoder().encode("sesame"));
+  await alter({ upsertions: [upsertion("alice", SHA_512)] });
+  assert.equal(access.user, "alice");
+  await alter({
+    upsertions: [upsertion("alice", SHA_512, 8192)],
+    deletions: [{ name: "alice", mechanism: SHA_256 }],
+  });
+  assert.equal(access.user, null);
+  await alter({ upsertions: [upsertion("alice", SHA_256)] });
+  assert.equal(access.user, null);
+});
