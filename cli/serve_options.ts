@@ -29,7 +29,6 @@ import {
 import { CLUSTER_SETTINGS, topicDefaultsIn } from "../server/metadata/cluster_settings.ts";
 import {
   SEGMENT_BYTES_DEFAULT,
-  validateMessageSize,
   validateSettingsConsistency,
 } from "../server/metadata/topic_settings.ts";
 import { readJoinToken } from "../server/cluster/membership/cluster_keys.ts";
@@ -486,7 +485,6 @@ function clusterSettingsIn(configured: SettingValues): SettingValues {
   try {
     const defaults = topicDefaultsIn(configured);
     validateSettingsConsistency(defaults);
-    validateMessageSize(defaults, valueOf(NODE_SETTINGS.maxFrameBytes, configured));
   } catch (error) {
     throw error instanceof InvalidSettingError ? new UsageError(`${error.message}.`) : error;
   }

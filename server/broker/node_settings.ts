@@ -43,7 +43,6 @@ import {
   TOPIC_DEFAULTS,
   TOPIC_SETTINGS,
   topicDefaultsIn,
-  validateMessageSize,
   validateSettingsConsistency,
 } from "../metadata/mod.ts";
 import type { TopicDescription } from "./broker_types.ts";
@@ -104,7 +103,6 @@ export class NodeSettings {
 
   /** @throws {InvalidSettingError} if the nodes can't provide what these topic settings ask for. */
   validateForTopic(requested: SettingChanges): void {
-    validateMessageSize(requested, this.get("maxFrameBytes"));
     for (const [name, limit] of Object.entries(this.#flushLimits(requested))) {
       if (Number(requested[name] ?? limit) >= Number(limit)) continue;
       const fsync = requested["fsync"] ? `fsync=${requested["fsync"]}` : "the fsync of the nodes";
@@ -225,7 +223,6 @@ export class NodeSettings {
         ...settings,
       });
       validateSettingsConsistency(defaults);
-      validateMessageSize(defaults, this.get("maxFrameBytes"));
     }
     if (validateOnly) return;
     const command = { kind: "configureNodes" as const, node, before, settings };

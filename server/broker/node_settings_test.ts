@@ -57,15 +57,13 @@ Deno.test("NodeSettings rejects topic settings that the nodes can't satisfy, and
     const [settings, error] of [
       [{ "flush.messages": "1" }, /more syncs/],
       [{ "flush.ms": "99" }, /more syncs/],
-      [{ "max.message.bytes": "4097" }, /exceeds/],
       [{ "backup.enable": "false", "remote.storage.enable": "true" }, /requires/],
     ] as const
   ) {
     await assert.rejects(flushOf("new", settings), error);
     await assert.rejects(broker.changeSettings("t", settings), error);
   }
-  await assert.rejects(
-    broker.changeNodeSettings(ALL_NODES, { "message.max.bytes": "5KiB" }),
-    /exceeds/,
-  );
+  await broker.changeNodeSettings(ALL_NODES, { "message.max.bytes": "50MiB" });
+  await broker.changeSettings("t", { "max.message.bytes": "2147483647" });
+  assert.equal((await broker.describeTopic("t"))!.settings["max.message.bytes"], "2147483647");
 });

@@ -19,7 +19,6 @@ import {
   InvalidSettingError,
   largerLimit,
   LONG_MAX,
-  MAX_FRAME_BYTES_MAX,
   milliseconds,
   REPLICATION_FACTOR_MAX,
   type Setting,
@@ -225,12 +224,14 @@ export const TOPIC_SETTINGS = defineSettings("topic", {
   },
   maxMessageBytes: {
     name: "max.message.bytes",
-    type: byteCount(1, MAX_FRAME_BYTES_MAX),
-    description: "Maximum size of a record batch. Default: the node's socket.request.max.bytes.",
+    type: byteCount(1, 2 ** 31 - 1),
+    description:
+      "Maximum size of a record batch. The node's socket.request.max.bytes is the default, and always applies.",
     clusterDefault: "message.max.bytes",
     kafka: {
       default: "1048588",
-      difference: "The default is socket.request.max.bytes (16 MiB). A higher value is rejected.",
+      difference:
+        "The default is socket.request.max.bytes (16 MiB). A higher value is stored, but a batch above that limit is rejected.",
     },
   },
   timestampType: {
@@ -444,16 +445,5 @@ export function validateSettingsConsistency(settings: SettingValues): void {
   if (min <= max) return;
   throw new InvalidSettingError(
     `min.compaction.lag.ms=${min} exceeds max.compaction.lag.ms=${max}: change one of them`,
-  );
-}
-
-/** @throws {InvalidSettingError} if the topic settings allow a batch that doesn't fit in a request. */
-export function validateMessageSize(settings: SettingChanges, requestBytesMax: number): void {
-  const { clusterDefault, name } = TOPIC_SETTINGS.maxMessageBytes;
-  if (Number(settings[name] ?? 0) <= requestBytesMax) return;
-  throw new InvalidSettingError(
-    `${name} or ${clusterDefault} of ${
-      settings[name]
-    } exceeds socket.request.max.bytes=${requestBytesMax}: use a lower value`,
   );
 }

@@ -5,7 +5,7 @@
  */
 
 import { InvalidSettingError, parseSettings, type SettingChanges } from "../../common/mod.ts";
-import { isLocalSetting, TOPIC_SETTINGS, validateMessageSize } from "../../metadata/mod.ts";
+import { isLocalSetting, TOPIC_SETTINGS } from "../../metadata/mod.ts";
 
 /** The settings that decide what a topic accepts and retains. They are copied even if the source uses its default. */
 const EFFECTIVE =
@@ -19,7 +19,6 @@ const EFFECTIVE =
  */
 export function mirroredSettingsOf(
   { explicit, values }: { values: Record<string, string>; explicit: readonly string[] },
-  requestBytesMax: number,
 ): { settings: SettingChanges; omitted: string[] } {
   const followed = Object.values(TOPIC_SETTINGS).filter(({ name }) => !isLocalSetting(name));
   const settings: Record<string, string | null> = Object.fromEntries(
@@ -32,7 +31,6 @@ export function mirroredSettingsOf(
     const value = name.startsWith("retention.") && Number(text) < 0 ? "-1" : text;
     try {
       const parsed = parseSettings(TOPIC_SETTINGS, [[name, value]]);
-      validateMessageSize(parsed, requestBytesMax);
       if (isLocalSetting(name)) omitted.push(`${name}=${value}`);
       else Object.assign(settings, parsed);
     } catch (error) {

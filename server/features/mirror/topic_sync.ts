@@ -80,7 +80,7 @@ export class TopicSync {
       const result = results[at]!;
       if (result.error !== null) return this.skip(topic, result.error);
       try {
-        described.push({ topic, ...mirroredSettingsOf(result, config.maxFrameBytes) });
+        described.push({ topic, ...mirroredSettingsOf(result) });
       } catch (error) {
         this.skip(topic, (error as Error).message);
       }
