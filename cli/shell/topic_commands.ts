@@ -8,6 +8,7 @@ import type { Command } from "commander";
 import { ForbiddenError, UnknownTopicError } from "../../client/errors.ts";
 import type { TopicOptions, WalrusClient } from "../../client/mod.ts";
 import { splitPartition } from "../../client/wire/mod.ts";
+import { compressionWarningOf } from "../../server/common/compression_warning.ts";
 import { PARTITIONS_MAX, REPLICATION_FACTOR_MAX } from "../../server/common/config.ts";
 import { messageCountText } from "../../server/common/message_count.ts";
 import type { TopicChangePreview, TopicDetails } from "../../server/protocols/http/api.ts";
@@ -36,6 +37,8 @@ interface CreateFlags extends TopicOptions {
 interface AlterFlags extends Pick<CreateFlags, "config" | "partitions">, YesFlag {
   deleteConfig?: Record<string, null>;
 }
+
+const COMPRESSION = "compression.type";
 
 const partitionCount = integerBetween(1, PARTITIONS_MAX);
 
@@ -77,8 +80,14 @@ export function registerCommand(deps: ShellDeps): Command {
       const question = () => registerQuestion(client, { ...flags, topic });
       await requireConfirmation(deps, { question, yes });
       await client.register(topic, { ...options, settings: config });
+      maybeWarnOfCompression(deps, flags.config?.[COMPRESSION]);
       printOk(deps.output);
     });
+}
+
+function maybeWarnOfCompression({ warn }: ShellDeps, codec: string | undefined): void {
+  const warning = compressionWarningOf(codec);
+  if (warning !== null) warn(warning);
 }
 
 function withCreateFlags(command: ShellCommand): ShellCommand {
@@ -142,6 +151,7 @@ function createCommand(deps: ShellDeps): Command {
       replicationFactor,
       settings,
     });
+    maybeWarnOfCompression(deps, flags.config?.[COMPRESSION]);
     printOk(deps.output);
   });
 }
@@ -157,6 +167,10 @@ function describeCommand(deps: ShellDeps): Command {
     .clientAction(async (client, topic: string, { json }: JsonFlag) => {
       const details = await client.http<TopicDetails>(`GET /v1/topics/${topic}`);
       printTable(deps, details, { json, table: detailsTables });
+      maybeWarnOfCompression(
+        deps,
+        details.settings.find(({ name }) => name === COMPRESSION)?.value,
+      );
     });
 }
 
@@ -213,6 +227,7 @@ function alterCommand(deps: ShellDeps): Command {
         const question = () => changeQuestion(client, { change, topic });
         await requireConfirmation(deps, { question, yes });
         await client.http(`PATCH /v1/topics/${topic}`, change);
+        maybeWarnOfCompression(deps, config?.[COMPRESSION]);
         printOk(deps.output);
       });
     });

@@ -6,6 +6,7 @@
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
+import { compressionWarningOf } from "../../server/common/compression_warning.ts";
 import {
   apiPath,
   type Replication,
@@ -55,6 +56,9 @@ export function Settings({ nodeCount, onChanged, topic }: {
   const replicationPath = apiPath(["topics", topic.name, "replication"]);
   const moving = usePolled<Replication>(replicationPath, REFRESH_MS).value?.partitionsInProgress;
   const isChanged = patchOf(update) !== null || update.replicationFactor !== undefined;
+  const compressionWarning = compressionWarningOf(
+    topic.settings.find(({ name }) => name === "compression.type")?.value,
+  );
   const apply = async (update: Update) => {
     const body = patchOf(update), { replicationFactor } = update;
     if (body !== null) await request(apiPath(["topics", topic.name]), { method: "PATCH", body });
@@ -77,6 +81,7 @@ export function Settings({ nodeCount, onChanged, topic }: {
   return (
     <div class="scroll" tabIndex={mayAlter ? undefined : 0}>
       <form class="settings" onSubmit={save}>
+        {compressionWarning !== null && <Notice isWarning>{compressionWarning}</Notice>}
         {mayAlter && (
           <p class="quiet">Durations and sizes accept units, such as 12h, 7d and 10GiB.</p>
         )}

@@ -348,11 +348,17 @@ export const TOPIC_SETTINGS = defineSettings("topic", {
         "Rejected if fsync is weaker than the value. It doesn't change when replicas sync.",
     },
   },
-  compressionType: ignored(
-    "compression.type",
-    choice("producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"),
-    "producer",
-  ),
+  compressionType: {
+    name: "compression.type",
+    type: choice("producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"),
+    default: "producer",
+    description:
+      "Has no effect, because nodes store batches as they arrive. Producers must compress.",
+    kafka: {
+      default: "producer",
+      difference: "Has no effect. Producers must compress, or the topic needs more disk space.",
+    },
+  },
   gzipLevel: ignored("compression.gzip.level", COMPRESSION_LEVEL, -1),
   lz4Level: ignored("compression.lz4.level", COMPRESSION_LEVEL, 9),
   zstdLevel: ignored("compression.zstd.level", COMPRESSION_LEVEL, 3),
