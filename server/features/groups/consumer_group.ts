@@ -345,20 +345,16 @@ export class ConsumerGroup implements Group {
   }
 
   /**
-   * A member may commit for a partition only if it has owned the partition continuously since the request's epoch,
-   * because the partition may have moved to another member and back. With its current epoch, a member may also commit
-   * for partitions that have no owner.
+   * With its current epoch, a member may commit for any partition, as in Kafka. With an older one, it must have owned
+   * the partition continuously since then, because the partition may have moved to another member and back.
    *
    * @throws {GroupError}
    */
   validateOwnership({ generation, memberId }: MemberOfGeneration, partition: PartitionId): void {
     const member = this.#members.get(memberId);
     if (member === undefined) return; // the group is empty
-    const since = member.partitions.get(partition);
-    const isAllowed = since === undefined
-      ? !this.#owners.has(partition) && generation >= member.epoch
-      : generation >= since;
-    if (!isAllowed) throw this.#stale(member, generation);
+    const since = member.partitions.get(partition) ?? member.epoch;
+    if (generation < since) throw this.#stale(member, generation);
   }
 
   mustBeMember({ generation, ...identity }: MemberOfGeneration): void {

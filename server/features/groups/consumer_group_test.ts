@@ -190,7 +190,8 @@ Deno.test("ConsumerGroup reassigns a partition only after its owner has revoked 
   assert.equal(scene.commit("a", 3, epoch), "staleEpoch");
   scene.beat("b");
   assert.deepEqual(scene.shares(), { a: "01", b: "23" });
-  assert.equal(scene.commit("a", 3), "staleEpoch");
+  assert.equal(scene.commit("a", 3), "", "the current epoch covers all partitions");
+  assert.equal(scene.commit("a", 3, epoch), "staleEpoch");
   assert.equal(scene.commit("a", 1, epoch), "", "it has owned this all the time");
   assert.equal(scene.commit("b", 3), "");
   assert.equal(scene.beat("a", { epoch: LEAVE_EPOCH }) !== null, true);

@@ -332,16 +332,6 @@ export const INTENDED: readonly Intended[] = [
     ),
   },
   {
-    request: "A KIP-848 member commits for another member's partition",
-    kafka: "Accepts it",
-    walrus: "`STALE_MEMBER_EPOCH`",
-    reason: "A delayed commit would rewind the owner's offset.",
-    matches: like(
-      /OffsetCommit error: NONE, STALE_MEMBER_EPOCH/,
-      after(/member1[^]*member2|member2[^]*member1/),
-    ),
-  },
-  {
     request: "LeaveGroup while a client has a member id, but has not joined",
     kafka: "Counts that client as a member",
     walrus: "Neither rebalances for it, nor keeps an empty group open",
