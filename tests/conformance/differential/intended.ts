@@ -185,11 +185,11 @@ export const INTENDED: readonly Intended[] = [
   },
   {
     request: "DeleteTopics lists a topic by name and by id",
-    kafka: "`INVALID_REQUEST`",
-    walrus: "Deletes it",
-    reason: "The meaning is clear.",
+    kafka: "Returns one `INVALID_REQUEST`",
+    walrus: "Returns it for both entries",
+    reason: "Each entry gets a result.",
     matches: like(
-      /DeleteTopics (error: INVALID_REQUEST, \w+|responses: .*)/,
+      /DeleteTopics responses: .*/,
       ({ request }) => new Set(request.topics?.map(({ name }: Body) => name === null)).size > 1,
     ),
   },
@@ -260,6 +260,27 @@ export const INTENDED: readonly Intended[] = [
     reason: "Rejected requests leave no state.",
     matches: like(
       /(DeleteGroups|OffsetDelete) error: NONE, GROUP_ID_NOT_FOUND|DescribeGroups groupState: Empty, Dead|ListGroups groups: .*protocolType:,.*, absent/,
+    ),
+  },
+  {
+    request: "A group's first rebalance follows a rejected commit",
+    kafka: "May report that the group doesn't exist",
+    walrus: "Describes the group",
+    reason: "It has members.",
+    matches: like(
+      /DescribeGroups (groupState: Dead, \w+Rebalance|error: GROUP_ID_NOT_FOUND, NONE)|ListGroups groups: absent, .*/,
+      after(/^OffsetCommit .*4097 characters[^]*^JoinGroup/m),
+    ),
+  },
+  {
+    request: "A rejected OffsetCommit lists a partition twice",
+    kafka: "May return one error",
+    walrus: "Returns a result for each entry",
+    reason: "The entries can fail for different reasons.",
+    matches: like(
+      /OffsetCommit partitions: absent, .*/,
+      ({ kafkaResponse, request }) =>
+        repeatsPartition(request) && /"error":"(?!NONE)/.test(kafkaResponse),
     ),
   },
   {

@@ -45,6 +45,17 @@ export const DeleteTopics = api({
     all.filter((each) => !(each.name && hasId(each))),
     ({ name, topicId }) => `topic ${hasId({ topicId }) ? topicId : name}`,
   );
+  // Resolve the ids before any deletion, to find the topics that are also listed by name.
+  const names = new Set(all.filter((each) => !hasId(each)).map(({ name }) => name));
+  const ids = new Set(
+    all.filter((each) => hasId(each) && !each.name).map(({ topicId }) => topicId),
+  );
+  const known = names.size > 0 && ids.size > 0 ? broker.describeTopics() : [];
+  const listedTwice = new Set(
+    known.filter(({ name, topicId }) => names.has(name) && ids.has(topicId)).map(({ name }) =>
+      name
+    ),
+  );
   const responses = await mapAll(all, budgets.scheduler, async (requested) => ({
     ...requested,
     ...await outcomeOf(async () => {
@@ -61,6 +72,9 @@ export const DeleteTopics = api({
       if (found === null) {
         const code = isById ? "UNKNOWN_TOPIC_ID" : "UNKNOWN_TOPIC_OR_PARTITION";
         throw new KafkaError(code, `topic ${isById ? topicId : name} not found`);
+      }
+      if (listedTwice.has(found.name)) {
+        throw invalidRequest(`specify topic ${found.name} by name or id, not both`);
       }
       // Don't pass the id for a deletion by name. The local id may be stale, and belong to an earlier topic.
       await broker.deleteTopic(found.name, isById ? topicId : null);
