@@ -8,6 +8,7 @@ import { RejectedError } from "../common/mod.ts";
 import type { CommandOf } from "./command.ts";
 import { isSkippable, type MirrorInfo, type MirrorStop } from "./mirror_info.ts";
 import type { Change } from "./outcome.ts";
+import { followAgain, followedAclsOf, narrowedAclsOf, promoteAcls } from "./promoted_acls.ts";
 import type { MetadataState } from "./state.ts";
 import type { PartitionInfo, TopicInfo } from "./partition_info.ts";
 import { aclKeyOf } from "./users.ts";
@@ -145,17 +146,25 @@ type Resolved<Kind extends MirrorCommand["kind"]> = Omit<CommandOf<Kind>, "mirro
 };
 
 function mirrorAcls(
-  { users }: MetadataState,
+  state: MetadataState,
   { acls, mirror, user }: Resolved<"mirrorAcls">,
   changes: Change[],
 ): string | null {
+  const { users } = state;
   const remove = mirror.acls.get(user) ?? [];
   const others = new Set(users.acls.get(user)?.map(aclKeyOf)).difference(
     new Set(remove.map(aclKeyOf)),
   );
-  const add = acls.filter((acl) => !others.has(aclKeyOf(acl)));
-  const problem = users.apply({ kind: "alterAcls", user, add, remove }, changes);
+  const { literals, patterns } = narrowedAclsOf(state, { acls, mirror, user });
+  const add = followedAclsOf(state, { acls, mirror, user }).filter((acl) =>
+    !others.has(aclKeyOf(acl))
+  );
+  const problem = users.apply(
+    { kind: "alterAcls", user, add: [...add, ...literals], remove },
+    changes,
+  );
   if (problem !== null) return problem;
+  followAgain({ acls: patterns, mirror, user });
   if (add.length > 0) mirror.acls.set(user, add);
   else mirror.acls.delete(user);
   return null;
@@ -180,6 +189,7 @@ function promote(
     delete info.mirror;
   }
   if (isAll) state.mirrors.set(name, { ...mirror, isPaused: false, isPromoted: true });
+  else promoteAcls(state, { mirror, names: left.map(({ topic }) => topic) });
   return null;
 }
 

@@ -42,3 +42,4 @@ export * from "./topic_settings.ts";
 export * from "./users.ts";
 export * from "./versions.ts";
 export { basicAclsOf, exactAclsOf } from "./acl_formats.ts";
+export { followedAclsOf } from "./promoted_acls.ts";

@@ -135,7 +135,7 @@ const TOPIC: Field<Omit<TopicInfo, "leads" | "mirror" | "partitions" | "settings
 const MIRRORS = struct({
   mirrors: keyedBy(
     ({ spec }) => spec.name,
-    struct<MirrorInfo>({
+    struct<Omit<MirrorInfo, "promotedAcls">>({
       spec: mirrorSpec,
       clusterId: string,
       isPaused: bool,
@@ -146,6 +146,9 @@ const MIRRORS = struct({
   ),
 });
 const TOPIC_MIRROR = orNull(topicMirror);
+
+/** From version 3 on, one for each mirror follows {@link LOGINS}. */
+const PROMOTED_ACLS = orNull(mapOf(string, acls));
 
 const EPOCH_STARTS = list(struct<EpochStart>({ leaderEpoch: u32, offset: u64 }));
 
@@ -287,6 +290,9 @@ function encodeHead(state: MetadataState): ByteWriter {
   });
   if (state.format >= 2) MIRRORS.write(writer, state);
   if (state.format >= 2) LOGINS.write(writer, state.users);
+  for (const { promotedAcls = null } of state.mirrors.values()) {
+    if (state.format >= 3) PROMOTED_ACLS.write(writer, promotedAcls);
+  }
   return writer;
 }
 
@@ -385,6 +391,10 @@ export function* decodeSnapshotInSteps(bytes: Uint8Array): Generator<void, Metad
   for (const entry of settings) state.queues.addSettings(entry);
   if (state.format >= 2) Object.assign(state, MIRRORS.read(reader));
   if (state.format >= 2) Object.assign(state.users, LOGINS.read(reader));
+  for (const mirror of state.mirrors.values()) {
+    const promotedAcls = state.format >= 3 ? PROMOTED_ACLS.read(reader) : null;
+    if (promotedAcls !== null) mirror.promotedAcls = promotedAcls;
+  }
   const context = { epochs: DICTIONARY.read(reader), state, topicDefaults: topicDefaultsOf(state) };
   let pausedBytes = reader.remainingBytes;
   for (let left = reader.u32(); left > 0; left--) {

@@ -11,6 +11,8 @@ import { type NodeInfo, validateFormat } from "./command.ts";
 import { upgradeAcls } from "./acl_formats.ts";
 import type { MirrorInfo } from "./mirror_info.ts";
 import type { Change } from "./outcome.ts";
+import type { TopicInfo } from "./partition_info.ts";
+import { promoteAcls } from "./promoted_acls.ts";
 import type { UserTable } from "./users.ts";
 
 /** The part of the metadata state that versions depend on. */
@@ -18,6 +20,7 @@ export interface VersionedState {
   readonly nodes: ReadonlyMap<number, NodeInfo>;
   readonly declaredLost: ReadonlySet<number>;
   readonly users: UserTable;
+  readonly topics: ReadonlyMap<string, TopicInfo>;
   readonly mirrors: ReadonlyMap<string, MirrorInfo>;
   format: number;
 }
@@ -80,7 +83,12 @@ export function raiseFormat(
   }
   const previous = state.format;
   state.format = validateFormat(format, "log");
-  if (previous < EXACT_ACLS_FORMAT && format >= EXACT_ACLS_FORMAT) upgradeAcls(state, changes);
+  if (previous < EXACT_ACLS_FORMAT && format >= EXACT_ACLS_FORMAT) {
+    upgradeAcls(state, changes);
+    for (const mirror of state.mirrors.values()) {
+      if (!mirror.isPromoted) promoteAcls(state, { mirror, names: [...mirror.promoted.keys()] });
+    }
+  }
   if (previous < WILDCARD_LOGIN_FORMAT && format >= WILDCARD_LOGIN_FORMAT) {
     state.users.retainPublicAcls(previous, changes);
   }

@@ -19,7 +19,7 @@ import {
   type Resource,
   WILDCARD_LOGIN_FORMAT,
 } from "../../common/mod.ts";
-import { aclKeyOf, basicAclsOf, isValidAcl } from "../../metadata/mod.ts";
+import { aclKeyOf, basicAclsOf, followedAclsOf, isValidAcl } from "../../metadata/mod.ts";
 import { COMMAND_LIMIT } from "./context.ts";
 import type { SourceAcl } from "./source.ts";
 import type { MirrorSession } from "./mirror_session.ts";
@@ -161,12 +161,18 @@ export async function syncAcls(
 ): Promise<MirroredAcls> {
   const wanted = mirroredAclsOf(await source.acls() ?? [], metadata.state.format);
   const { mirrors, users } = metadata.state;
-  const copied = mirrors.get(spec.name)?.acls ?? new Map<string, AclBinding[]>();
+  const mirror = mirrors.get(spec.name);
+  if (mirror === undefined) return wanted;
+  const copied = mirror.acls;
   const includes = (all: readonly AclBinding[] = [], some: readonly AclBinding[] = []) =>
     new Set(all.map(aclKeyOf)).isSupersetOf(new Set(some.map(aclKeyOf)));
   const errors: unknown[] = [];
   await forEachConcurrently(new Set([...copied.keys(), ...wanted.byUser.keys()]), async (user) => {
-    const acls = wanted.byUser.get(user) ?? [];
+    const acls = followedAclsOf(metadata.state, {
+      acls: wanted.byUser.get(user) ?? [],
+      mirror,
+      user,
+    });
     if (includes(users.acls.get(user), acls) && includes(acls, copied.get(user))) return;
     // One user at a limit must not keep the rights of others from being revoked.
     await metadata.propose({ kind: "mirrorAcls", mirror: spec.name, user, acls }).catch((error) =>

@@ -72,7 +72,8 @@ export class TopicSync {
   }
 
   async describe(topics: readonly SourceTopic[]): Promise<DescribedTopic[]> {
-    const { clock, config } = this.#context, described: DescribedTopic[] = [];
+    const { clock } = this.#context;
+    const described: DescribedTopic[] = [];
     const results = topics.length === 0
       ? []
       : await this.#source.settings(topics.map(({ name }) => name));
