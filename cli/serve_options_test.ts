@@ -306,7 +306,9 @@ Deno.test("planServe() reads and validates topic defaults", () => {
     "log.retention.ms": "604800000",
     "log.cleanup.policy": "",
   });
-  settingsOf("message.max.bytes=2MiB", "socket.request.max.bytes=1MiB");
+  deepStrictEqual(settingsOf("message.max.bytes=2MiB", "socket.request.max.bytes=1MiB"), {
+    "message.max.bytes": "2097152",
+  });
 });
 
 Deno.test("planServe() reads -1 as no limit and 0 as a pause, for all rates", () => {

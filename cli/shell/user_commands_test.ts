@@ -184,3 +184,16 @@ Deno.test("walrus cli users add doesn't advise opening a cluster that has a pass
     match(out, /run: walrus cli grant alice alter cluster\n$/);
   }, { passwords: new Passwords(["the password of the cluster"]) });
 });
+
+Deno.test("walrus cli says that producers must compress, wherever it sets or shows compression.type", () =>
+  withCli(async (cli) => {
+    for (const command of [["topics", "create"], ["topics", "alter"], ["register"]]) {
+      match(
+        (await cli(...command, "t", "--config", "compression.type=zstd"))[2],
+        /Producers must compress/,
+      );
+    }
+    match((await cli("topics", "describe", "t"))[2], /Producers must compress/);
+    await cli("topics", "alter", "t", "--delete-config", "compression.type");
+    strictEqual((await cli("topics", "describe", "t"))[2], "");
+  }));

@@ -28,8 +28,11 @@ function naive(acls: readonly AclBinding[], requested: Omit<AclBinding, "isPrefi
   return acls.some((acl) => {
     if (acl.resource === "cluster" && acl.operation === "alter") return true;
     if (acl.resource === "cluster" && acl.operation === "write") return false;
-    const includes = acl.operation === requested.operation ||
-      (requested.operation === "describe" && acl.operation !== "create");
+    if (acl.operation === "idempotentWrite" || acl.operation === "clusterAction") return false;
+    const includes = acl.operation === requested.operation || acl.operation === "all" ||
+      (requested.operation === "alterConfigs" && acl.operation === "alter") ||
+      (requested.operation === "describeConfigs" && acl.operation !== "create") ||
+      (requested.operation === "describe" && !/create|Configs/.test(acl.operation));
     if (!includes) return false;
     if (acl.resource === "cluster" && requested.resource === "topic") {
       return requested.operation === "create";

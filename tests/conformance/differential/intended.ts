@@ -268,8 +268,11 @@ export const INTENDED: readonly Intended[] = [
     walrus: "Describes the group",
     reason: "It has members.",
     matches: like(
-      /DescribeGroups (groupState: Dead, \w+Rebalance|error: GROUP_ID_NOT_FOUND, NONE)|ListGroups groups: absent, .*/,
-      after(/^OffsetCommit .*4097 characters[^]*^JoinGroup/m),
+      /DescribeGroups .*/,
+      (each) =>
+        /"Dead"|GROUP_ID_NOT_FOUND/.test(textOf(each.kafkaItem)) &&
+        /Rebalance$/.test(each.walrusItem.groupState) &&
+        after(/^OffsetCommit .*4097 characters[^]*^JoinGroup/m)(each),
     ),
   },
   {
@@ -414,6 +417,18 @@ export const INTENDED: readonly Intended[] = [
       /^InitProducerId .*PRODUCER_FENCED/.test(summary) && interruptsWith(/[+-]1>/, context),
   },
   {
+    request: "InitProducerId repeats the previous epoch, after a transaction in the new one",
+    kafka: "Treats it as a retry",
+    walrus: "`PRODUCER_FENCED`",
+    reason: "The producer has received the new epoch, so the request is from another instance.",
+    matches: like(
+      /InitProducerId error: NONE, PRODUCER_FENCED/,
+      after(
+        /^InitProducerId .*"producerEpoch"[^]*^Add\w+ToTxn[^]*^InitProducerId .*"producerEpoch":("<producerEpoch -1>"|0).*\n(?![^])/m,
+      ),
+    ),
+  },
+  {
     request: "EndTxn commits with the epoch before an abort",
     kafka: "`INVALID_TXN_STATE`",
     walrus: "`PRODUCER_FENCED`",
@@ -439,6 +454,18 @@ export const INTENDED: readonly Intended[] = [
       /^TxnOffsetCommit newest .*(ILLEGAL_GENERATION|UNKNOWN_MEMBER_ID|METADATA_TOO_LARGE)/.test(
         summary,
       ) || /^AddPartitionsToTxn .*Below":\[\]/.test(summary),
+  },
+  {
+    request: "Produce repeats a batch after InitProducerId has raised the epoch",
+    kafka: "`INVALID_PRODUCER_EPOCH`",
+    walrus: "May return the offset of the original",
+    reason: "Nothing is stored, and the old epoch can't commit.",
+    matches: like(
+      /Produce error: INVALID_PRODUCER_EPOCH, NONE/,
+      after(/^Produce .*<id>[^]*^InitProducerId[^]*^Produce .*<id>.*epoch:-1,.*\n(?![^])/m),
+    ),
+    // Later reads then verify that nothing was stored.
+    keepsState: true,
   },
   {
     request: "Produce repeats a batch after its transaction has ended",

@@ -85,6 +85,10 @@ Deno.test("DeleteTopics resolves a name against current metadata, not the node's
   await client.ask("DeleteTopics", 5, { topicNames: ["a"] });
   await client.ask("DeleteTopics", 6, { topics: [{ name: null, topicId }] });
   assert.deepEqual(ids, [null, topicId]);
+  await client.ask("DeleteTopics", 6, {
+    topics: [{ name: null, topicId }, { name: "a", topicId: NO_ID }],
+  });
+  assert.equal(ids.length, 2, "a topic that is listed twice remains");
 });
 
 Deno.test("Metadata marks the offsets topic as internal, and clients cannot create it", async () => {
