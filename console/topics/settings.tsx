@@ -6,6 +6,7 @@
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
+import { compressionWarningOf } from "../../server/common/compression_warning.ts";
 import {
   apiPath,
   type Replication,
@@ -47,13 +48,17 @@ export function Settings({ nodeCount, onChanged, topic }: {
   onChanged: () => void;
 }): JSX.Element {
   const [update, setUpdate] = useState<Update>({ settings: {} });
-  const may = useMay(), mayAlter = may("alter", "topic", topic.name);
+  const may = useMay();
+  const mayAlter = may("alterConfigs", "topic", topic.name);
   const [isSaved, setSaved] = useState(false);
   /** The update that awaits confirmation. The form may have been edited since its dry run. */
   const [pending, setPending] = useState<{ body: Update; warnings: string[] } | null>(null);
   const replicationPath = apiPath(["topics", topic.name, "replication"]);
   const moving = usePolled<Replication>(replicationPath, REFRESH_MS).value?.partitionsInProgress;
   const isChanged = patchOf(update) !== null || update.replicationFactor !== undefined;
+  const compressionWarning = compressionWarningOf(
+    topic.settings.find(({ name }) => name === "compression.type")?.value,
+  );
   const apply = async (update: Update) => {
     const body = patchOf(update), { replicationFactor } = update;
     if (body !== null) await request(apiPath(["topics", topic.name]), { method: "PATCH", body });
@@ -76,6 +81,7 @@ export function Settings({ nodeCount, onChanged, topic }: {
   return (
     <div class="scroll" tabIndex={mayAlter ? undefined : 0}>
       <form class="settings" onSubmit={save}>
+        {compressionWarning !== null && <Notice isWarning>{compressionWarning}</Notice>}
         {mayAlter && (
           <p class="quiet">Durations and sizes accept units, such as 12h, 7d and 10GiB.</p>
         )}
@@ -84,16 +90,18 @@ export function Settings({ nodeCount, onChanged, topic }: {
           description="Can be increased, but not decreased."
           mark={update.partitions === undefined ? null : "unsaved"}
         >
-          {!mayAlter ? <span class="fixed">{topic.partitionCount}</span> : (
-            <Input
-              type="number"
-              aria-label="partitions"
-              min={topic.partitionCount}
-              max={10_000}
-              value={update.partitions ?? topic.partitionCount}
-              onText={edit("partitions", topic.partitionCount)}
-            />
-          )}
+          {!may("alter", "topic", topic.name)
+            ? <span class="fixed">{topic.partitionCount}</span>
+            : (
+              <Input
+                type="number"
+                aria-label="partitions"
+                min={topic.partitionCount}
+                max={10_000}
+                value={update.partitions ?? topic.partitionCount}
+                onText={edit("partitions", topic.partitionCount)}
+              />
+            )}
         </SettingRow>
         <SettingRow
           name={REPLICATION_FACTOR}

@@ -8,6 +8,7 @@ import type { Random } from "../../world/mod.ts";
 import {
   type AclBinding,
   EVERYONE,
+  EXACT_ACLS_FORMAT,
   InvalidSettingError,
   isExternalPrincipal,
   isSaslText,
@@ -23,7 +24,9 @@ import {
 } from "../common/mod.ts";
 import {
   aclKeyOf,
+  basicAclsOf,
   type CommandOf,
+  exactAclsOf,
   EXTERNAL_LOGINS,
   type Metadata,
   newUserSecret,
@@ -40,11 +43,14 @@ const SALT_BYTES_MAX = 256;
 /** Maximum SCRAM iteration count. Each login pays this cost, and a few slow logins would block all others. */
 const ITERATIONS_MAX = 1_000_000;
 
+/** Maximum number of attempts to change credentials that other requests also change. */
+const UPDATE_ATTEMPTS_MAX = 5;
+
 /** A change to a user. Omitted fields are unchanged. */
 export interface UserChange {
   /** The new password. It replaces all credentials. */
   readonly password?: string;
-  /** SCRAM credentials that the client derived, instead of a password. They replace all credentials. */
+  /** SCRAM credentials that the client derived, instead of a password. Those of other mechanisms remain. */
   readonly credentials?: readonly ScramCredential[];
   readonly quota?: Quota;
 }
@@ -57,8 +63,8 @@ export interface UserAdminDeps {
 
 /** Administration of users and ACLs. A change takes effect on all nodes within a second, also on open connections. */
 export interface UserApi {
-  /** Lists all users, and all other principals that have ACLs. */
-  list(): Promise<readonly UserReport[]>;
+  /** Lists all users, and all other principals that have ACLs. `isExact` converts ACLs of an older metadata version. */
+  list(options?: { isExact?: boolean }): Promise<readonly UserReport[]>;
   /**
    * Creates or alters a user. Returns the result, because a caller that changes its own password can't query it
    * afterwards. `mustBeNew` rejects an existing user.
@@ -91,12 +97,13 @@ export class UserAdmin implements UserApi {
     this.#deps = deps;
   }
 
-  async list(): Promise<readonly UserReport[]> {
+  async list({ isExact = false }: { isExact?: boolean } = {}): Promise<readonly UserReport[]> {
     await this.#deps.metadata.refresh();
-    const { byName, acls, quotas } = this.#deps.metadata.state.users;
-    return [...new Set([...byName.keys(), ...acls.keys(), ...quotas.keys()])].sort().map((name) =>
-      this.#reportOf(name)
-    );
+    const { format, users: { byName, acls, quotas } } = this.#deps.metadata.state;
+    const names = new Set([...byName.keys(), ...acls.keys(), ...quotas.keys()]);
+    const reports = [...names].sort().map((name) => this.#reportOf(name));
+    if (!isExact || format >= EXACT_ACLS_FORMAT) return reports;
+    return reports.map((report) => ({ ...report, acls: exactAclsOf(report.acls) }));
   }
 
   #reportOf(name: string): UserReport {
@@ -127,9 +134,24 @@ export class UserAdmin implements UserApi {
       return this.#reportOf(name);
     }
     credentials?.forEach(validateCredential);
-    const derived = password === undefined ? credentials : await this.#derive(password);
-    const expectedVersion = mustBeNew ? 0 : null;
-    await this.#put(name, { credentials: derived ?? null, quota: quota ?? null, expectedVersion });
+    if (credentials !== undefined && password === undefined && !mustBeNew) {
+      // The first credential verifies plain passwords, so the newest one goes there.
+      const merge = (current: readonly ScramCredential[]) => [
+        ...credentials,
+        ...current.filter((each) =>
+          !credentials.some(({ mechanism }) => mechanism === each.mechanism)
+        ),
+      ];
+      await this.#updateCredentials(name, { update: merge, quota: quota ?? null });
+    } else {
+      const derived = password === undefined ? credentials : await this.#derive(password);
+      const expectedVersion = mustBeNew ? 0 : null;
+      await this.#put(name, {
+        credentials: derived ?? null,
+        quota: quota ?? null,
+        expectedVersion,
+      });
+    }
     return this.#reportOf(name);
   }
 
@@ -150,13 +172,37 @@ export class UserAdmin implements UserApi {
   }
 
   async removeCredential(name: string, mechanism: ScramMechanism): Promise<void> {
-    await this.#deps.metadata.refresh();
-    const user = this.#user(name);
-    const left = user?.credentials.filter((credential) => credential.mechanism !== mechanism);
-    if (user === undefined || left!.length === user.credentials.length) {
+    const update = (current: readonly ScramCredential[]) => {
+      const left = current.filter((credential) => credential.mechanism !== mechanism);
+      if (left.length < current.length) return left;
       throw new RejectedError(`user ${name} has no credential for ${mechanism}`);
+    };
+    await this.#updateCredentials(name, { update, quota: null });
+  }
+
+  /** Retries after a concurrent change, because tools such as Terraform set both mechanisms in parallel. */
+  async #updateCredentials(
+    name: string,
+    { quota, update }: {
+      update: (current: readonly ScramCredential[]) => ScramCredential[];
+      quota: Quota | null;
+    },
+  ): Promise<void> {
+    await this.#deps.metadata.refresh();
+    for (let attempt = 1;; attempt++) {
+      const { credentials = [], version = 0 } = this.#user(name) ?? {};
+      try {
+        return await this.#put(name, {
+          credentials: update(credentials),
+          quota,
+          expectedVersion: version,
+        });
+      } catch (error) {
+        const isConflict = error instanceof RejectedError &&
+          (this.#user(name)?.version ?? 0) !== version;
+        if (!isConflict || attempt === UPDATE_ATTEMPTS_MAX) throw error;
+      }
     }
-    await this.#put(name, { credentials: left!, quota: null, expectedVersion: user.version });
   }
 
   async remove(name: string): Promise<void> {
@@ -175,16 +221,15 @@ export class UserAdmin implements UserApi {
 
   async alterAcls(
     name: string,
-    { add = [], remove = [] }: { add?: readonly AclBinding[]; remove?: readonly AclBinding[] },
+    change: { add?: readonly AclBinding[]; remove?: readonly AclBinding[] },
   ): Promise<UserReport> {
     const { metadata } = this.#deps;
-    if (isExternalPrincipal(name) && metadata.state.format < EXTERNAL_LOGINS.format) {
-      await metadata.refresh();
-      requireFormat(metadata.state, EXTERNAL_LOGINS);
-    }
+    if (metadata.state.format < EXACT_ACLS_FORMAT) await metadata.refresh();
+    if (isExternalPrincipal(name)) requireFormat(metadata.state, EXTERNAL_LOGINS);
+    const add = this.#storedFormOf(change.add ?? []);
+    const remove = this.#storedFormOf(change.remove ?? []);
     if (name === EVERYONE && metadata.state.format < WILDCARD_LOGIN_FORMAT) {
       // ⛔ At this version, the ACL would also apply without a login. Accept it only if that opens nothing new.
-      await metadata.refresh();
       const open = new Set(publicAclsOf(metadata.state).map(aclKeyOf));
       if (add.some((acl) => !open.has(aclKeyOf(acl)))) {
         requireFormat(metadata.state, {
@@ -195,6 +240,17 @@ export class UserAdmin implements UserApi {
     }
     await metadata.propose({ kind: "alterAcls", user: name, add, remove });
     return this.#reportOf(name);
+  }
+
+  /** UP1. @throws {RejectedError} if the metadata version can't store one of the ACLs. */
+  #storedFormOf(acls: readonly AclBinding[]): readonly AclBinding[] {
+    const { state } = this.#deps.metadata;
+    if (state.format >= EXACT_ACLS_FORMAT) return acls;
+    const newer = acls.find((acl) => basicAclsOf(acl).length === 0);
+    if (newer !== undefined) {
+      requireFormat(state, { name: `an ACL for ${newer.operation}`, format: EXACT_ACLS_FORMAT });
+    }
+    return acls.flatMap(basicAclsOf);
   }
 
   #put(

@@ -6,9 +6,13 @@
  * @module
  */
 
-import { RejectedError, WILDCARD_LOGIN_FORMAT } from "../common/mod.ts";
+import { EXACT_ACLS_FORMAT, RejectedError, WILDCARD_LOGIN_FORMAT } from "../common/mod.ts";
 import { type NodeInfo, validateFormat } from "./command.ts";
+import { upgradeAcls } from "./acl_formats.ts";
+import type { MirrorInfo } from "./mirror_info.ts";
 import type { Change } from "./outcome.ts";
+import type { TopicInfo } from "./partition_info.ts";
+import { promoteAcls } from "./promoted_acls.ts";
 import type { UserTable } from "./users.ts";
 
 /** The part of the metadata state that versions depend on. */
@@ -16,6 +20,8 @@ export interface VersionedState {
   readonly nodes: ReadonlyMap<number, NodeInfo>;
   readonly declaredLost: ReadonlySet<number>;
   readonly users: UserTable;
+  readonly topics: ReadonlyMap<string, TopicInfo>;
+  readonly mirrors: ReadonlyMap<string, MirrorInfo>;
   format: number;
 }
 
@@ -77,6 +83,12 @@ export function raiseFormat(
   }
   const previous = state.format;
   state.format = validateFormat(format, "log");
+  if (previous < EXACT_ACLS_FORMAT && format >= EXACT_ACLS_FORMAT) {
+    upgradeAcls(state, changes);
+    for (const mirror of state.mirrors.values()) {
+      if (!mirror.isPromoted) promoteAcls(state, { mirror, names: [...mirror.promoted.keys()] });
+    }
+  }
   if (previous < WILDCARD_LOGIN_FORMAT && format >= WILDCARD_LOGIN_FORMAT) {
     state.users.retainPublicAcls(previous, changes);
   }

@@ -73,7 +73,8 @@ export class TopicSync {
   }
 
   async describe(topics: readonly SourceTopic[]): Promise<DescribedTopic[]> {
-    const { clock, config } = this.#context, described: DescribedTopic[] = [];
+    const { clock } = this.#context;
+    const described: DescribedTopic[] = [];
     const results = topics.length === 0
       ? []
       : await this.#source.settings(topics.map(({ name }) => name));
@@ -81,7 +82,7 @@ export class TopicSync {
       const result = results[at]!;
       if (result.error !== null) return this.skip(topic, result.error);
       try {
-        described.push({ topic, ...mirroredSettingsOf(result, config.maxFrameBytes) });
+        described.push({ topic, ...mirroredSettingsOf(result) });
       } catch (error) {
         this.skip(topic, (error as Error).message);
       }

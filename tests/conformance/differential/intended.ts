@@ -185,11 +185,11 @@ export const INTENDED: readonly Intended[] = [
   },
   {
     request: "DeleteTopics lists a topic by name and by id",
-    kafka: "`INVALID_REQUEST`",
-    walrus: "Deletes it",
-    reason: "The meaning is clear.",
+    kafka: "Returns one `INVALID_REQUEST`",
+    walrus: "Returns it for both entries",
+    reason: "Each entry gets a result.",
     matches: like(
-      /DeleteTopics (error: INVALID_REQUEST, \w+|responses: .*)/,
+      /DeleteTopics responses: .*/,
       ({ request }) => new Set(request.topics?.map(({ name }: Body) => name === null)).size > 1,
     ),
   },
@@ -263,6 +263,30 @@ export const INTENDED: readonly Intended[] = [
     ),
   },
   {
+    request: "A group's first rebalance follows a rejected commit",
+    kafka: "May report that the group doesn't exist",
+    walrus: "Describes the group",
+    reason: "It has members.",
+    matches: like(
+      /DescribeGroups .*/,
+      (each) =>
+        /"Dead"|GROUP_ID_NOT_FOUND/.test(textOf(each.kafkaItem)) &&
+        /Rebalance$/.test(each.walrusItem.groupState) &&
+        after(/^OffsetCommit .*4097 characters[^]*^JoinGroup/m)(each),
+    ),
+  },
+  {
+    request: "A rejected OffsetCommit lists a partition twice",
+    kafka: "May return one error",
+    walrus: "Returns a result for each entry",
+    reason: "The entries can fail for different reasons.",
+    matches: like(
+      /OffsetCommit partitions: absent, .*/,
+      ({ kafkaResponse, request }) =>
+        repeatsPartition(request) && /"error":"(?!NONE)/.test(kafkaResponse),
+    ),
+  },
+  {
     request: "A member's heartbeat or commit for a missing group",
     kafka: "`GROUP_ID_NOT_FOUND`",
     walrus: "`UNKNOWN_MEMBER_ID` or `ILLEGAL_GENERATION`",
@@ -332,16 +356,6 @@ export const INTENDED: readonly Intended[] = [
     ),
   },
   {
-    request: "A KIP-848 member commits for another member's partition",
-    kafka: "Accepts it",
-    walrus: "`STALE_MEMBER_EPOCH`",
-    reason: "A delayed commit would rewind the owner's offset.",
-    matches: like(
-      /OffsetCommit error: NONE, STALE_MEMBER_EPOCH/,
-      after(/member1[^]*member2|member2[^]*member1/),
-    ),
-  },
-  {
     request: "LeaveGroup while a client has a member id, but has not joined",
     kafka: "Counts that client as a member",
     walrus: "Neither rebalances for it, nor keeps an empty group open",
@@ -403,6 +417,18 @@ export const INTENDED: readonly Intended[] = [
       /^InitProducerId .*PRODUCER_FENCED/.test(summary) && interruptsWith(/[+-]1>/, context),
   },
   {
+    request: "InitProducerId repeats the previous epoch, after a transaction in the new one",
+    kafka: "Treats it as a retry",
+    walrus: "`PRODUCER_FENCED`",
+    reason: "The producer has received the new epoch, so the request is from another instance.",
+    matches: like(
+      /InitProducerId error: NONE, PRODUCER_FENCED/,
+      after(
+        /^InitProducerId .*"producerEpoch"[^]*^Add\w+ToTxn[^]*^InitProducerId .*"producerEpoch":("<producerEpoch -1>"|0).*\n(?![^])/m,
+      ),
+    ),
+  },
+  {
     request: "EndTxn commits with the epoch before an abort",
     kafka: "`INVALID_TXN_STATE`",
     walrus: "`PRODUCER_FENCED`",
@@ -428,6 +454,18 @@ export const INTENDED: readonly Intended[] = [
       /^TxnOffsetCommit newest .*(ILLEGAL_GENERATION|UNKNOWN_MEMBER_ID|METADATA_TOO_LARGE)/.test(
         summary,
       ) || /^AddPartitionsToTxn .*Below":\[\]/.test(summary),
+  },
+  {
+    request: "Produce repeats a batch after InitProducerId has raised the epoch",
+    kafka: "`INVALID_PRODUCER_EPOCH`",
+    walrus: "May return the offset of the original",
+    reason: "Nothing is stored, and the old epoch can't commit.",
+    matches: like(
+      /Produce error: INVALID_PRODUCER_EPOCH, NONE/,
+      after(/^Produce .*<id>[^]*^InitProducerId[^]*^Produce .*<id>.*epoch:-1,.*\n(?![^])/m),
+    ),
+    // Later reads then verify that nothing was stored.
+    keepsState: true,
   },
   {
     request: "Produce repeats a batch after its transaction has ended",
@@ -472,23 +510,13 @@ export const INTENDED: readonly Intended[] = [
     ),
   },
   {
-    request: "An ACL that denies, names a host, or has `DescribeConfigs` or `AlterConfigs`",
+    request: "An ACL that denies, or names a host",
     kafka: "Stores it",
     walrus: "`INVALID_REQUEST`",
     reason: "See [authentication](../guides/kafka-authentication.md#differences-from-kafka).",
     matches: like(
       /CreateAcls (error: NONE, INVALID_REQUEST|results: .*)/,
-      sends(/"permissionType":[12]|"host":"1|"operation":1[01]?,|Type":[12],"pr|resourceType":1/),
-    ),
-  },
-  {
-    request: "An ACL for `All`, and another for the same user and resource",
-    kafka: "Stores both",
-    walrus: "Stores only `All`",
-    reason: "`All` is the set of all operations.",
-    matches: like(
-      /(Describe|Delete)Acls \w+: (?!.*operation:2).*, absent/,
-      after(/^CreateAcls.*"operation":2/m),
+      sends(/"permissionType":[12]|"host":"1|"operation":1,|Type":[12],"pr|resourceType":1/),
     ),
   },
   {
