@@ -21,19 +21,19 @@ export function selectorOf(spec: MirrorSpec): Selector {
 export class MirrorSelectors {
   readonly #selectors = new WeakMap<MirrorSpec, Selector>();
 
-  /** Returns a test for the names that a spec excludes. Their existing copies stay, but no longer follow the source. */
-export function excluderOf(spec: MirrorSpec): (topic: string) => boolean {
-  const exclude = compile(spec.exclude);
-  return (topic) => exclude.matches(topic);
-}
-
-/** Returns the name of a mirror that would copy a source topic of this name, now or after a pause. */
+  /** Returns the name of a mirror that would copy a source topic of this name, now or after a pause. */
   find(mirrors: ReadonlyMap<string, MirrorInfo>, topic: string): string | undefined {
     return mirrors.values().find(({ isPromoted, promoted, spec }) =>
       !isPromoted && !promoted.has(topic) &&
       this.#selectors.getOrInsertComputed(spec, selectorOf)(topic)
     )?.spec.name;
   }
+}
+
+/** Returns a test for the names that a spec excludes. Their existing copies stay, but no longer follow the source. */
+export function excluderOf(spec: MirrorSpec): (topic: string) => boolean {
+  const exclude = compile(spec.exclude);
+  return (topic) => exclude.matches(topic);
 }
 
 function compile(pattern: string): RE2JS {

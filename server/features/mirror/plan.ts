@@ -5,6 +5,7 @@
  */
 
 import { RejectedError } from "../../common/mod.ts";
+import { compressionWarningOf } from "../../common/compression_warning.ts";
 import type { MirrorSpec } from "../../metadata/mod.ts";
 import { listing, type MirrorContext, partitionsOf } from "./context.ts";
 import { FirstBatches } from "./first_batches.ts";
@@ -141,12 +142,8 @@ async function hasLogins(source: Source, { configFile }: MirrorSpec): Promise<bo
 function settingDifferences(topics: readonly DescribedTopic[], batchBytesMax: number): string[] {
   const all = topics.flatMap(({ omitted, settings, topic: { name } }) => {
     const texts = omitted.map((setting) => `The setting ${setting} is not copied`);
-    const codec = settings["compression.type"] ?? "producer";
-    if (codec !== "producer" && codec !== "uncompressed") {
-      texts.push(
-        `compression.type=${codec} has no effect here. Producers must compress, or new messages need more disk`,
-      );
-    }
+    const compression = compressionWarningOf(settings["compression.type"]);
+    if (compression !== null) texts.push(`${compression} Topics`);
     if (Number(settings["max.message.bytes"]) > batchBytesMax) {
       texts.push(
         `A batch above ${batchBytesMax} bytes would stop the copy. If there are any, raise socket.request.max.bytes`,

@@ -5,7 +5,13 @@
  */
 
 import { assert, sleep } from "../../../world/mod.ts";
-import { RejectedError, type SerialTasks, UnavailableError, withLimit } from "../../common/mod.ts";
+import {
+  EXACT_ACLS_FORMAT,
+  RejectedError,
+  type SerialTasks,
+  UnavailableError,
+  withLimit,
+} from "../../common/mod.ts";
 import { openSegmentOf, partitionName, type TopicInfo } from "../../metadata/mod.ts";
 import { findEndOffsets } from "../../partitions/mod.ts";
 import { commandOf, copiesOf, explain, listing, partitionsOf } from "./context.ts";
@@ -30,6 +36,8 @@ const DRAIN_MS = { max: 10_000, pause: 100 } as const;
 
 const UNKNOWN_GROUPS =
   "the source's groups are unknown. A group without an offset here starts at its auto.offset.reset, which skips all messages by default. To prevent that, run: walrus cli groups reset GROUP TOPIC --to earliest";
+const ACLS_FOLLOW =
+  "the upgrade is not finalized, so the ACLs of these topics still follow the source. Keep them there until all topics are promoted";
 const NEVER_MIRRORED =
   "users, quotas, queues and the state of producers are not mirrored. A transaction may be here in only some of its partitions, and groups may repeat their last messages";
 
@@ -252,6 +260,10 @@ export class Promoter {
     }
     if (this.#session.spec.copiesAcls) {
       this.#warnings.push(...aclDifferences(await syncAcls(this.#session)));
+      const { format } = this.#session.context.metadata.state;
+      if (this.#request.topics !== null && format < EXACT_ACLS_FORMAT) {
+        this.#warnings.push(ACLS_FOLLOW);
+      }
     }
   }
 

@@ -61,14 +61,14 @@ export class Recopy {
   }
 
   async #replace(copy: TopicInfo, topic: SourceTopic): Promise<void> {
-    const { broker, config, metadata } = this.#context;
+    const { broker, metadata } = this.#context;
     if (topic.error !== null) throw rejection(copy, explain(topic.error));
     const [described] = mustSucceed(copy, await this.#source.settings([copy.name]));
     const starts = await this.#source.offsets(partitionsOf(topic), "logStartOffset");
     const next = {
       mirror: this.#spec.name,
       sourceId: topic.id,
-      settings: mirroredSettingsOf(described!, config.maxFrameBytes).settings,
+      settings: mirroredSettingsOf(described!).settings,
       startOffsets: mustSucceed(copy, starts).map(({ offset }) => offset),
     };
     const { mirroredTopics } = broker();

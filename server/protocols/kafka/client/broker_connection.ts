@@ -51,7 +51,7 @@ const LIMITS: { readonly [N in SourceApi]?: { bytesMax: number; elementsMax: num
   Fetch: { bytesMax: 128 * MIB, elementsMax: 300_000 },
 };
 
-type RequestHeader = Parameters<typeof decodeResponseInSteps<ApiSchema>>[0];
+type RequestHeader = Parameters<typeof decodeResponseInSteps>[0];
 
 /** Serves one call at a time, and bounds its responses. The owner must close it after any failure. */
 export class BrokerConnection {

@@ -5,6 +5,7 @@ import { SeededRandom, SimClock } from "../../../../tests/sim/world/mod.ts";
 import {
   concatBytes,
   type Connection,
+  getInt32,
   type Network,
   NetworkError,
   putInt32,
@@ -107,9 +108,9 @@ class FakeKafka {
 
   async #serve(socket: Connection): Promise<void> {
     this.sockets.add(socket);
-    const buffer = new Uint8Array(100_000);
-    while (await socket.read(buffer) !== null && this.sockets.has(socket)) {
-      const reader = new WireReader(buffer.subarray(4)), writer = new WireWriter();
+    for await (const bytes of requestsOf(socket)) {
+      if (!this.sockets.has(socket)) break;
+      const reader = new WireReader(bytes), writer = new WireWriter();
       const key = reader.int16(), version = reader.int16();
       const [api, schema] = Object.entries<ApiSchema>(SOURCE_APIS).find(([, each]) =>
         each.key === key
@@ -128,6 +129,14 @@ class FakeKafka {
       await this.send(socket, frame, api);
     }
     this.sockets.delete(socket);
+  }
+}
+
+/** Yields requests without their lengths. Each read has whole requests. */
+async function* requestsOf(socket: Connection): AsyncGenerator<Uint8Array> {
+  const buffer = new Uint8Array(100_000);
+  for (let count = await socket.read(buffer); count !== null; count = await socket.read(buffer)) {
+    for (let at = 0; at < count; at += 4 + getInt32(buffer, at)) yield buffer.subarray(at + 4);
   }
 }
 
