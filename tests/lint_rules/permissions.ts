@@ -44,6 +44,7 @@ const GRANTS: readonly Grant[] = [
   { target: "storage/library/walrus.ts", may: EVERYTHING, reason: "creates the library's World" },
   { target: "world/sha256.ts", may: ["node"], reason: "hashing is pure" },
   { target: "server/records/codecs.ts", may: ["node"], reason: "compression is pure" },
+  { target: "server/records/legacy_messages.ts", may: ["node"], reason: "a checksum is pure" },
   { target: "server/metadata/dead_letter_topics.ts", may: ["node"], reason: "hashing is pure" },
   {
     target: "server/features/queues/control_headers.ts",

@@ -4,7 +4,7 @@ import os
 import sys
 import time
 
-from confluent_kafka import ConsumerGroupTopicPartitions, Producer, TopicPartition
+from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic
 
 GROUPS = 2000
@@ -44,6 +44,9 @@ def fill():
     for n in range(3):  # They close the segment with the last duplicate.
         producer.produce("_schemas", os.urandom(7000).hex(), f"last{n}", on_delivery=require)
         producer.flush()
+    first = Consumer({**client, "group.id": "group-0"})  # The admin client hangs while Kafka creates its offsets topic.
+    first.committed([TopicPartition("orders", 0)], 60)
+    first.close()
     for n in range(GROUPS):
         group = ConsumerGroupTopicPartitions(f"group-{n}", [TopicPartition("orders", 0, n)])
         wait(admin.alter_consumer_group_offsets([group]))
