@@ -46,7 +46,7 @@ import {
   u8,
 } from "../../world/mod.ts";
 import { rangeSummary, unfoldedSegment } from "./folded_fields.ts";
-import { mirrorSpec, mirrorStop } from "./mirror_info.ts";
+import { messageDigest, mirrorSpec, mirrorStop } from "./mirror_info.ts";
 
 export { METADATA_FORMAT };
 
@@ -626,6 +626,9 @@ const COMMANDS = {
     startOffsets: list(u64),
     /** By partition, the offset up to which the old copy agrees with the source. Default: 0. */
     commonEnds: list(u64),
+    /** By partition, the source's leader epoch at the common end. */
+    sourceEpochs: list(u32),
+    lastMessages: list(orNull(messageDigest)),
     wallMs: u64,
   }),
 };

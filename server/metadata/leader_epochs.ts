@@ -23,6 +23,12 @@ export function firstEpochOf({ topic, topicEpoch }: WithEpochs): number {
   return topic?.firstTopicEpoch ?? topicEpoch;
 }
 
+/** A partition that was added after a recopy shares no offset with the one that a replaced copy had at its index. */
+function epochStartsOf({ epochStarts, topic, topicEpoch }: WithEpochs): readonly EpochStart[] {
+  if (epochStarts !== undefined) return epochStarts;
+  return topic?.firstTopicEpoch === undefined ? [] : [{ leaderEpoch: topicEpoch, offset: 0 }];
+}
+
 /** Returns the partition's current leader epoch. */
 export function leaderEpochOf({ epochStarts, topicEpoch }: WithEpochs): number {
   return epochStarts?.at(-1)?.leaderEpoch ?? topicEpoch;
@@ -32,8 +38,8 @@ export function leaderEpochOf({ epochStarts, topicEpoch }: WithEpochs): number {
  * Returns the partition's `epochStarts` with a new epoch. Beyond the limit, the two oldest entries are merged. A consumer
  * from that time may then read messages again, but never misses a truncation.
  */
-export function withEpochStart({ epochStarts = [] }: WithEpochs, start: EpochStart): EpochStart[] {
-  const starts = [...epochStarts, start];
+export function withEpochStart(partition: WithEpochs, start: EpochStart): EpochStart[] {
+  const starts = [...epochStartsOf(partition), start];
   if (starts.length <= EPOCH_STARTS_MAX) return starts;
   const [first, second] = starts as [EpochStart, EpochStart];
   return [{ ...second, offset: Math.min(first.offset, second.offset) }, ...starts.slice(2)];
@@ -55,7 +61,7 @@ export function endOfEarlierEpoch(
   partition: WithEpochs,
   requested: number,
 ): EpochEnd {
-  const { epochStarts = [] } = partition;
+  const epochStarts = epochStartsOf(partition);
   const firstEpoch = firstEpochOf(partition);
   if (requested < firstEpoch && requested !== epochStarts[0]?.leaderEpoch) {
     return { leaderEpoch: requested, endOffset: 0 };

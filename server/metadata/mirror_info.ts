@@ -4,7 +4,17 @@
  * @module
  */
 
-import { bool, type Field, list, oneOf, string, struct, u32, u64 } from "../../world/mod.ts";
+import {
+  bool,
+  type Field,
+  list,
+  oneOf,
+  orNull,
+  string,
+  struct,
+  u32,
+  u64,
+} from "../../world/mod.ts";
 import type { AclBinding } from "../common/mod.ts";
 
 /** What to mirror. ⛔ MR6: it contains no secret, because metadata reaches the backup. */
@@ -62,6 +72,22 @@ export interface TopicMirror {
   readonly stops: readonly MirrorStop[];
 }
 
+/** Identifies one message of a partition. */
+export interface MessageDigest {
+  readonly offset: number;
+  readonly digest: number;
+}
+
+/** The state of the source at a topic's last recopy, by partition. It needs metadata version 3. */
+export interface RecopyInfo {
+  /** The first offset of the new copy. */
+  readonly startOffsets: readonly number[];
+  /** The source's leader epoch at the common end. */
+  readonly sourceEpochs: readonly number[];
+  /** The last message before the common end, if the source lacks topic ids or leader epochs. */
+  readonly lastMessages: readonly (MessageDigest | null)[];
+}
+
 /** ⛔ MR4. Whether the copy is still a part of the source's log, so that it may continue after a gap. */
 export function isSkippable({ cause }: Pick<MirrorStop, "cause">): boolean {
   return cause !== "truncated" && cause !== "recreated";
@@ -83,6 +109,17 @@ export const mirrorStop: Field<MirrorStop> = struct<MirrorStop>({
   cause: oneOf(STOP_CAUSES),
   text: string,
   isSkipping: bool,
+});
+/** Encodes a {@link MessageDigest}. */
+export const messageDigest: Field<MessageDigest> = struct<MessageDigest>({
+  offset: u64,
+  digest: u32,
+});
+/** Encodes a {@link RecopyInfo}. */
+export const recopyInfo: Field<RecopyInfo> = struct<RecopyInfo>({
+  startOffsets: list(u64),
+  sourceEpochs: list(u32),
+  lastMessages: list(orNull(messageDigest)),
 });
 /** Encodes a {@link TopicMirror}. */
 export const topicMirror: Field<TopicMirror> = struct<TopicMirror>({

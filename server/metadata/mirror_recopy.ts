@@ -44,11 +44,14 @@ export function replaceCopy(
   assert(topic !== undefined, "a free name and a new epoch create a topic");
   topic.mirror = { name: mirror, sourceId, createdMs: wallMs, stops: [] };
   topic.firstTopicEpoch = old.firstTopicEpoch ?? old.topicEpoch;
+  const { lastMessages, sourceEpochs } = command;
+  topic.recopy = { lastMessages, sourceEpochs, startOffsets };
   for (const partition of topic.partitions) {
     const { index } = partition;
     const start = { leaderEpoch, offset: commonEnds[index] ?? 0 };
     setFirstOffset(partition, startOffsets[index] ?? 0);
-    partition.epochStarts = withEpochStart(old.partitions[index] ?? partition, start);
+    const replaced = old.partitions[index];
+    partition.epochStarts = replaced ? withEpochStart(replaced, start) : [start];
   }
   // The acknowledgements were in the old logs, so each queue delivers the new ones from their start.
   for (const queue of queues) {
@@ -73,6 +76,21 @@ export function isRecopied(partition: PartitionInfo): boolean {
 /** Returns the offset up to which a consumer may be ahead of a replaced copy, or 0. Such a consumer waits. */
 export function commonEndOf(partition: PartitionInfo | undefined): number {
   return partition && isRecopied(partition) ? partition.epochStarts!.at(-1)!.offset : 0;
+}
+
+/** ⛔ MR14. Returns the end that the source must still have. During a refill, consumers have read beyond the copy's. */
+export function requiredEndOf(
+  partition: PartitionInfo,
+  end: { offset: number; epoch: number },
+): { offset: number; epoch: number } {
+  const offset = commonEndOf(partition);
+  if (offset <= end.offset) return end;
+  return { offset, epoch: partition.topic.recopy?.sourceEpochs[partition.index] ?? -1 };
+}
+
+/** Returns the first offset of the copy that a recopy has created, or 0. */
+export function recopyStartOf({ index, topic }: PartitionInfo): number {
+  return topic.recopy?.startOffsets[index] ?? 0;
 }
 
 /** ⛔ MR14. Local writes take the offsets from `end` on, so a consumer that waits beyond it must go back. */

@@ -7,7 +7,7 @@
 import type { FsyncPolicy } from "../../storage/common/mod.ts";
 import type { Counts, SettingValues } from "../common/mod.ts";
 import type { SegmentSize } from "./folded_fields.ts";
-import type { TopicMirror } from "./mirror_info.ts";
+import type { RecopyInfo, TopicMirror } from "./mirror_info.ts";
 
 /** One segment of a partition. */
 export interface SegmentInfo {
@@ -96,6 +96,8 @@ export interface TopicInfo {
   mirror?: TopicMirror;
   /** The epoch of the first copy, if a recopy has replaced it. Offsets that were committed since then apply. */
   firstTopicEpoch?: number;
+  /** Set together with {@link firstTopicEpoch}. */
+  recopy?: RecopyInfo;
 }
 
 /** The metadata of a partition. All segments except the last one are sealed. */

@@ -59,7 +59,7 @@ import type { QueueInfo, QueueSettingsInfo } from "./queues.ts";
 import type { BackupHistory } from "./backup_history.ts";
 import type { DeletedQueue } from "./deleted_queues.ts";
 import type { UserInfo } from "./users.ts";
-import { type MirrorInfo, mirrorSpec, topicMirror } from "./mirror_info.ts";
+import { type MirrorInfo, mirrorSpec, recopyInfo, topicMirror } from "./mirror_info.ts";
 
 const STATE_OPEN = 0;
 const STATE_SEALING = 1;
@@ -121,7 +121,7 @@ const HEAD = struct({
 const DICTIONARY = list(string);
 
 const TOPIC: Field<
-  Omit<TopicInfo, "firstTopicEpoch" | "leads" | "mirror" | "partitions" | "settings">
+  Omit<TopicInfo, "firstTopicEpoch" | "leads" | "mirror" | "partitions" | "recopy" | "settings">
 > = struct({
   name: string,
   replicationFactor: u32,
@@ -266,6 +266,7 @@ export function* encodeSnapshotInSteps(
     TOPIC.write(topics, topic);
     if (format >= 2) TOPIC_MIRROR.write(topics, topic.mirror ?? null);
     if (format >= 3) topics.u32(topic.firstTopicEpoch ?? 0);
+    if (format >= 3 && topic.recopy) recopyInfo.write(topics, topic.recopy);
     topics.u32(topic.partitions.length);
     for (const partition of topic.partitions) {
       writePartition(topics, capture.take(partition), { epochs, format });
@@ -427,7 +428,10 @@ function* readTopic(reader: ByteReader, context: Context): Generator<void> {
   const mirror = state.format >= 2 ? TOPIC_MIRROR.read(reader) : null;
   if (mirror !== null) topic.mirror = mirror;
   const firstTopicEpoch = state.format >= 3 ? reader.u32() : 0;
-  if (firstTopicEpoch > 0) topic.firstTopicEpoch = firstTopicEpoch;
+  if (firstTopicEpoch > 0) {
+    topic.firstTopicEpoch = firstTopicEpoch;
+    topic.recopy = recopyInfo.read(reader);
+  }
   state.topics.set(name, topic);
   const count = reader.u32();
   for (let index = 0; index < count; index++) {

@@ -158,6 +158,8 @@ export interface MirroredTopics {
       settings: SettingChanges;
       startOffsets: number[];
       commonEnds: number[];
+      sourceEpochs: number[];
+      lastMessages: ({ offset: number; digest: number } | null)[];
     },
   ): Promise<void>;
   /** Throws if the copy could not be created `after` that many other new partitions. */

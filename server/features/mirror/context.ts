@@ -39,7 +39,7 @@ export interface MirrorContext extends
     | "segments"
   > {
   readonly openSource: OpenSource;
-  readonly groups: Pick<GroupsFeature, "calls" | "mirrorOffsets">;
+  readonly groups: Pick<GroupsFeature, "calls" | "members" | "mirrorOffsets">;
 }
 
 /** Limit of concurrent metadata commands. They share the syncs of the Raft log. */

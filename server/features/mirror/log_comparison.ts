@@ -6,7 +6,7 @@
  */
 
 import { type Crc32c, RecordReader } from "../../../storage/mod.ts";
-import { logStartOffsetOf, type PartitionInfo } from "../../metadata/mod.ts";
+import { commonEndOf, logStartOffsetOf, type PartitionInfo } from "../../metadata/mod.ts";
 import { fetchPartition } from "../../partitions/mod.ts";
 import { BatchReader, intactBatchHeader, RecordBatchError } from "../../records/mod.ts";
 import type { MirrorContext } from "./context.ts";
@@ -24,6 +24,13 @@ export interface LastMessages {
   readonly lastOffset: number;
   /** Checksums by offset. */
   readonly digests: ReadonlyMap<number, number>;
+}
+
+/** ⛔ MR14. Returns the recorded last message of a replaced copy, until the refill at `endOffset` has passed it. */
+export function replacedLastMessageOf(info: PartitionInfo, endOffset: number): LastMessages | null {
+  const last = info.topic.recopy?.lastMessages[info.index];
+  if (!last || endOffset >= commonEndOf(info)) return null;
+  return { lastOffset: last.offset, digests: new Map([[last.offset, last.digest]]) };
 }
 
 /** Reads the last messages before `endOffset` from the log. Returns `null` if there are none. */
@@ -58,7 +65,7 @@ export async function readLastMessages(
  * Returns an offset at which the source has another record, or `null`. Compaction may have removed any message, so a
  * missing one is no difference.
  *
- * @param records The source's response to a fetch at `last.lastOffset`.
+ * @param records The source's response to a fetch at or before `last.lastOffset`.
  */
 export async function findDifference(
   deps: Deps,
@@ -70,6 +77,7 @@ export async function findDifference(
     const header = intactBatchHeader(batch, crc32c);
     if (header === null || header.baseOffset > lastOffset) break;
     const { baseOffset } = header;
+    if (baseOffset + header.lastOffsetDelta <= lastOffset - MESSAGES_MAX) continue;
     for (const [offset, digest] of await digestsOf(batch, { ...deps, baseOffset, lastOffset })) {
       if (digests.has(offset) && digests.get(offset) !== digest) return offset;
     }

@@ -10,13 +10,19 @@ import {
   logStartOffsetOf,
   type MirrorStop,
   type PartitionInfo,
+  requiredEndOf,
   TOPIC_SETTINGS,
 } from "../../metadata/mod.ts";
 import { fetchPartition } from "../../partitions/mod.ts";
 import type { OpenSegment } from "../../replication/mod.ts";
 import { explain, isRecreated, type MirrorContext } from "./context.ts";
 import { type CopiedRecords, type CopyEnd, copyEndOf, wholeBatchesIn } from "./copied_records.ts";
-import { findDifference, LogComparison, readLastMessages } from "./log_comparison.ts";
+import {
+  findDifference,
+  LogComparison,
+  readLastMessages,
+  replacedLastMessageOf,
+} from "./log_comparison.ts";
 import type { MirrorLag } from "./mirror_api.ts";
 import type { SourcePartition, SourceRecords, SourceTopic } from "./source.ts";
 
@@ -221,6 +227,14 @@ export class PartitionCopy {
     } else {
       comparison.onResponse({ isBehind, wasUnobserved: this.#wasUnobserved(request.answeredMs) });
     }
+    const replaced = replacedLastMessageOf(this.info, end.offset);
+    if (replaced !== null) {
+      const offset = await findDifference(this.#context, { last: replaced, records });
+      if (this.end !== end || this.source !== source) return false;
+      if (offset !== null || highWatermark <= replaced.lastOffset) {
+        this.#onTruncated(offset ?? highWatermark);
+      }
+    }
     if (!comparison.isMatched || this.isStopped) {
       this.#sourceEnd = highWatermark;
       this.heardMs = this.#context.clock.nowMs();
@@ -263,12 +277,14 @@ export class PartitionCopy {
 
   /** The epoch whose end in the source shows whether it still has all that was copied, or -1 if there is none. */
   get epochToValidate(): number {
-    return this.end!.epoch >= 0 ? this.end!.epoch : this.validEpoch ?? -1;
+    const { epoch } = requiredEndOf(this.info, this.end!);
+    return epoch >= 0 ? epoch : this.validEpoch ?? -1;
   }
 
   /** ⛔ MR4. Receives the end of {@link epochToValidate} from the source's current leader (KIP-320). */
   onEpochEnd({ endOffset, epoch }: { epoch: number; endOffset: number }): void {
-    const end = this.end!, { leaderEpoch } = this.source!;
+    const end = requiredEndOf(this.info, this.end!);
+    const { leaderEpoch } = this.source!;
     if (leaderEpoch >= 0 && leaderEpoch < end.epoch) {
       return this.fail(
         `the source's leader epoch has gone back from ${end.epoch} to ${leaderEpoch}`,
@@ -280,9 +296,10 @@ export class PartitionCopy {
   }
 
   #onTruncated(offset: number): void {
+    const end = requiredEndOf(this.info, this.end!);
     this.#mayLose(
       "truncated",
-      `the source has lost offsets ${offset} to ${this.end!.offset - 1}, which the copy has`,
+      `the source has lost offsets ${offset} to ${end.offset - 1}, which the copy has`,
     );
   }
 

@@ -6,12 +6,14 @@
 
 import { forEachConcurrently, RejectedError, SerialTasks } from "../../common/mod.ts";
 import {
+  excluderOf,
   formatOfCommand,
   isSkippable,
   logStartOffsetOf,
+  type MessageDigest,
   type MirrorSpec,
   type PartitionInfo,
-  selectorOf,
+  requiredEndOf,
   type TopicInfo,
   topicOfPartition,
 } from "../../metadata/mod.ts";
@@ -20,13 +22,22 @@ import {
   COMMAND_LIMIT,
   explain,
   isRecreated,
+  listing,
   type MirrorContext,
   partitionsOf,
 } from "./context.ts";
 import { type CopyEnd, copyEndOf } from "./copied_records.ts";
 import { mirroredSettingsOf } from "./mirrored_settings.ts";
 import type { OrError, Source, SourcePartition, SourceTopic } from "./source.ts";
-import { findDifference, readLastMessages } from "./log_comparison.ts";
+import {
+  findDifference,
+  type LastMessages,
+  readLastMessages,
+  replacedLastMessageOf,
+} from "./log_comparison.ts";
+
+/** The end of a partition that is still a part of the source's log, or `null` if the source may have other records. */
+type CommonEnd = { offset: number; epoch: number; last?: MessageDigest | undefined } | null;
 
 /** One `recopy` call. The `MirrorAdmin` of any node runs it. */
 export class Recopy {
@@ -45,12 +56,12 @@ export class Recopy {
   /** ⛔ A copy stays unless the source describes its topic, because it may be all that is left. */
   async run(copies: readonly TopicInfo[]): Promise<void> {
     const { topics } = await this.#source.metadata(copies.map(({ name }) => name));
-    const isSelected = selectorOf(this.#spec);
+    const isExcluded = excluderOf(this.#spec);
     const byName = new Map(topics.map((topic) => [topic.name, topic]));
     await forEachConcurrently(copies, (copy) => {
       const topic = byName.get(copy.name);
       if (topic === undefined) throw rejection(copy, "the source doesn't describe it");
-      const isGone = topic.error?.startsWith("UNKNOWN_TOPIC") || !isSelected(copy.name);
+      const isGone = topic.error?.startsWith("UNKNOWN_TOPIC") || isExcluded(copy.name);
       return isGone ? this.#delete(copy) : this.#replace(copy, topic);
     }, COMMAND_LIMIT);
   }
@@ -73,11 +84,18 @@ export class Recopy {
     };
     const { mirroredTopics } = broker();
     if (metadata.state.format >= formatOfCommand("replaceCopy")) {
-      const commonEnds = await this.#findCommonEnds(copy, topic);
-      return await mirroredTopics.replaceMirrored(copy, { ...next, commonEnds });
+      const ends = await this.#findCommonEnds(copy, topic);
+      if (ends.includes(null)) await this.#requireNoMembers(copy);
+      return await mirroredTopics.replaceMirrored(copy, {
+        ...next,
+        commonEnds: ends.map((end) => end?.offset ?? 0),
+        sourceEpochs: ends.map((end) => end?.epoch ?? 0),
+        lastMessages: ends.map((end) => end?.last ?? null),
+      });
     }
     // UP1. Until the upgrade is finalized, it takes two commands, and the first deletes the offsets.
     await this.#requireNoConsumers(copy);
+    await this.#requireNoMembers(copy);
     await this.#delete(copy);
     const local = { "replication.factor": `${copy.replicationFactor}`, ...copy.ownSettings };
     const settings = { ...local, ...next.settings };
@@ -86,6 +104,25 @@ export class Recopy {
     throw new RejectedError(
       `the copy of ${copy.name} was deleted, but not created again: if a client has created that topic, delete it`,
     );
+  }
+
+  /** ⛔ MR14. A running client without leader epochs would keep its position among other records. */
+  async #requireNoMembers(copy: TopicInfo): Promise<void> {
+    const { groups } = this.#context;
+    const names: string[] = [];
+    for (const { group, members, state } of await groups.members(null)) {
+      const topics = members.flatMap(({ partitions }) => partitions.map(([topic]) => topic));
+      // A group reports no assignments during a rebalance.
+      if (members.length > 0 && state !== "stable") {
+        const offsets = await groups.calls.committedOffsets.fetchOffsets(group, null);
+        for (const name of offsets.keys()) topics.push(topicOfPartition(name));
+      }
+      if (topics.includes(copy.name)) names.push(group);
+    }
+    if (names.length === 0) return;
+    const reason = "running consumers could skip messages of the new copy. " +
+      "Stop the consumers of these groups, and repeat the command";
+    throw rejection(copy, listing(reason, names).text);
   }
 
   async #requireNoConsumers(copy: TopicInfo): Promise<void> {
@@ -110,18 +147,18 @@ export class Recopy {
     );
   }
 
-  /** Returns the end of each partition that is still a part of the source's log, and 0 for the others. */
-  async #findCommonEnds(copy: TopicInfo, topic: SourceTopic): Promise<number[]> {
+  async #findCommonEnds(copy: TopicInfo, topic: SourceTopic): Promise<CommonEnd[]> {
     const { mirror, partitions } = copy;
     const isOtherTopic = mirror === undefined || isRecreated(mirror, topic) ||
       topic.partitions.length < partitions.length ||
       mirror.stops.some(({ cause }) => cause === "recreated");
-    if (isOtherTopic) return [];
+    if (isOtherTopic) return partitions.map(() => null);
     const sources = partitionsOf(topic).slice(0, partitions.length);
-    const ends: CopyEnd[] = [];
+    const copied: CopyEnd[] = [];
     await forEachConcurrently(sources, async ({ index }) => {
-      ends[index] = await this.#readEnd(partitions[index]!);
+      copied[index] = await this.#readEnd(partitions[index]!);
     }, COMMAND_LIMIT);
+    const ends = copied.map((end, index) => requiredEndOf(partitions[index]!, end));
 
     // The mirror may not have noticed a truncation yet.
     const diverged = new Set(
@@ -137,24 +174,38 @@ export class Recopy {
         diverged.add(source.index);
       }
     }
+    const lastMessages = new Map<number, MessageDigest>();
     for (const source of sources) {
       if (mirror.sourceId !== "" && source.leaderEpoch >= 0) continue;
-      const end = { info: partitions[source.index]!, endOffset: ends[source.index]!.offset };
-      if (await this.#fetches.run(() => this.#mayDiffer(source, end))) diverged.add(source.index);
+      const info = partitions[source.index]!;
+      const endOffset = copied[source.index]!.offset;
+      const last = replacedLastMessageOf(info, endOffset) ??
+        await readLastMessages(this.#context, { info, endOffset });
+      if (last === null || await this.#fetches.run(() => this.#mayDiffer(source, { copy, last }))) {
+        diverged.add(source.index);
+      }
+      for (const [offset, digest] of last?.digests ?? []) {
+        lastMessages.set(source.index, { offset, digest });
+      }
     }
     const sourceEnds = mustSucceed(copy, await this.#source.offsets(sources, "highWatermark"));
-    return ends.map(({ offset }, index) =>
-      diverged.has(index) || offset > sourceEnds[index]!.offset ? 0 : offset
-    );
+    return ends.map(({ epoch, offset }, index) => {
+      const { leaderEpoch } = sources[index]!;
+      if (offset === 0) return { offset, epoch: 0 };
+      if (diverged.has(index) || offset > sourceEnds[index]!.offset) return null;
+      return {
+        offset,
+        epoch: epoch >= 0 ? epoch : Math.max(0, leaderEpoch),
+        last: lastMessages.get(index),
+      };
+    });
   }
 
   /** Compares the last messages. Nothing else reveals a replaced log in a source without topic ids or epochs. */
   async #mayDiffer(
     source: SourcePartition,
-    end: { info: PartitionInfo; endOffset: number },
+    { copy, last }: { copy: TopicInfo; last: LastMessages },
   ): Promise<boolean> {
-    const last = await readLastMessages(this.#context, end);
-    if (last === null) return true;
     const results = await this.#source.fetch({
       partitions: [{ source, offset: last.lastOffset }],
       // The response has one whole batch.
@@ -169,7 +220,7 @@ export class Recopy {
       },
     });
     if (results[0]!.error === "OFFSET_OUT_OF_RANGE") return true;
-    const { records } = mustSucceed(end.info.topic, results)[0]!;
+    const { records } = mustSucceed(copy, results)[0]!;
     return await findDifference(this.#context, { last, records }) !== null;
   }
 

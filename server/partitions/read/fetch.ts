@@ -12,11 +12,11 @@ import { type BufferLease, OffsetOutOfRangeError } from "../../common/mod.ts";
 import {
   type FoldedRange,
   isFolded,
-  isRecopied,
   leaderEpochOf,
   logStartOffsetOf,
   openSegmentOf,
   type PartitionInfo,
+  recopyStartOf,
   requireRetained,
   segmentAt,
   type SegmentInfo,
@@ -144,10 +144,7 @@ async function retryWhileStale(
       leaderEpoch: leaderEpochOf(info),
     };
     // ⛔ MR14. The new copy may start later than the one that the consumer was reading.
-    if (
-      spec.maySkipToStart && spec.offset < place.startOffset && isRecopied(info) &&
-      info.deleteRecordsOffset === 0
-    ) {
+    if (spec.maySkipToStart && spec.offset < recopyStartOf(info)) {
       spec = { ...spec, offset: place.startOffset };
     }
     try {

@@ -106,7 +106,10 @@ export async function readLeaderSegment(
   const { offset, count, maxBytes } = request;
   const { highWatermark, transactions } = led;
   // ⛔ MR14. A consumer that is ahead of a replaced copy waits. An error would reset its position.
-  if (offset > highWatermark && offset > commonEndOf(routes.partitionNow(request.partition))) {
+  // It may be beyond the common end, because the old copy grew until it was replaced.
+  if (
+    offset > highWatermark && highWatermark >= commonEndOf(routes.partitionNow(request.partition))
+  ) {
     throw new OffsetOutOfRangeError(
       `offset ${offset} is beyond the high watermark ${highWatermark} of ${request.partition}`,
     );

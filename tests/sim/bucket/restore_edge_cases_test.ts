@@ -24,6 +24,7 @@ import type { Disk } from "../../../world/mod.ts";
 import { producedBatch } from "../../helpers/records/mod.ts";
 import { forgedSegment } from "../../helpers/world/forged_objects.ts";
 import { metricValue } from "../../helpers/metric_value.ts";
+import { batchOf, commit } from "../mirror/cluster_pair.ts";
 import { CLIENT_PORT } from "../machine.ts";
 import { directedCluster, STEP_MS_MAX } from "../directed_cluster.ts";
 import { sendHttp } from "../clients/http_client.ts";
@@ -699,7 +700,7 @@ Deno.test("A salvaged segment is backed up, and a transaction whose abort it has
   cluster.finish();
 });
 
-Deno.test("A restore pauses a running mirror, and names it", async () => {
+Deno.test("A restore pauses a running mirror, and keeps the offsets of a replaced copy", async () => {
   const site = await backedUp("mirror");
   const source = directedCluster("source", { nodes: 1, beside: { ...site, hostPrefix: "s" } });
   await source.start();
@@ -712,7 +713,12 @@ Deno.test("A restore pauses a running mirror, and names it", async () => {
     bytesPerSecond: 0,
     copiesAcls: false,
   };
+  await source.administer((broker) => broker.register("copy"));
+  await source.administer((broker) => broker.openAppends().append("copy", batchOf([..."012"])));
   await site.call(({ mirrors }) => mirrors.start(spec));
+  await site.call((broker) => commit(broker, { partition: "copy", offset: 2 }));
+  await site.nextRestorePoint();
+  await site.call(({ mirrors }) => mirrors.recopy("m", ["copy"]));
   await site.nextRestorePoint();
   site.loseAll();
   const { pausedMirrors } = await site.clock.settle(site.write(site.first.drive.mount()));
@@ -720,6 +726,12 @@ Deno.test("A restore pauses a running mirror, and names it", async () => {
   assert.ok(await site.start());
   const [status] = await site.call(({ mirrors }) => mirrors.list());
   assert.equal(status!.state, "paused");
+  const offsets = await site.call(({ groups }) => groups.fetchOffsets("g", null));
+  assert.partialDeepStrictEqual(offsets.get("copy"), { offset: 2 });
+  await source.administer((broker) => broker.openAppends().append("copy", batchOf(["3"])));
+  await site.call(({ mirrors }) => mirrors.resume("m"));
+  await site.wait(10_000);
+  assert.deepEqual(await site.keysFrom(0, "copy"), [0, 1, 2, 3]);
   source.finish();
   site.finish();
 });

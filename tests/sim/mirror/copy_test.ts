@@ -181,6 +181,28 @@ Deno.test("recopy compares the last messages with a source that has no topic ids
   pair.finish();
 });
 
+for (const values of ["x", "xyz"]) {
+  Deno.test(`A refill stops if a source without epochs replaces the log by ${values}`, async () => {
+    using _ = oldSource();
+    const pair = await ClusterPair.start("refill old");
+    const { source, target } = pair;
+    await pair.produce("t", "a", "b");
+    await pair.startMirror();
+    await pair.assertCopied("t");
+    await target.administer((broker) => commit(broker, { partition: "t", offset: 2 }));
+    await target.administer(({ mirrors }) => mirrors.recopy(MIRROR, ["t"]));
+    target.network.partition(["n1"], ["s1"]);
+    assert.equal((await readAll(target, "t")).end, 0);
+    await source.administer((broker) => broker.deleteTopic("t").then(() => broker.register("t")));
+    await pair.produce("t", ...values);
+    target.network.healAll();
+    await pair.until(({ topics }) => topics[0]!.stoppedPartitions === 1);
+    await target.administer(({ mirrors }) => mirrors.recopy(MIRROR, ["t"]));
+    assert.equal(await committed(target, "t"), 0);
+    pair.finish();
+  });
+}
+
 Deno.test("A mirror stops if the source has lost its end, and has grown again", async () => {
   const pair = await ClusterPair.start("truncated", { sourceShape: { durability: "none" } });
   const text = await stoppedBy(pair, async () => {

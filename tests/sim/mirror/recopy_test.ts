@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import type { Broker } from "../../../server/broker/mod.ts";
 import { decodeSnapshot, encodeSnapshot } from "../../../server/metadata/mod.ts";
+import { SimKafkaClient } from "../clients/kafka_client.ts";
 import { batchOf, ClusterPair, commit, committed, MIRROR } from "./cluster_pair.ts";
 import { DefaultConsumer } from "./default_consumer.ts";
 
@@ -64,6 +65,7 @@ Deno.test("recopy keeps offsets and local settings, until their group is deleted
   await target.clock.runFor(700_000); // The sweep deletes the offsets of deleted topics.
   const topic = decodeSnapshot(encodeSnapshot(stateOf(pair))).topics.get("t")!;
   assert.equal(topic.firstTopicEpoch, 1);
+  assert.deepEqual(topic.recopy, { startOffsets: [0], sourceEpochs: [1], lastMessages: [null] });
   assert.equal(topic.ownSettings["auto.create.queues.enable"], "false");
   await assertReceived("d");
   await target.administer((broker) => broker.deleteGroup("running"));
@@ -168,5 +170,167 @@ Deno.test("recopy removes the copy of a deleted topic, and no client auto-create
   await target.administer((broker) => broker.register("explicit"));
   await target.administer(ENDINGS.promote!);
   assert.ok(await autoCreate("t"));
+  pair.finish();
+});
+
+/** Replaces the source's topic by one that has `w` to `z` in its first partition. */
+async function recreate(pair: ClusterPair): Promise<void> {
+  const { administer } = pair.source;
+  await administer((broker) => broker.deleteTopic("t"));
+  await administer((broker) => broker.createTopic("t", { partitions: 1, settings: {} }));
+  await pair.produce("t", ..."wxyz");
+}
+
+Deno.test("recopy refuses to replace messages under a group's members", async () => {
+  const { assertReceived, pair, target } = await movedGroups("members");
+  using client = await target.clock.settle(SimKafkaClient.connect(target, "client", "n1"));
+  const heartbeat = (memberEpoch: number) =>
+    target.clock.settle(client.ask("ConsumerGroupHeartbeat", 1, {
+      groupId: "joined",
+      memberId: "m",
+      memberEpoch,
+      rebalanceTimeoutMs: 1000,
+      subscribedTopicNames: ["t"],
+      topicPartitions: [],
+    }));
+  assert.equal((await heartbeat(0)).errorCode, 0);
+  await recopy(pair);
+  await pair.assertCopied("t");
+  await heartbeat(-1);
+  await heartbeat(0);
+  await recreate(pair);
+  await assert.rejects(recopy(pair), /Stop the consumers.*: joined$/);
+  await heartbeat(-1);
+  await recopy(pair);
+  await pair.assertCopied("t");
+  await assertReceived("wxyz");
+  pair.finish();
+});
+
+Deno.test("A refill stops if the source loses records of the old copy, also after a restart", async () => {
+  const { assertReceived, pair, source, target } = await movedGroups("refill", {
+    sourceShape: { durability: "none" },
+  });
+  await recopyAndCut(pair);
+  for (const { machines } of [source, target]) {
+    machines[0]!.crash("lost");
+    machines[0]!.start();
+  }
+  await target.clock.runFor(5000);
+  await pair.produce("t", ..."wxyz");
+  target.network.healAll();
+  await target.clock.runFor(30_000);
+  await assertReceived("");
+  await pair.until(({ topics }) => topics[0]!.stoppedPartitions === 1);
+  await recopy(pair);
+  await pair.assertCopied("t");
+  await assertReceived("wxyz");
+  pair.finish();
+});
+
+Deno.test("A position below the new start stays valid after a trim and a promotion", async () => {
+  const { pair, source, target } = await movedGroups("late");
+  for (const value of "def") await pair.produce("t", value);
+  await source.administer((broker) => broker.deleteRecords("t", 4));
+  await recopy(pair);
+  await pair.assertCopied("t");
+  await source.administer((broker) => broker.deleteRecords("t", 5));
+  await target.clock.runFor(10_000);
+  const client = await target.connectKafka();
+  assert.deepEqual((await client.fetch("t", 3)).values, ["f"]);
+  await target.administer(ENDINGS.promote!);
+  assert.deepEqual((await client.fetch("t", 3)).values, ["f"]);
+  assert.equal((await client.fetch("t", 4)).status, "OFFSET_OUT_OF_RANGE");
+  pair.finish();
+});
+
+Deno.test("An old offset doesn't apply to a partition that was removed and added again", async () => {
+  const { pair, source, target } = await movedGroups("fewer", { partitions: 2 });
+  const early = new DefaultConsumer("early", "t/1");
+  const late = new DefaultConsumer("late", "t/1");
+  for (const each of [early, late]) await each.drain(target);
+  await pair.produce("t/1", ..."abc");
+  await pair.assertCopied("t/1");
+  for (const each of [early, late]) await each.drain(target);
+  await recreate(pair);
+  await recopy(pair);
+  await source.administer((broker) => broker.addPartitions("t", 2));
+  await pair.produce("t/1", ..."wxyz");
+  await target.clock.runFor(10_000);
+  for (const each of [early, late]) {
+    await pair.assertCopied("t/1");
+    await each.drain(target);
+    assert.equal(each.received.join(""), "abcwxyz", each.group);
+    await recopy(pair);
+  }
+  pair.finish();
+});
+
+Deno.test("A second recopy during the refill keeps the groups' positions", async () => {
+  const { assertReceived, pair, target } = await movedGroups("twice");
+  await pair.produce("t", "d".repeat(5000));
+  await pair.produce("t", "e");
+  await pair.assertCopied("t");
+  await assertReceived(`${"d".repeat(5000)}e`);
+  await pair.startMirror({ bytesPerSecond: 10 });
+  await recopy(pair);
+  await recopy(pair);
+  assert.equal(await committed(target, "t", "stopped"), 5);
+  pair.finish();
+});
+
+Deno.test("A queue delivers the new copy from its start, on three nodes", async () => {
+  const pair = await ClusterPair.start("queue", { nodes: 3 });
+  const { target } = pair;
+  const take = async () => {
+    const [taken] = await target.administer(({ queues }) =>
+      queues.take({
+        queue: "q",
+        topics: [{ topic: "t", partitions: null }],
+        holder: "h",
+        worker: "h",
+        count: 10,
+        isPortable: true,
+        bytesMax: () => 100_000,
+        leaseMs: 600_000,
+        waitMs: 500,
+        signals: [],
+      })
+    );
+    return taken?.spans.map(({ end, first }) => [first, end]);
+  };
+  await pair.startMirror();
+  await target.administer(({ queues }) =>
+    queues.create({ topic: "t", queue: "q" }, { isShareGroup: false })
+  );
+  await pair.produce("t", ..."abc");
+  await pair.assertCopied("t");
+  assert.deepEqual(await take(), [[0, 3]]);
+  await recreate(pair);
+  await recopy(pair);
+  await pair.assertCopied("t");
+  assert.deepEqual(await take(), [[0, 4]]);
+  pair.finish();
+});
+
+Deno.test("recopy keeps a topic that is still mirrored after --topics has changed", async () => {
+  const { assertReceived, pair } = await movedGroups("narrowed");
+  await pair.startMirror({ include: "other" });
+  await pair.produce("t", "d");
+  await recopy(pair);
+  assert.ok(stateOf(pair).topics.has("t"));
+  await pair.assertCopied("t");
+  await assertReceived("d");
+  pair.finish();
+});
+
+Deno.test("A consumer that has read past the common end waits for the refill", async () => {
+  const { pair, target } = await movedGroups("past");
+  await recopyAndCut(pair);
+  const client = await target.connectKafka();
+  assert.notEqual((await client.fetch("t", 4, { waitMs: 50 })).status, "OFFSET_OUT_OF_RANGE");
+  target.network.healAll();
+  await pair.assertCopied("t");
+  assert.equal((await client.fetch("t", 4)).status, "OFFSET_OUT_OF_RANGE");
   pair.finish();
 });
