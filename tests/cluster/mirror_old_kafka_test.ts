@@ -8,7 +8,7 @@ import { runProgram } from "../../bench/peers/wire/tools.ts";
 import { Clients, install, type Side } from "../conformance/mirror/clients.ts";
 import { startOldKafka } from "../conformance/mirror/old_kafka.ts";
 import { MirrorOperator } from "./mirror_operator.ts";
-import { clientSource, PYTHON, startProgram, until, withCluster } from "./mod.ts";
+import { clientSource, PYTHON, startProgram, stepsOf, until, withCluster } from "./mod.ts";
 
 const APPLICATIONS = clientSource("old_kafka.py");
 const TOPICS = ["orders", "stamped", "_schemas", "logs"];
@@ -19,7 +19,7 @@ async function recordsOf(clients: Clients, side: Side): Promise<string[]> {
   return lines.map((line) => line.replace(" -1 -1 ", " 0 -1 "));
 }
 
-Deno.test("An old and distant Kafka moves in without skip or --force", async () => {
+Deno.test("An old and distant Kafka moves in without skip or --force", async (t) => {
   await using cleanup = new AsyncDisposableStack();
   const clients = cleanup.use(new Clients(await install()));
   const kafka = await startOldKafka(cleanup);
@@ -57,12 +57,12 @@ Deno.test("An old and distant Kafka moves in without skip or --force", async () 
       return true;
     });
     await operator.run("check --within 60s");
-    const startMs = performance.now();
-    assert.match(
-      await operator.run("mirror promote --all"),
-      /^OK promoted 4 topics.* 2,000 groups/,
-    );
-    console.log(`The promotion took ${Math.round(performance.now() - startMs)} ms.`);
+    await stepsOf(t)("the promotion", async () => {
+      assert.match(
+        await operator.run("mirror promote --all"),
+        /^OK promoted 4 topics.* 2,000 groups/,
+      );
+    });
     const records = await recordsOf(clients, cluster);
     assert.deepEqual(records, await recordsOf(clients, kafka));
     assert.equal(records.filter((line) => /^orders 0 \d+ 0 -1 /.test(line)).length, 800);

@@ -66,10 +66,12 @@ export function mirrorFeature(context: MirrorContext): MirrorFeature {
     ));
   const problemRows = () =>
     rows().flatMap(({ mirror, progress }) =>
-      PROBLEM_KINDS.map((kind) => ({
+      [...PROBLEM_KINDS, "detached"].map((kind) => ({
         mirror,
         kind,
-        problems: progress.problems.filter((each) => each.kind === kind),
+        problems: progress.problems.filter((each) =>
+          (each.isDetached ? "detached" : each.kind) === kind
+        ),
       }))
     );
   const nodes = new MirrorNodes(context, {
@@ -119,7 +121,7 @@ export function mirrorFeature(context: MirrorContext): MirrorFeature {
       }),
       defineRowMetrics({ rows: problemRows, labels: ["mirror", "kind"] }, {
         walrus_mirror_problems: gauge(
-          "Partitions, topics and groups that this node reports in `walrus cli mirror status`, by the kind of problem.",
+          "Partitions, topics and groups that this node reports in `walrus cli mirror status`, by the kind of problem. `detached` counts groups that no longer follow.",
           (row) => row.problems.reduce((sum, { names }) => sum + (names?.length || 1), 0),
         ),
       }),

@@ -174,9 +174,12 @@ export class Fetcher {
         return false;
       }
       const isOutOfRange = (_: unknown, at: number) => results[at]!.error === "OFFSET_OUT_OF_RANGE";
+      let isFirst = true;
       let hasBacklog = this.#suspects.size > 0;
       for (const [each, fetched] of successes(partitions, results, isOutOfRange)) {
-        if (!await each.copy.accepts(fetched, { offset: each.offset, sentMs, answeredMs })) {
+        const request = { offset: each.offset, sentMs, answeredMs, isFirst };
+        isFirst &&= fetched.records.length === 0;
+        if (!await each.copy.accepts(fetched, request)) {
           continue;
         }
         if (fetched.records.length > 0) {

@@ -40,16 +40,15 @@ export interface MirrorLag {
 
 /** Something that stands still. */
 export interface MirrorProblem {
-  /**
-   * `stopped` and `diverged` need an operator, and `failing` is retried. A `detached` group runs in the source, but no
-   * longer follows it. `waiting` is no fault of the mirror.
-   */
-  readonly kind: "stopped" | "diverged" | "failing" | "detached" | "waiting";
+  /** `stopped` and `diverged` need an operator, `failing` is retried, and `waiting` is no fault of the mirror. */
+  readonly kind: "stopped" | "diverged" | "failing" | "waiting";
   readonly text: string;
   /** All partitions, topics or groups that the text ends with. */
   readonly names: readonly string[];
   /** It names the command that goes on. */
   readonly advice: string;
+  /** Set for `waiting` groups that run in the source, but no longer follow it. A node of 0.2 would drop a new kind. */
+  readonly isDetached?: boolean;
 }
 
 /** The progress of one topic. */

@@ -206,16 +206,19 @@ export class PartitionCopy {
    * ⛔ MR4. Receives a response before its records are appended. Returns whether they continue the copy.
    *
    * @param request.answeredMs When the response began to arrive.
+   * @param request.isFirst Whether no earlier partition of the response has records.
    */
   async accepts(
     { highWatermark, lastStableOffset, records }: SourceRecords,
-    request: { offset: number; sentMs: number; answeredMs: number },
+    request: { offset: number; sentMs: number; answeredMs: number; isFirst: boolean },
   ): Promise<boolean> {
     const { comparison, comparison: { state }, source } = this;
     const end = this.end!;
     const isBehind = lastStableOffset > end.offset;
-    const hasBatch = !wholeBatchesIn(records).next().done;
-    if (state.name === "fetching" && request.offset === state.last.lastOffset && hasBatch) {
+    // A full response omits batches, except for its first partition. There, compaction has left none.
+    const isAnswered = !wholeBatchesIn(records).next().done ||
+      (request.isFirst && isCompacted(this.info.topic));
+    if (state.name === "fetching" && request.offset === state.last.lastOffset && isAnswered) {
       const offset = await findDifference(this.#context, { last: state.last, records });
       if (this.end !== end || this.source !== source) return false;
       if (offset !== null) {

@@ -21,7 +21,6 @@ export const PROBLEM_KINDS: readonly MirrorProblem["kind"][] = [
   "stopped",
   "diverged",
   "failing",
-  "detached",
   "waiting",
 ];
 /** Time after which a retried failure or an open transaction is reported, in milliseconds. */

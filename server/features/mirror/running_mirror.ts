@@ -33,11 +33,12 @@ const PAUSE_PER_SYNC_MS = 4;
 const PATTERN_CHARS_MAX = 4096;
 
 /** The findings about groups that a status reports. The others matter only in a promotion. */
-const GROUP_PROBLEMS: Partial<Record<GroupFinding, Pick<MirrorProblem, "advice" | "kind">>> = {
+const GROUP_PROBLEMS: Partial<Record<GroupFinding, Omit<MirrorProblem, "names" | "text">>> = {
   missing: { kind: "failing", advice: "It is retried. Don't move these groups yet" },
   unverified: { kind: "waiting", advice: "They follow when the source accepts the next fetch" },
   overtaken: {
-    kind: "detached",
+    kind: "waiting",
+    isDetached: true,
     advice:
       "To continue elsewhere, stop the consumers here, and run: walrus cli groups reset GROUP TOPIC --to TARGET",
   },

@@ -59,7 +59,7 @@ export const Mirror = z.object({
   copiedRecordsPerSecond: z.number(),
   topics: z.array(z.object({ ...topic, stoppedPartitions: count, ...lag })).readonly(),
   problems: z.array(z.object({
-    kind: z.enum(["stopped", "diverged", "failing", "detached", "waiting"]).describe(
+    kind: z.enum(["stopped", "diverged", "failing", "waiting"]).describe(
       "The first two need an operator",
     ),
     text: z.string(),
