@@ -159,12 +159,12 @@ function mirrorAcls(
   const others = new Set(users.acls.get(user)?.map(aclKeyOf)).difference(
     new Set(remove.map(aclKeyOf)),
   );
-  const { literals, patterns } = narrowedAclsOf(state, { acls, mirror, user });
+  const { kept, patterns } = narrowedAclsOf(state, { acls, mirror, user });
   const add = followedAclsOf(state, { acls, mirror, user }).filter((acl) =>
     !others.has(aclKeyOf(acl))
   );
   const problem = users.apply(
-    { kind: "alterAcls", user, add: [...add, ...literals], remove },
+    { kind: "alterAcls", user, add: [...add, ...kept], remove },
     changes,
   );
   if (problem !== null) return problem;

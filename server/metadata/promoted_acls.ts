@@ -33,12 +33,10 @@ interface SourceAcls {
 
 /** Makes the ACLs of the promoted topics with these names local. */
 export function promoteAcls(
-  { format, topics, users }: State,
+  { format, users }: State,
   { mirror, names }: { mirror: MirrorInfo; names: readonly string[] },
 ): void {
   if (format < EXACT_ACLS_FORMAT) return;
-  const copies = topics.values().filter((topic) => topic.mirror?.name === mirror.spec.name);
-  const coversCopy = coverageOf(copies.map(({ name }) => name).toArray());
   const coversPromoted = coverageOf(names);
   const isForEveryone = users.acls.get(EVERYONE)?.some((acl) =>
     coversPromoted(acl) && ["read", "write", "all"].includes(acl.operation)
@@ -51,7 +49,9 @@ export function promoteAcls(
     const earlier = without(mirror.promotedAcls?.get(user), moved);
     mirror.promotedAcls ??= new Map();
     mirror.promotedAcls.set(user, [...earlier, ...moved]);
-    const owned = without(mirror.acls.get(user), moved.filter((acl) => !coversCopy(acl)));
+    // A prefix may cover a topic that is mirrored later, so its revocation decides what remains.
+    const local = moved.filter((acl) => acl.resource !== "topic" || !acl.isPrefix);
+    const owned = without(mirror.acls.get(user), local);
     if (owned.length > 0) mirror.acls.set(user, owned);
     else mirror.acls.delete(user);
   }
@@ -73,18 +73,19 @@ export function followedAclsOf(
 export function narrowedAclsOf(
   { topics, users }: State,
   { acls, mirror, user }: SourceAcls,
-): { patterns: AclBinding[]; literals: AclBinding[] } {
+): { patterns: AclBinding[]; kept: AclBinding[] } {
   const inEffect = keysOf(mirror.promotedAcls?.get(user)).intersection(
     keysOf(users.acls.get(user)),
   );
-  const patterns = without(mirror.acls.get(user), acls).filter((acl) =>
-    inEffect.has(aclKeyOf(acl))
-  );
+  const revoked = without(mirror.acls.get(user), acls).filter((acl) => inEffect.has(aclKeyOf(acl)));
+  if (revoked.length === 0) return { patterns: [], kept: [] };
+  const copies = topics.values().filter((topic) => topic.mirror?.name === mirror.spec.name);
+  const patterns = revoked.filter(coverageOf(copies.map(({ name }) => name).toArray()));
   const literals = patterns.flatMap((acl) =>
     [...mirror.promoted.keys()].filter((name) => name.startsWith(acl.name) && topics.has(name))
       .map((name) => ({ ...acl, name, isPrefix: false }))
   );
-  return { patterns, literals };
+  return { patterns, kept: [...without(revoked, patterns), ...literals] };
 }
 
 /** Lets the source grant these narrowed patterns again. */

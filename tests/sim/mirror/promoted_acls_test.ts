@@ -69,3 +69,14 @@ Deno.test("A mirror doesn't undo a local revocation after a promotion", async ()
   assert.deepEqual(aclsOf("team"), []);
   pair.finish();
 });
+
+Deno.test("A revoked prefix doesn't cover a topic that was mirrored after the promotion", async () => {
+  const { aclsOf, alter, pair } = await setUp("later topic");
+  await pair.source.administer((broker) =>
+    broker.createTopic("t2", { partitions: 1, settings: {} })
+  );
+  await pair.until(({ topics }) => topics.some(({ name }) => name === "t2"));
+  await alter(pair.source, "remove");
+  assert.deepEqual(aclsOf("team").filter((text) => text.startsWith("all")), ["all topic t"]);
+  pair.finish();
+});
