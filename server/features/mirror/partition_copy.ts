@@ -119,7 +119,13 @@ export class PartitionCopy {
 
   /** Whether {@link maintain} has work. */
   get needsMaintenance(): boolean {
-    return !this.isLoaded || this.#newStop !== null;
+    return !this.isLoaded || this.#newStop !== null || this.#isSkipComplete;
+  }
+
+  /** ⛔ MR4. Such a skip must end without another fetch, because a pause or an outage may come first. */
+  get #isSkipComplete(): boolean {
+    return this.#skipEnd !== null && this.segment.highWatermark >= this.#skipEnd &&
+      this.stop?.isSkipping === true;
   }
 
   get #isFirstCopy(): boolean {
@@ -170,6 +176,7 @@ export class PartitionCopy {
   /** Reads the end from the log, and records a new stop. Call it periodically. It never rejects. */
   async maintain(): Promise<void> {
     if (this.#newStop !== null) return await this.#propose(this.#newStop);
+    if (this.#isSkipComplete) return await this.#propose(null);
     if (this.isLoaded || this.#isLoading || this.pending > 0) return;
     this.#isLoading = true;
     try {
@@ -370,7 +377,7 @@ export class PartitionCopy {
     this.blockedMs = isBlocked ? this.blockedMs ?? clock.nowMs() : null;
     if (!this.stop?.isSkipping) this.#skipEnd = null;
     else if (isAtEnd) this.#skipEnd ??= lastStableOffset;
-    if (this.segment.highWatermark >= (this.#skipEnd ?? Infinity)) void this.#propose(null);
+    if (this.#isSkipComplete) void this.#propose(null);
     this.#maybeTrim(Math.min(logStartOffset, this.segment.highWatermark));
   }
 

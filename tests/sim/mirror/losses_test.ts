@@ -120,3 +120,19 @@ Deno.test("The source's retention stops a copy only after it has first caught up
   await assertStopped(pair, "deleted");
   pair.finish();
 });
+
+Deno.test("A loss stops a copy that was paused just as it first caught up", async () => {
+  const pair = await ClusterPair.start("end of the first copy");
+  const { source, target } = pair;
+  for (let i = 0; i < 10; i++) await pair.produce("t", "x".repeat(930));
+  await pair.startMirror({ bytesPerSecond: 1000 });
+  while ((await target.administer(({ mirrors }) => mirrors.list()))[0]!.lagRecords !== 0) {
+    await target.clock.runFor(20);
+  }
+  await duringPause(pair, async () => {
+    await pair.produce("t", "a", "b");
+    await source.administer((broker) => broker.deleteRecords("t", 11));
+  });
+  await assertStopped(pair, "deleted");
+  pair.finish();
+});
