@@ -5,13 +5,13 @@
  */
 
 import { RecordBatchBuilder, TooLargeError } from "../../../storage/mod.ts";
-import type { Reservation } from "../../common/mod.ts";
+import { type Reservation, withLimit } from "../../common/mod.ts";
 import { isLegacyMessage } from "../../records/mod.ts";
 import { listing, type MirrorContext } from "./context.ts";
 import { CopiedRecords, wholeBatchesIn } from "./copied_records.ts";
 import type { Source, SourceFetch, SourceRecords } from "./source.ts";
 
-/** Time after which no further fetch is sent, in milliseconds. */
+/** Time limit for all fetches, in milliseconds. */
 const READ_MS_MAX = 15_000;
 /** A response has small batches of many partitions, and a first batch of any size (KIP-74). */
 const LIMITS = { maxBytes: 1024 * 1024, partitionMaxBytes: 32 * 1024, waitMs: 0 } as const;
@@ -41,11 +41,13 @@ export class FirstBatches {
     for (const rest of Map.groupBy(starts, ({ source }) => source.leader).values()) {
       while (rest.length > 0 && clock.nowMs() < untilMs) {
         const [first, ...others] = rest.splice(0, PARTITIONS_PER_FETCH) as [Start, ...Start[]];
-        const unread = await this.#fetch([first, ...others]).catch((error) => {
+        const unread = this.#fetch([first, ...others]).catch((error) => {
           this.#note(first, `The first batch can't be read (${error.message})`);
           return others;
         });
-        rest.push(...unread);
+        const isInTime = await withLimit(clock, untilMs - clock.nowMs(), unread);
+        rest.push(...isInTime ? await unread : [first, ...others]);
+        if (!isInTime) break;
       }
       for (const start of rest) this.#note(start, "There was no time to read the first batch");
     }

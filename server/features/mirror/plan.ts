@@ -72,12 +72,16 @@ export async function planOf(
   ) => ({ source, offset: start }));
   const undecided = readable.filter(({ offset, stable }) => stable < offset)
     .map(({ source, stable }) => `${source.topic}/${source.index} at offset ${stable}`);
+  const isExposed = context.isOpen() && await hasLogins(source, spec);
+  const ofClients = await clientDifferences(source, { ...spec, format: metadata.state.format });
+  // These reads come last, because an abandoned one may still fill a slow link.
+  const ofBatches = isDryRun ? await new FirstBatches(context, source).read(starts) : [];
   const differences = [
-    ...context.isOpen() && await hasLogins(source, spec) ? [OPEN_CLUSTER] : [],
-    ...isDryRun ? await new FirstBatches(context, source).read(starts) : [],
+    ...isExposed ? [OPEN_CLUSTER] : [],
+    ...ofBatches,
     ...undecided.length > 0 ? [listing(OPEN_TRANSACTIONS, undecided).text] : [],
     ...settingDifferences(described, context.config.maxFrameBytes),
-    ...await clientDifferences(source, { ...spec, format: metadata.state.format }),
+    ...ofClients,
     ...ALWAYS_DIFFERENT,
   ];
   if (topics.length + sync.skipped.length === 0) {
@@ -146,7 +150,7 @@ function settingDifferences(topics: readonly DescribedTopic[], batchBytesMax: nu
     if (compression !== null) texts.push(`${compression} Topics`);
     if (Number(settings["max.message.bytes"]) > batchBytesMax) {
       texts.push(
-        `A batch above ${batchBytesMax} bytes would stop the copy. If there are any, raise socket.request.max.bytes`,
+        `A batch above ${batchBytesMax} bytes would stop the copy. Skipping it loses its messages, so keep producers below that size`,
       );
     }
     const tombstonesMs = Number(settings["delete.retention.ms"] ?? Infinity);

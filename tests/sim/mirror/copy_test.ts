@@ -250,3 +250,18 @@ Deno.test("A mirror copies offsets and promotes a topic beside a backlog on a sl
   await pair.until(({ lagRecords }) => lagRecords! > 0);
   pair.finish();
 });
+
+Deno.test("A dry run doesn't wait for a large first batch on a slow link", async () => {
+  const pair = await ClusterPair.start("slow dry run");
+  const { administer, clock, network } = pair.target;
+  await pair.source.administer((broker) =>
+    broker.createTopic("u", { partitions: 1, settings: {} })
+  );
+  for (const topic of ["t", "u"]) await pair.produce(topic, "x".repeat(250_000));
+  network.limit("s1", "n1", { bytesPerSecond: 20_000 });
+  const startMs = clock.nowMs();
+  const { differences } = await administer(({ mirrors }) => mirrors.plan(pair.spec));
+  assert.ok(clock.nowMs() - startMs < 20_000, `it took ${clock.nowMs() - startMs} ms`);
+  assert.match(differences.join(), /no time to read the first batch: [tu]\/0/);
+  pair.finish();
+});
