@@ -60,10 +60,12 @@ const TASKS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await page.getByRole("link", { name: "Settings" }).click();
     await page.getByLabel("message.timestamp.type").selectOption("LogAppendTime");
     await page.getByLabel("replication.factor").selectOption("3");
+    await page.getByLabel("compression.type").selectOption("zstd");
     await setting(/^message.timestamp.type\s*unsaved/).waitFor();
     await save();
     await setting(/^message.timestamp.type\s*changed/).waitFor();
     await fact(page, /Replicas\s*3$/);
+    await page.getByText(/compression.type=zstd/).waitFor();
     await page.getByRole("button", { name: "Use default: CreateTime" }).click();
     await assertUsable(page, "settings");
     await page.getByLabel("replication.factor").selectOption("1");
