@@ -389,7 +389,12 @@ function warnIfLastSuperuser(remaining: readonly User[], { warn }: ShellDeps): v
 function requireAcls(acls: readonly AclBinding[], user: User, deps: ShellDeps): void {
   const textOf = (acl: AclBinding) => aclsByResource([acl])[0]!;
   const grantedAcls = user.acls.map(textOf);
-  const missing = acls.map(textOf).filter((text) => !grantedAcls.includes(text));
+  // The server decides about the operations that `all` has replaced.
+  const isInAll = (acl: AclBinding) =>
+    BASIC_OPERATIONS.some((each) => each === acl.operation) &&
+    grantedAcls.includes(textOf({ ...acl, operation: "all" }));
+  const missing = acls.filter((acl) => !isInAll(acl)).map(textOf)
+    .filter((text) => !grantedAcls.includes(text));
   if (missing.length === 0) return;
   throw new FailureError(
     `${user.name} has no ACL for ${missing.join(" or ")}, so nothing was revoked. ` +

@@ -7,6 +7,7 @@
 import type { Random } from "../../world/mod.ts";
 import {
   type AclBinding,
+  aclsText,
   EVERYONE,
   EXACT_ACLS_FORMAT,
   InvalidSettingError,
@@ -55,6 +56,14 @@ export interface UserChange {
   readonly quota?: Quota;
 }
 
+/** A change to the ACLs of a principal. */
+export interface AclChange {
+  readonly add?: readonly AclBinding[];
+  readonly remove?: readonly AclBinding[];
+  /** Removes only the listed ACLs, as Kafka does, even if `all` still allows their operations. */
+  readonly isExact?: boolean;
+}
+
 /** Dependencies of {@link UserAdmin}. */
 export interface UserAdminDeps {
   readonly metadata: Pick<Metadata, "propose" | "refresh" | "state">;
@@ -85,7 +94,7 @@ export interface UserApi {
   /** Adds and removes ACLs of a principal: `*`, `anonymous`, or a user, which need not exist yet. */
   alterAcls(
     name: string,
-    options: { add?: readonly AclBinding[]; remove?: readonly AclBinding[] },
+    change: AclChange,
   ): Promise<UserReport>;
 }
 
@@ -221,13 +230,15 @@ export class UserAdmin implements UserApi {
 
   async alterAcls(
     name: string,
-    change: { add?: readonly AclBinding[]; remove?: readonly AclBinding[] },
+    change: AclChange,
   ): Promise<UserReport> {
     const { metadata } = this.#deps;
-    if (metadata.state.format < EXACT_ACLS_FORMAT) await metadata.refresh();
+    if (metadata.state.format < EXACT_ACLS_FORMAT || change.remove?.length) {
+      await metadata.refresh();
+    }
     if (isExternalPrincipal(name)) requireFormat(metadata.state, EXTERNAL_LOGINS);
     const add = this.#storedFormOf(change.add ?? []);
-    const remove = this.#storedFormOf(change.remove ?? []);
+    const remove = this.#storedFormOf(this.#revokedBy(name, change));
     if (name === EVERYONE && metadata.state.format < WILDCARD_LOGIN_FORMAT) {
       // ⛔ At this version, the ACL would also apply without a login. Accept it only if that opens nothing new.
       const open = new Set(publicAclsOf(metadata.state).map(aclKeyOf));
@@ -240,6 +251,28 @@ export class UserAdmin implements UserApi {
     }
     await metadata.propose({ kind: "alterAcls", user: name, add, remove });
     return this.#reportOf(name);
+  }
+
+  /**
+   * ⛔ The finalization turns six ACLs into `all`, and scripts still revoke them by their old names. Revoking all six
+   * therefore revokes `all`. Fewer can't narrow it, because two concurrent requests would grant each other's operation.
+   *
+   * @throws {RejectedError} if `all` would still allow a revoked operation.
+   */
+  #revokedBy(name: string, { add = [], isExact, remove = [] }: AclChange): readonly AclBinding[] {
+    if (isExact) return remove;
+    const removed = new Set(remove.map(aclKeyOf));
+    const listed = new Set([...add, ...remove].map(aclKeyOf));
+    const isRemoved = (acl: AclBinding) => removed.has(aclKeyOf(acl));
+    const affected = (this.#deps.metadata.state.users.acls.get(name) ?? []).filter((acl) =>
+      !listed.has(aclKeyOf(acl)) && basicAclsOf(acl).some(isRemoved)
+    );
+    const remaining = affected.find((acl) => !basicAclsOf(acl).every(isRemoved));
+    if (remaining === undefined) return [...remove, ...affected];
+    throw new RejectedError(
+      `nothing was revoked, because ${name} has ${aclsText([remaining])}: ` +
+        `grant the operations that must remain, then revoke the operation "all"`,
+    );
   }
 
   /** UP1. @throws {RejectedError} if the metadata version can't store one of the ACLs. */

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { type AclBinding, NO_QUOTA } from "../common/mod.ts";
+import { type AclBinding, BASIC_OPERATIONS, NO_QUOTA } from "../common/mod.ts";
 import { memoryUsers } from "../../tests/helpers/users/mod.ts";
 
 const READ_LOGS: AclBinding = {
@@ -66,4 +66,18 @@ Deno.test("UserAdmin.put() keeps both of two concurrent credentials", async () =
   const create = users.put("alice", { credentials: credentials.slice(0, 1) });
   await Promise.all([create, users.put("alice", { credentials: credentials.slice(1) })]);
   assert.equal(state.users.byName.get("alice")!.credentials.length, 2);
+});
+
+Deno.test("UserAdmin.alterAcls() never leaves a revoked operation in a finalized all", async () => {
+  const { state, users } = memoryUsers(() => ({}));
+  const six = BASIC_OPERATIONS.map((operation) => ({ ...READ_LOGS, operation }));
+  state.format = 2;
+  await users.alterAcls("bob", { add: six });
+  state.apply({ kind: "raiseFormat", format: 3 }, []);
+  await assert.rejects(users.alterAcls("bob", { remove: [READ_LOGS] }), /bob has all topic logs/);
+  await users.alterAcls("bob", { add: six });
+  await assert.rejects(users.alterAcls("bob", { remove: [READ_LOGS] }), /nothing was revoked/);
+  const exact = await users.alterAcls("bob", { remove: six, isExact: true });
+  assert.deepEqual(exact.acls, [{ ...READ_LOGS, operation: "all" }]);
+  assert.deepEqual((await users.alterAcls("bob", { remove: six })).acls, []);
 });

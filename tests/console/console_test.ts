@@ -413,6 +413,15 @@ async function useConsole(
     await row("topic orders").waitFor();
     await page.getByRole("button", { name: "Revoke: read all topics" }).click();
     await row("all topics").waitFor({ state: "detached" });
+    await page.getByLabel("Operation").selectOption("all");
+    await page.getByLabel("Name").fill("orders");
+    await page.getByRole("button", { name: "Grant" }).click();
+    const revokeAll = page.getByRole("button", { name: "Revoke: all topic orders" });
+    await revokeAll.waitFor();
+    await page.getByRole("button", { name: "Revoke: write topic orders" }).click();
+    await page.getByText("nothing was revoked").waitFor();
+    await revokeAll.click();
+    await revokeAll.waitFor({ state: "detached" });
   });
 
   await step("doesn't overwrite an existing user when creating one with its name", async () => {

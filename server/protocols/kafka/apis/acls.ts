@@ -139,7 +139,10 @@ export const DeleteAcls = api({
     const remove = async () => {
       const found = await aclsOf(broker, filter);
       for (const [user, acls] of Map.groupBy(found, ({ user }) => user)) {
-        await broker.users.alterAcls(user, { remove: acls.map(({ binding }) => binding) });
+        await broker.users.alterAcls(user, {
+          remove: acls.map(({ binding }) => binding),
+          isExact: true,
+        });
       }
       return { matchingAcls: found.map((acl) => ({ ...NO_ERROR, ...acl })) };
     };
