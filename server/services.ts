@@ -324,8 +324,10 @@ export class Services {
       findPeers: () => findPeers(peers, membersOf(config)),
     });
     const usableNodes = new UsableNodes(base);
+    const offsets = () => this.features.groups.calls.committedOffsets;
     const catchUp = new LocalCatchUp({
       ...base,
+      offsets,
       isUsable: (node) => usableNodes.has(node),
       replicas: segments.replicas,
       registered: () => membership.registered(),
@@ -333,6 +335,8 @@ export class Services {
     });
     const laggingNodes = new LaggingNodes({
       ...base,
+      offsets,
+      segments,
       local: catchUp,
       onLagging: (node, partition) => segments.leaderSegment(partition)?.probeIfIdle(node),
     });

@@ -45,7 +45,7 @@ export interface PartitionDescription {
   readonly replicas: readonly number[];
   /** The subset of `replicas` on live nodes. */
   readonly liveReplicas: readonly number[];
-  /** `liveReplicas` without the followers that are catching up after a restart. */
+  /** `liveReplicas` without the followers that are catching up. */
   readonly inSyncReplicas: readonly number[];
   /** The replica list for Kafka clients. It includes missing replicas: see `listedReplicasOf()`. */
   readonly listedReplicas: readonly number[];

@@ -61,7 +61,7 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
     ["runbooks/corrupt-data.md", readErrorProblems(all)],
     ["runbooks/under-replicated-segments.md", replicaProblems(view)],
     ["runbooks/mirror-lag.md", mirrorProblems(all)],
-    ["upgrade.md#catching-up", catchUpProblems(queriedNode)],
+    ["upgrade.md#catching-up", catchUpProblems(queriedNode, others)],
     [
       "runbooks/misplaced-replicas.md",
       misplacementProblems(view.misplaced.zone, "spread over too few zones"),
@@ -220,13 +220,23 @@ export function replicaProblems(view: ReplicaView): ClusterProblem[] {
   }];
 }
 
-/** Reports restarted nodes that lack messages. Metadata counts their replicas as present. */
-function catchUpProblems({ laggingNodes = [], raftLeader }: NodeStatus): ClusterProblem[] {
+/** Reports nodes that lack messages. Metadata counts their replicas as present. */
+function catchUpProblems(
+  { laggingNodes = [], raftLeader }: NodeStatus,
+  others: readonly NodeStatus[],
+): ClusterProblem[] {
   if (raftLeader === null) return []; // no node can catch up, and the cause is reported
-  return laggingNodes.map(({ id, partitionCount }) => ({
+  // The queried node may not have polled the latest measurements yet.
+  const measured = others.flatMap((other) => other.laggingNodes ?? []).filter((
+    { partitionCount },
+  ) => partitionCount !== null);
+  const byNode = new Map([...measured, ...laggingNodes].map((each) => [each.id, each]));
+  return Array.from(byNode.values(), ({ id, partitionCount }) => ({
     severity: "warning",
     text: partitionCount === null
-      ? `node ${id} has not confirmed that it has caught up since it started`
+      ? `node ${id} has not confirmed that it has caught up`
+      : partitionCount === 0
+      ? `node ${id} is still loading the offsets of the groups`
       : `node ${id} is still catching up on ${counted(partitionCount, "partition")}`,
     advice:
       "Wait before you stop another node. If this persists, check that node's network, disk and log",

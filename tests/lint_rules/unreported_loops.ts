@@ -26,7 +26,7 @@ const AT_START = "it runs during startup, and logs why it is waiting";
 
 /** Loops that are not background jobs, as `file method`, each with the reason. */
 export const EXEMPT_LOOPS: Readonly<Record<string, string>> = {
-  "server/cluster/catch_up/lagging_nodes.ts #poll": "`check` names the peer until the loop ends",
+  "server/cluster/catch_up/lagging_nodes.ts #poll": "`check` names a peer whose polls fail",
   "server/cluster/catch_up/local_catch_up.ts start": "`check` names the node until the loop ends",
   "server/broker/topic_admin.ts #proposeWithinLimits": CALLER_WAITS,
   "server/broker/topic_imports.ts finish": CALLER_WAITS,

@@ -34,6 +34,15 @@ const PROBING_FORMAT_MIN = 3;
 /** Maximum number of recoveries that one check starts. */
 const RECOVERIES_PER_PASS = 1024;
 
+/** The node's table of committed offsets. A coordinator serves no group until it has loaded it. */
+export interface OffsetLoad {
+  /** Whether the rest would take long to load. */
+  readonly isBehind: boolean;
+  readonly table: { readonly end: number };
+  /** Loads in the background, if the table is behind. */
+  maybeLoad(): void;
+}
+
 /** Dependencies of {@link LocalCatchUp}. */
 export interface LocalCatchUpDeps extends Pick<RecoveryDeps, "events" | "metadata"> {
   readonly nodeId: number;
@@ -41,6 +50,7 @@ export interface LocalCatchUpDeps extends Pick<RecoveryDeps, "events" | "metadat
   readonly logger: Logger;
   readonly raft: Pick<RaftNode, "status">;
   readonly store: Pick<LogStore, "get">;
+  readonly offsets: () => OffsetLoad;
   readonly isUsable: (node: number) => boolean;
   readonly replicas: Pick<Replicas, "certaintyOf">;
   /** Resolves when local metadata includes everything that was committed before this start. */
@@ -69,6 +79,8 @@ export class LocalCatchUp {
   #progressMs: number;
   /** Never reset, so that readiness doesn't flap. */
   #hasStalled = false;
+  #hasCaughtUp = false;
+  #offsetsEnd = 0;
   #isStopped = false;
 
   constructor(deps: LocalCatchUpDeps) {
@@ -84,7 +96,10 @@ export class LocalCatchUp {
   /** Why a rolling restart must wait for this node, or `null`. */
   get notReadyReason(): string | null {
     const count = this.#partitions?.size;
-    if (count === 0 || this.#hasStalled || this.#deps.metadata.state.nodes.size === 1) return null;
+    if (this.#hasCaughtUp || this.#hasStalled || this.#deps.metadata.state.nodes.size === 1) {
+      return null;
+    }
+    if (count === 0) return "the node is loading the offsets of the groups";
     return `the node is catching up${count ? ` on ${counted(count, "partition")}` : ""}`;
   }
 
@@ -99,7 +114,8 @@ export class LocalCatchUp {
     for (let pass = 1; !this.#isStopped; pass++) {
       await this.#fetchTargets();
       await this.#removeCaughtUp();
-      if (this.#pending.size === 0) return;
+      this.#hasCaughtUp = this.#hasLoadedOffsets() && this.#pending.size === 0;
+      if (this.#hasCaughtUp) return;
       await this.#recoverUnprobed();
       this.#checkStall();
       await sleep(clock, CATCH_UP_BACKOFF.ceilingMs(pass));
@@ -108,6 +124,16 @@ export class LocalCatchUp {
 
   stop(): void {
     this.#isStopped = true;
+  }
+
+  /** Also records any progress. */
+  #hasLoadedOffsets(): boolean {
+    const { clock, metadata, offsets } = this.#deps;
+    const { isBehind, table: { end } } = offsets();
+    if (!isBehind || metadata.state.nodes.size === 1) return true;
+    if (end > this.#offsetsEnd) this.#progressMs = clock.nowMs();
+    this.#offsetsEnd = Math.max(this.#offsetsEnd, end);
+    return false;
   }
 
   #findPending(): Promise<void> {

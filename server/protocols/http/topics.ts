@@ -86,7 +86,7 @@ export const Partition = z.object({
   replicas: z.array(count),
   liveReplicas: z.array(count),
   inSyncReplicas: z.array(count).describe(
-    "The live replicas, without followers that are catching up after a restart.",
+    "The live replicas, without followers that are catching up.",
   ),
   logStartOffset: count,
   endOffset: count.nullable().describe(

@@ -16,13 +16,14 @@ export const RETAINED_POOL_RATIO = 0.7;
 export const RETRY_WINDOW_MS = 300_000;
 
 /** Above this multiple of the pool, short-lived producers expire even within {@link RETRY_WINDOW_MS}. */
-const POOL_RATIO_MAX = 4;
+export const POOL_RATIO_MAX = 4;
 
 /** Resolution of the histograms, in milliseconds. */
 const BUCKET_MS = 1000;
 
 /** Histograms of the memory of short-lived producers by their last use. `ProducerBudget` fills one per scan. */
 export class EarlyExpiry {
+  totalBytes = 0;
   /** For each user's tag, the bytes by the start of their bucket. */
   readonly #histograms: Map<number, Map<number, number>> = new Map();
   readonly #totals = new Counts<number>();
@@ -31,6 +32,7 @@ export class EarlyExpiry {
     const histogram = this.#histograms.getOrInsertComputed(tag, () => new Map());
     const startMs = BUCKET_MS * Math.floor(lastSeenMs / BUCKET_MS);
     histogram.set(startMs, (histogram.get(startMs) ?? 0) + memoryBytes);
+    this.totalBytes += memoryBytes;
     this.#totals.add(tag, memoryBytes);
   }
 

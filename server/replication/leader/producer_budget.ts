@@ -11,7 +11,8 @@
 import type { Clock } from "../../../world/mod.ts";
 import { counter, defineMetrics, highestUse, type Metrics } from "../../metrics/mod.ts";
 import { PRODUCERS_MAX, type ProducerTable } from "../segment/producer_table.ts";
-import { EarlyExpiry, RETAINED_POOL_RATIO } from "./early_expiry.ts";
+import { poolBytes } from "../../common/mod.ts";
+import { EarlyExpiry, POOL_RATIO_MAX, RETAINED_POOL_RATIO } from "./early_expiry.ts";
 
 /** Minimum idle time before a table can be evicted, in milliseconds. It limits how often a table is reloaded. */
 export const TABLE_IDLE_MS_MIN = 5000;
@@ -47,6 +48,8 @@ export class ProducerBudget {
   /** Least recently used first. */
   readonly #entries: Map<TableOwner, Entry> = new Map();
   #usedBytes = 0;
+  /** As of the last early expiry. */
+  #shortLivedBytes = 0;
   #evictions = 0;
   /** The time and the usage at which the next early expiry is due. `null` while one is running. */
   #expiryDue: { atMs: number; atBytes: number } | null = { atMs: -Infinity, atBytes: 0 };
@@ -65,6 +68,18 @@ export class ProducerBudget {
         "Check for an application that creates a new producer for each message",
       max: PRODUCERS_MAX,
       use: () => highestUse(this.#entries.values().map(({ table }) => ({ used: table.size }))),
+    },
+    {
+      limit: "short_lived_producers",
+      what: "memory for idempotency keys and short-lived producers",
+      advice:
+        "At the limit, they expire within five minutes, and a retry can create a duplicate. " +
+        "Increase --memory, or send fewer keys to fewer partitions",
+      max: POOL_RATIO_MAX * poolBytes("producers"),
+      use: () => ({
+        used: Math.min(this.#shortLivedBytes, this.#usedBytes),
+        max: POOL_RATIO_MAX * this.#bytesMax,
+      }),
     },
   ];
 
@@ -122,6 +137,7 @@ export class ProducerBudget {
       const producer = table.shortLived(id);
       if (producer !== null) expiry.add(producer);
     });
+    this.#shortLivedBytes = expiry.totalBytes;
     const cutoffs = expiry.cutoffs({ nowMs: clock.nowMs(), poolBytes: this.#bytesMax });
     if (cutoffs.size > 0) {
       await scheduler.forEach(this.#producers(), ([table, id]) => table.expireEarly(id, cutoffs));

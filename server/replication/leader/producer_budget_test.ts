@@ -97,6 +97,7 @@ Deno.test("ProducerBudget bounds a flood, and retains other users, steady produc
   }
   const lastId = await run({ perSecond: 100, seconds: 400 });
   assert.ok(budget.usedBytes < 4.5 * POOL_BYTES, `${budget.usedBytes} bytes`);
+  assert.ok(await limitUsage(budget, "short_lived_producers") > 0.9, "check notes it");
   assert.deepEqual([send(1, { tag: 2 }), send(2), send(4), send(lastId - 3900)], [
     true,
     true,

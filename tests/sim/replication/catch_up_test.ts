@@ -9,7 +9,6 @@ import { CATCH_UP_STALL_MS } from "../../../server/cluster/catch_up/mod.ts";
 import { openSegmentOf } from "../../../server/metadata/mod.ts";
 import { logNameOf, targetOf } from "../../../server/replication/mod.ts";
 import { problemsOf } from "../../../server/reports/mod.ts";
-import { producedBatch } from "../../helpers/records/mod.ts";
 import { startedCluster, STEP_MS_MAX } from "../directed_cluster.ts";
 import { framesIn, joinFrames, type MethodName } from "../rpc_tap.ts";
 import type { Shape } from "../shape.ts";
@@ -21,7 +20,7 @@ const CAUGHT_UP = { reason: null, isrSizes: [3, 3, 3], problems: [] };
 
 /** Starts three nodes with one message in the topic `t`. `tap.dropped` lists the requests that are lost. */
 async function setUp(seed: string, shape: Partial<Shape> = {}) {
-  const tap = { dropped: [] as MethodName[], endOffsetCalls: 0 };
+  const tap = { dropped: [] as MethodName[], host: "", endOffsetCalls: 0 };
   const cluster = await startedCluster(seed, {
     shape: {
       maxSegmentEntries: 1000,
@@ -29,10 +28,11 @@ async function setUp(seed: string, shape: Partial<Shape> = {}) {
       monitorCheckMs: 300,
       ...shape,
     },
-    onBytes: (_machine, _remote, bytes) => {
+    onBytes: (_machine, remote, bytes) => {
       const frames = framesIn(bytes);
       if (frames === null) return bytes;
       tap.endOffsetCalls += frames.filter(({ method }) => method === "partitionEndOffsets").length;
+      if (!remote.startsWith(tap.host)) return bytes;
       return joinFrames(frames.filter(({ method }) => !tap.dropped.includes(method!)));
     },
   });
@@ -108,15 +108,21 @@ Deno.test("A node that can't catch up becomes ready, but check and the ISR still
   cluster.finish();
 });
 
-Deno.test("A node that has caught up stops polling, and stays ready when it lags again", async () => {
+Deno.test("A node that lags again stays ready, but check and the ISR report it", async () => {
   const cluster = await setUp("no flapping");
   await cluster.restartBehind([]);
-  Object.assign(cluster.tap, { dropped: ["replicate"], endOffsetCalls: 0 });
-  cluster.machines[0]!.node!.broker.openAppends().append("t", producedBatch({ values: ["x"] }))
-    .catch(() => {});
-  await cluster.clock.runFor(1000);
-  assert.deepEqual(await cluster.health(), CAUGHT_UP);
+  Object.assign(cluster.tap, {
+    dropped: ["replicate"],
+    host: cluster.follower.host,
+    endOffsetCalls: 0,
+  });
+  await cluster.write(1);
+  await cluster.clock.runFor(13_000);
+  assert.deepEqual(await cluster.health(), { ...cluster.lagging, reason: null });
   assert.equal(cluster.tap.endOffsetCalls, 0);
+  cluster.tap.dropped = [];
+  await cluster.clock.runFor(SETTLE_MS);
+  assert.deepEqual(await cluster.health(), CAUGHT_UP);
   cluster.finish();
 });
 

@@ -143,8 +143,28 @@ export class CommittedOffsets {
 
   /** Keeps the table current if the topic is large, so that this node can become the coordinator quickly. */
   async maybeFollow(): Promise<void> {
-    const bytes = this.#topic?.segments.reduce((sum, { bytes }) => sum + (bytes ?? 0), 0) ?? 0;
-    if (bytes > FOLLOWED_BYTES_MIN || this.table.hasFailed) await this.refresh();
+    if (this.#sealedBytesAfter(0) > FOLLOWED_BYTES_MIN || this.table.hasFailed) {
+      await this.refresh();
+    }
+  }
+
+  /** Whether groups would wait noticeably if this node became their coordinator now. */
+  get isBehind(): boolean {
+    return this.#sealedBytesAfter(this.table.end) > FOLLOWED_BYTES_MIN;
+  }
+
+  /** Starts a refresh well before the table {@link isBehind}. {@link maybeFollow} reports a lasting failure. */
+  maybeLoad(): void {
+    const isDue = this.#nextRefresh === null && this.#sealedBytesAfter(0) > FOLLOWED_BYTES_MIN &&
+      this.#sealedBytesAfter(this.table.end) > 0;
+    if (isDue) this.refresh().catch(() => {});
+  }
+
+  /** Returns the size of the sealed segments that end after an offset. */
+  #sealedBytesAfter(offset: number): number {
+    const segments = this.#topic?.segments ?? [];
+    const later = segments.filter((_, at) => (segments[at + 1]?.baseOffset ?? 0) > offset);
+    return later.reduce((sum, { bytes }) => sum + (bytes ?? 0), 0);
   }
 
   /**
