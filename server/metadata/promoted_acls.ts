@@ -6,7 +6,7 @@
  * | --- | --- |
  * | covers promoted topics, and no mirrored one | it remains |
  * | covers both | ⛔ MR10: it is replaced with one ACL for each promoted topic |
- * | is not for a topic, and its principal has rights on a promoted topic | it remains |
+ * | is not for a topic, and its principal reads or writes a promoted topic | it remains |
  *
  * The mirror never grants such an ACL again after an operator has revoked it.
  *
@@ -38,14 +38,14 @@ export function promoteAcls(
 ): void {
   if (format < EXACT_ACLS_FORMAT) return;
   const coversPromoted = coverageOf(names);
-  const isForEveryone = users.acls.get(EVERYONE)?.some((acl) =>
-    coversPromoted(acl) && ["read", "write", "all"].includes(acl.operation)
-  );
-  const isForAnyone = users.acls.values().some((acls) => acls.some(coversPromoted));
+  const isForClients = (acl: AclBinding) =>
+    coversPromoted(acl) && ["read", "write", "all"].includes(acl.operation);
+  const isForEveryone = users.acls.get(EVERYONE)?.some(isForClients);
+  const isForAnyone = users.acls.values().some((acls) => acls.some(isForClients));
   for (const [user, acls] of users.acls) {
-    const hasMoved = user === EVERYONE ? isForAnyone : isForEveryone || acls.some(coversPromoted);
-    if (!hasMoved) continue;
-    const moved = acls.filter((acl) => acl.resource !== "topic" || coversPromoted(acl));
+    const hasMoved = user === EVERYONE ? isForAnyone : isForEveryone || acls.some(isForClients);
+    const moved = acls.filter((acl) => acl.resource === "topic" ? coversPromoted(acl) : hasMoved);
+    if (moved.length === 0) continue;
     const earlier = without(mirror.promotedAcls?.get(user), moved);
     mirror.promotedAcls ??= new Map();
     mirror.promotedAcls.set(user, [...earlier, ...moved]);

@@ -12,7 +12,7 @@ import {
   UnavailableError,
   withLimit,
 } from "../../common/mod.ts";
-import { openSegmentOf, partitionName, type TopicInfo } from "../../metadata/mod.ts";
+import { commonEndOf, openSegmentOf, partitionName, type TopicInfo } from "../../metadata/mod.ts";
 import { findEndOffsets } from "../../partitions/mod.ts";
 import { commandOf, copiesOf, explain, listing, partitionsOf } from "./context.ts";
 import { GROUP_FINDINGS, GroupSync } from "./group_sync.ts";
@@ -38,6 +38,8 @@ const UNKNOWN_GROUPS =
   "the source's groups are unknown. A group without an offset here starts at its auto.offset.reset, which skips all messages by default. To prevent that, run: walrus cli groups reset GROUP TOPIC --to earliest";
 const ACLS_FOLLOW =
   "the upgrade is not finalized, so the ACLs of these topics still follow the source. Keep them there until all topics are promoted";
+const UNFINISHED_RECOPY =
+  "a recopy had not finished. Restart the consumers of these topics before any producer, or some clients skip new messages";
 const NEVER_MIRRORED =
   "users, quotas, queues and the state of producers are not mirrored. A transaction may be here in only some of its partitions, and groups may repeat their last messages";
 
@@ -332,6 +334,12 @@ export class Promoter {
           openSegmentOf(each).baseOffset
       ),
     }));
+    const refilling = promoted.filter(({ partitions }, at) =>
+      partitions.some((each) => topics[at]!.ends[each.index]! < commonEndOf(each))
+    );
+    if (refilling.length > 0) {
+      this.#warnings.push(listing(UNFINISHED_RECOPY, refilling.map(({ name }) => name)).text);
+    }
     assert(
       isForced || (this.#isChecked && this.#obstacles.size === 0),
       "a promotion has passed all checks, unless it is forced",

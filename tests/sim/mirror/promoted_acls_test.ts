@@ -27,7 +27,13 @@ async function setUp(seed: string) {
   const pair = await ClusterPair.start(seed);
   const { source, target } = pair;
   const alter = async (side: typeof source, change: "add" | "remove") => {
-    for (const [user, texts] of Object.entries({ team: TEAM, other: OTHER })) {
+    for (
+      const [user, texts] of Object.entries({
+        team: TEAM,
+        other: OTHER,
+        viewer: ["describe topic t", "read group h"],
+      })
+    ) {
       await side.administer(({ users }) => users.alterAcls(user, { [change]: texts.map(aclOf) }));
     }
     await target.clock.runFor(12_000);
@@ -54,7 +60,7 @@ Deno.test("A revocation in the source leaves the rights on promoted topics, and 
     "write topic t",
     "write transactional-id x",
   ]);
-  assert.deepEqual(aclsOf("other"), []);
+  assert.deepEqual([aclsOf("other"), aclsOf("viewer")], [[], ["describe topic t"]]);
   await alter(pair.source, "add");
   assert.ok(aclsOf("team").includes("read topic *"));
   pair.finish();
