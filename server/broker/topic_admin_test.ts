@@ -258,7 +258,7 @@ Deno.test("TopicAdmin.register() authorizes each change that it makes", async ()
   assert.deepEqual(authorized, ["create"]);
   await register({ "retention.ms": "6" });
   await register({}, 2);
-  assert.deepEqual(authorized, ["create", "alter", "alter"]);
+  assert.deepEqual(authorized, ["create", "alterConfigs", "alter"]);
 });
 
 Deno.test("TopicAdmin limits partitions by the node's memory, also for concurrent requests", async () => {
