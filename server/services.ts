@@ -15,7 +15,7 @@ import {
   type Features,
   type NodeComponents,
 } from "./features/mod.ts";
-import { membersOf, type Passwords, REQUEST_TIMEOUT_MS } from "./common/mod.ts";
+import { membersOf, type Passwords, type RankOf, REQUEST_TIMEOUT_MS } from "./common/mod.ts";
 import {
   ClusterBroker,
   IsolationDetector,
@@ -38,7 +38,6 @@ import {
   NodeHealth,
   type NodeSecret,
   Placer,
-  preferHealthy,
   RaftLeadership,
   Repair,
   type RollbackDetector,
@@ -171,7 +170,7 @@ export class Services {
       cache,
       isLive: (node: number): boolean => liveness.isLive(node),
       isLost: (node: number): boolean => liveness.isLost(node),
-      isImpaired: (node: number): boolean => health.impaired.has(node),
+      rankOf: (node: number): ReturnType<RankOf> => liveness.rankOf(node),
       isRaftLeader: () => raft.isLeader,
       isDiskFull: (): boolean => availability.isDiskFull,
       measure: async () => {
@@ -187,7 +186,12 @@ export class Services {
     const unavailableNodes = new UnavailableNodes(clock, deps.timeouts.unusableMs);
     const availability = this.availability = new AvailabilityAnnouncer(base);
     store.onStalled = (resumed) => void availability.announceStalledDisk(resumed);
-    const liveness = new Liveness({ ...readOnly, unavailableNodes, own: availability });
+    const liveness = new Liveness({
+      ...readOnly,
+      unavailableNodes,
+      own: availability,
+      impaired: () => this.#health.impaired,
+    });
     this.liveness = liveness;
     const detector = this.detector = new FailureDetector({
       ...readOnly,
@@ -212,7 +216,7 @@ export class Services {
     const availableNodes = () => liveness.availableNodes();
     this.raftLeadership = new RaftLeadership({
       ...base,
-      availableNodes: () => preferHealthy(availableNodes(), base),
+      leaderNodes: () => liveness.leaderNodes(),
     });
 
     // Replication.
@@ -404,7 +408,6 @@ export class Services {
     });
     this.broker = new ClusterBroker({
       ...context,
-      isUnfit: (id) => base.isImpaired(id) || liveness.hasWithdrawn(id),
       catchUp,
       laggingNodes,
       history,

@@ -9,6 +9,7 @@ import { IsolationDetector, type IsolationDetectorDeps } from "./isolation_detec
 import {
   InvalidSettingError,
   MemoryBudget,
+  RANK,
   RejectedError,
   UnavailableError,
   UnknownTopicError,
@@ -85,7 +86,7 @@ class StaleNode {
       settings: new NodeSettings(config as NodeConfig, metadata),
       store: { list: () => [] },
       isolation: new IsolationDetector(node),
-      isUnfit: () => false,
+      rankOf: () => RANK.healthy,
       isUsable: node.isLive,
       placer: {
         placeFirst: ({ partitions }: { partitions: number }) =>

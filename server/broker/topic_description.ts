@@ -12,6 +12,7 @@ import {
   type TopicInfo,
 } from "../metadata/mod.ts";
 import type { TopicDescription } from "./broker_types.ts";
+import { RANK, type RankOf } from "../common/mod.ts";
 import { settingsOf } from "./topic_settings.ts";
 
 /** The cluster membership in metadata. */
@@ -22,8 +23,7 @@ export interface TopicView {
   readonly state: ClusterNodes;
   readonly topicId: string;
   readonly isUsable: (node: number) => boolean;
-  /** Whether the node must not be advertised in place of the leader: it is impaired, stopping or restarting. */
-  readonly isUnfit: (node: number) => boolean;
+  readonly rankOf: RankOf;
   /** See `LaggingNodes`. */
   readonly isLagging: (node: number, partition: string) => boolean;
   /** See `IsolationDetector`. */
@@ -33,7 +33,7 @@ export interface TopicView {
 /** Returns the client-facing description of a topic. */
 export function topicDescriptionOf(
   topic: TopicInfo,
-  { fallbackLeader, isUnfit, isLagging, isUsable, state, topicId }: TopicView,
+  { fallbackLeader, rankOf, isLagging, isUsable, state, topicId }: TopicView,
 ): TopicDescription {
   return {
     name: topic.name,
@@ -49,7 +49,7 @@ export function topicDescriptionOf(
         index: partition.index,
         leader: fallbackLeader ?? (isUsable(leader) ? leader : null),
         advertisedLeader: fallbackLeader ??
-          (isUsable(leader) ? advertisedLeaderOf(partition, { isUnfit, isUsable }) : null),
+          (isUsable(leader) ? advertisedLeaderOf(partition, { rankOf, isUsable }) : null),
         leaderEpoch: leaderEpochOf(partition),
         replicas,
         liveReplicas,
@@ -65,13 +65,13 @@ export function topicDescriptionOf(
 /** Returns the node to which Kafka clients should send their requests. See `PartitionInfo.advertisedLeader`. */
 export function advertisedLeaderOf(
   partition: PartitionInfo,
-  { isUnfit, isUsable }: Pick<TopicView, "isUnfit" | "isUsable">,
+  { rankOf, isUsable }: Pick<TopicView, "rankOf" | "isUsable">,
 ): number {
   const { advertisedLeader } = partition;
-  if (
-    advertisedLeader !== undefined && isUsable(advertisedLeader) && !isUnfit(advertisedLeader)
-  ) return advertisedLeader;
-  return openSegmentOf(partition).leader;
+  const { leader } = openSegmentOf(partition);
+  if (advertisedLeader === undefined || !isUsable(advertisedLeader)) return leader;
+  const rank = rankOf(advertisedLeader);
+  return rank === RANK.withdrawn || rank === RANK.impaired ? leader : advertisedLeader;
 }
 
 /**

@@ -18,6 +18,7 @@ export * from "./memory_budget.ts";
 export * from "./memory_pool.ts";
 export * from "./linear_search.ts";
 export * from "./message_count.ts";
+export * from "./node_rank.ts";
 export * from "./passwords.ts";
 export type * from "./report_types.ts";
 export * from "./guarded_clock.ts";

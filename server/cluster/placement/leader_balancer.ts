@@ -12,7 +12,7 @@
 import type { Clock } from "../../../world/mod.ts";
 import { type LeaderCounts, type MetadataState, openSegmentOf } from "../../metadata/mod.ts";
 import { isOverloadedLeader, LeaderMoves } from "./leader_moves.ts";
-import { type Liveness, type LivenessDeps, preferHealthy } from "./liveness.ts";
+import type { Liveness } from "./liveness.ts";
 import { FREE_RATIO_MIN, type Topology } from "./topology.ts";
 
 /**
@@ -26,10 +26,10 @@ const DOUBLINGS_MAX = 6;
 const TARGET_FREE_RATIO_MIN = 1.5 * FREE_RATIO_MIN;
 
 /** Dependencies of {@link LeaderBalancer}. */
-export interface LeaderBalancerDeps extends Pick<LivenessDeps, "isImpaired"> {
+export interface LeaderBalancerDeps {
   nodeId: number;
   metadata: () => Pick<MetadataState, "nodes" | "draining" | "leads" | "partitions">;
-  liveness: Pick<Liveness, "availableNodes" | "isLost" | "isLongUnavailable">;
+  liveness: Pick<Liveness, "leaderNodes" | "isLost" | "isLongUnavailable">;
   topology: () => Topology;
   clock: Pick<Clock, "nowMs">;
   /** See `NodeConfig.balanceAfterMs`. */
@@ -64,7 +64,7 @@ export class LeaderBalancer {
   plan(): LeaderMoves | null {
     const { afterMs, clock, liveness, metadata, nodeId: node, topology } = this.#deps;
     const { draining, nodes } = metadata();
-    const available = preferHealthy(liveness.availableNodes(), this.#deps);
+    const available = liveness.leaderNodes();
     const nowMs = clock.nowMs();
     const isGone = (id: number) => liveness.isLost(id) || liveness.isLongUnavailable(id);
     const fingerprint = [...nodes.values()]

@@ -29,7 +29,7 @@ function start() {
     nodeId: 1,
     metadata: () => state,
     liveness: {
-      availableNodes: () => REPLICAS.filter((id) => !silent.has(id) && !lost.has(id)),
+      leaderNodes: () => REPLICAS.filter((id) => !silent.has(id) && !lost.has(id)),
       isLost: (id) => lost.has(id),
       isLongUnavailable: () => false,
     },

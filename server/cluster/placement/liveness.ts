@@ -1,12 +1,12 @@
 /**
- * Derives the liveness and availability of nodes from their connections and announcements.
+ * Ranks the nodes, from their connections, announcements and health reports (docs/internals/impaired-nodes.md).
  *
  * @module
  */
 
 import { majorityOf, type RaftNode } from "../../../raft/mod.ts";
 import type { Clock } from "../../../world/mod.ts";
-import type { FailureTimeouts } from "../../common/mod.ts";
+import { type FailureTimeouts, RANK, type RankOf } from "../../common/mod.ts";
 import type { MetadataState, NodeInfo } from "../../metadata/mod.ts";
 import type { Peers } from "../../rpc/mod.ts";
 
@@ -30,8 +30,8 @@ export interface LivenessDeps {
     has(node: NodeInfo): boolean;
     failoverAtMs(node: NodeInfo | undefined): number;
   };
-  /** See `NodeHealth.impaired`. Default: no node. */
-  isImpaired?: (node: number) => boolean;
+  /** See `NodeHealth.impaired`. */
+  impaired: () => ReadonlyMap<number, string>;
   /** This node's own availability. */
   own: { readonly isLeaving: boolean; readonly isDiskFull: boolean };
   clock: Pick<Clock, "nowMs">;
@@ -78,23 +78,32 @@ export class Liveness {
     const willing = own.isLeaving && available.length > 1
       ? available.filter((id) => id !== nodeId)
       : available;
-    const healthy = preferHealthy(willing, this.#deps);
+    const healthy = this.#unimpaired(willing);
     return healthy.length >= majorityOf(nodes.size) ? healthy : willing;
+  }
+
+  /** Returns the available nodes that may lead a partition or Raft. Impaired nodes do so only if there is no other. */
+  leaderNodes(): number[] {
+    const available = this.availableNodes();
+    const healthy = this.#unimpaired(available);
+    return healthy.length > 0 ? healthy : available;
   }
 
   /** Whether the node is impaired, and a healthy node can lead instead. */
   mustYield(node: number): boolean {
-    const { isImpaired } = this.#deps;
-    return isImpaired?.(node) === true && !this.availableNodes().every(isImpaired);
+    return this.rankOf(node) === RANK.impaired &&
+      this.#unimpaired(this.availableNodes()).length > 0;
   }
 
-  /** Whether the node has announced that it is unavailable, or has restarted and is not registered yet. */
-  hasWithdrawn(node: number): boolean {
-    const { metadata, nodeId, own, peers, unavailableNodes } = this.#deps;
-    if (node === nodeId) return own.isLeaving;
+  /** Returns the node's rank. Every choice among nodes prefers a lower one. */
+  rankOf(node: number): ReturnType<RankOf> {
+    const { impaired, metadata, nodeId, own, peers, unavailableNodes } = this.#deps;
+    if (impaired().has(node)) return RANK.impaired;
+    if (node === nodeId) return own.isLeaving ? RANK.withdrawn : RANK.healthy;
+    if (!peers.isConnected(node)) return RANK.disconnected;
     const info = metadata().nodes.get(node);
-    return info === undefined || unavailableNodes.has(info) ||
-      (peers.isConnected(node) && !peers.isConnectedTo(node, info.nodeEpoch));
+    const isRegistered = info !== undefined && peers.isConnectedTo(node, info.nodeEpoch);
+    return isRegistered && !unavailableNodes.has(info) ? RANK.healthy : RANK.withdrawn;
   }
 
   /** Whether the node is connected and has had recent contact. It may be draining or stopping. */
@@ -164,17 +173,12 @@ export class Liveness {
     return inContact.length >= needed && withSpace.length < needed;
   }
 
+  #unimpaired(nodes: readonly number[]): number[] {
+    return nodes.filter((id) => this.rankOf(id) !== RANK.impaired);
+  }
+
   #failoverAtMs(node: number): number {
     const { unavailableNodes, metadata } = this.#deps;
     return unavailableNodes.failoverAtMs(metadata().nodes.get(node));
   }
-}
-
-/** Returns the nodes that are not impaired, or all of them if there is none. */
-export function preferHealthy(
-  nodes: readonly number[],
-  { isImpaired }: Pick<LivenessDeps, "isImpaired">,
-): number[] {
-  const healthy = nodes.filter((id) => !isImpaired?.(id));
-  return healthy.length > 0 ? healthy : [...nodes];
 }

@@ -24,6 +24,7 @@ class Group {
   readonly stalledMs: Map<number, number> = new Map();
   /** The node epoch of each node that is not running in its registered epoch. */
   readonly nodeEpochs: Map<number, string> = new Map();
+  readonly impaired: Map<number, string> = new Map();
   readonly own = { isLeaving: false, isDiskFull: false };
   readonly liveness: Liveness;
   readonly placer: Placer;
@@ -57,6 +58,7 @@ class Group {
         failoverAtMs,
       },
       own: this.own,
+      impaired: () => this.impaired,
       clock: this.clock,
       config: CONFIG,
     });
@@ -189,7 +191,7 @@ Deno.test("RaftLeadership steps down when a peer rejects this node, at a limited
   const leadership = new RaftLeadership({
     nodeId: 1,
     raft: fake(raft),
-    availableNodes: () => [1, 2, 3],
+    leaderNodes: () => [1, 2, 3],
     clock,
   });
   await leadership.stepDownIfRejected();

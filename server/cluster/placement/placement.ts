@@ -15,7 +15,7 @@ import type {
 import { isInternal, openSegmentOf } from "../../metadata/mod.ts";
 import type { Placement, Succession } from "../../replication/mod.ts";
 import { firstLeaders, rotatingLeader, stickyLeader } from "./leader_balance.ts";
-import { type Liveness, type LivenessDeps, preferHealthy } from "./liveness.ts";
+import type { Liveness } from "./liveness.ts";
 import { type SegmentKey, Topology } from "./topology.ts";
 import type { Volumes } from "./volumes.ts";
 
@@ -72,12 +72,15 @@ export function placeReplicas(
 }
 
 /** A snapshot of the candidate nodes. */
-type Nodes = Required<Pick<Candidates, "all" | "available" | "leaving" | "topology">>;
+type Nodes = Required<Pick<Candidates, "all" | "available" | "leaving" | "topology">> & {
+  /** See `Liveness.leaderNodes`. */
+  healthy: readonly number[];
+};
 
 /** Dependencies of {@link Placer}. */
-export interface PlacerDeps extends Pick<LivenessDeps, "isImpaired"> {
+export interface PlacerDeps {
   metadata: () => MetadataState;
-  liveness: Pick<Liveness, "isLive" | "availableNodes">;
+  liveness: Pick<Liveness, "isLive" | "availableNodes" | "leaderNodes">;
   volumes: Pick<Volumes, "of">;
 }
 
@@ -110,7 +113,7 @@ export class Placer {
   ): FirstNodes[] {
     const { partitions: { size: turn } } = this.#deps.metadata();
     const nodes = this.#nodes();
-    const healthy = preferHealthy(nodes.available, this.#deps);
+    const { healthy } = nodes;
     const available = nodes.topology.leadersAmong(healthy);
     const firstIndex = topic?.partitions.length ?? 0;
     return firstLeaders(partitions, { available, leads: topic?.leads, turn }).map((fallback, i) => {
@@ -128,13 +131,13 @@ export class Placer {
     { leader = null, leadership = "keep" }: Succession = {},
   ): Placement {
     const nodes = this.#nodes();
-    if (leader !== null && nodes.available.includes(leader)) {
+    if (leader !== null && nodes.healthy.includes(leader)) {
       return this.#placeAfter(partition, { leader, nodes, advertised: [] });
     }
     const { advertisedLeader, topic } = partition;
     const isSingle = topic.partitions.length === 1;
     if (leadership === "return") {
-      const leaders = nodes.topology.leadersAmong(preferHealthy(nodes.available, this.#deps));
+      const leaders = nodes.topology.leadersAmong(nodes.healthy);
       const next = leaders.find((id) => id === advertisedLeader) ??
         this.#nextLeader(partition, { ...nodes, mayStay: true });
       return this.#placeAfter(partition, { leader: next, nodes, advertised: [] });
@@ -153,30 +156,31 @@ export class Placer {
    */
   placeMany(): (partition: PartitionInfo) => Placement {
     const nodes = this.#nodes();
-    const { available, topology } = nodes;
-    return (partition) => {
-      const { leader } = openSegmentOf(partition);
-      const others = available.filter((id) => id !== leader);
-      const leaders = others.length > 0 ? others : available;
-      const next = this.#nextLeader(partition, { available: leaders, topology, mayStay: false });
-      const advertised = [partition.advertisedLeader];
-      return this.#placeAfter(partition, { leader: next, nodes, advertised });
-    };
+    return (partition) => this.#placeElsewhere(partition, nodes);
   }
 
-  /** Chooses the partition's next leader from `available`. */
+  /** Places the next segment under another leader, if there is a healthy one. */
+  #placeElsewhere(partition: PartitionInfo, nodes: Nodes): Placement {
+    const { leader } = openSegmentOf(partition);
+    const others = nodes.healthy.filter((id) => id !== leader);
+    const healthy = others.length > 0 ? others : nodes.healthy;
+    const next = this.#nextLeader(partition, { ...nodes, healthy, mayStay: false });
+    const advertised = [partition.advertisedLeader];
+    return this.#placeAfter(partition, { leader: next, nodes, advertised });
+  }
+
+  /** Chooses the partition's next leader from `healthy`. */
   #nextLeader(
     partition: PartitionInfo,
-    { available: all, mayStay, topology }: Pick<Nodes, "available" | "topology"> & {
+    { healthy, mayStay, topology }: Pick<Nodes, "healthy" | "topology"> & {
       mayStay: boolean;
     },
   ): number {
-    const available = preferHealthy(all, this.#deps);
     const { leads, queues } = this.#deps.metadata();
     const { assigned, topic: { partitions } } = partition;
     const { leader: current } = openSegmentOf(partition);
     // An explicit assignment takes priority over free space.
-    const leaders = assigned === undefined ? topology.leadersAmong(available) : available;
+    const leaders = assigned === undefined ? topology.leadersAmong(healthy) : healthy;
     // Keep a leader that has state outside the log: group members, or the leases of queue messages.
     const hasLeaderState = isInternal(partition.name) || queues.of(partition.topic.name).size > 0;
     if (hasLeaderState && leaders.includes(current)) return current;
@@ -204,7 +208,7 @@ export class Placer {
     const open = openSegmentOf(partition);
     const key = { partition: name, segment: open.number + 1 };
     const replicas = placeReplicas(leader, { ...nodes, assigned, replicationFactor }, key);
-    const healthy = preferHealthy(nodes.available, this.#deps);
+    const { healthy } = nodes;
     const advertisedLeader = advertised.find((id) => id !== undefined && healthy.includes(id)) ??
       leader;
     if (advertisedLeader === leader || assigned !== undefined) return { leader, replicas };
@@ -217,6 +221,7 @@ export class Placer {
     return {
       all: [...nodes.keys()].filter((id) => !draining.has(id)),
       available: liveness.availableNodes(),
+      healthy: liveness.leaderNodes(),
       leaving: [...draining].filter((id) => liveness.isLive(id)),
       topology: this.topology(),
     };

@@ -14,7 +14,11 @@ function cluster(zones: string, low: readonly number[] = []) {
   const state = stateAfter([...zones].map((zone, i) => ({ ...registration(i + 1), zone })));
   const placer = new Placer({
     metadata: () => state,
-    liveness: { availableNodes: () => [...state.nodes.keys()], isLive: () => true },
+    liveness: {
+      availableNodes: () => [...state.nodes.keys()],
+      leaderNodes: () => [...state.nodes.keys()],
+      isLive: () => true,
+    },
     volumes: { of: (id) => ({ sizeBytes: 100, freeBytes: low.includes(id) ? 9 : 50 }) },
   });
   return { state, placer };

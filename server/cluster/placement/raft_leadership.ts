@@ -16,7 +16,7 @@ const STEP_DOWN_EVERY_MS = 30_000;
 export interface RaftLeadershipDeps {
   nodeId: number;
   raft: Pick<RaftNode, "resign" | "status" | "transferLeadership">;
-  availableNodes: () => number[];
+  leaderNodes: () => number[];
   clock: Pick<Clock, "nowMs">;
 }
 
@@ -31,18 +31,18 @@ export class RaftLeadership {
 
   /** Transfers leadership to another available voter. Does nothing if there is none or this node is not the leader. */
   async transfer(): Promise<void> {
-    const { availableNodes, nodeId, raft } = this.#deps;
+    const { leaderNodes, nodeId, raft } = this.#deps;
     const { config, role } = raft.status;
     if (role !== "leader") return;
-    const next = nextLeader(nodeId, availableNodes().filter((id) => config.voters.includes(id)));
+    const next = nextLeader(nodeId, leaderNodes().filter((id) => config.voters.includes(id)));
     if (next === nodeId) return;
     await raft.transferLeadership(next, { timeoutMs: TRANSFER_TIMEOUT_MS });
   }
 
   /** Gives up leadership because this node is impaired. A transfer fails if the log can't reach the other node. */
   async yield(): Promise<void> {
-    const { availableNodes, nodeId, raft } = this.#deps, { voters } = raft.status.config;
-    const others = availableNodes().filter((id) => id !== nodeId && voters.includes(id));
+    const { leaderNodes, nodeId, raft } = this.#deps, { voters } = raft.status.config;
+    const others = leaderNodes().filter((id) => id !== nodeId && voters.includes(id));
     // Without their own majority, the others could only elect this node again.
     await this.transfer().catch(() => 2 * others.length > voters.length && raft.resign());
   }

@@ -39,7 +39,7 @@ const RAFT_CHANGE = { timeoutMs: REQUEST_TIMEOUT_MS };
 export const ZONE_WAIT_MS = 3_600_000;
 
 /** Dependencies of {@link Repair}. */
-export interface RepairDeps extends Pick<RepairView, "isLive" | "isLost"> {
+export interface RepairDeps extends Pick<RepairView, "isLive" | "isLost" | "rankOf"> {
   random: Random;
   nodeId: number;
   raft: RaftNode;
@@ -198,10 +198,17 @@ export class Repair {
   }
 
   #view(): RepairView {
-    const { clock, hasBucket, isLive, isLost, topology } = this.#deps;
+    const { clock, hasBucket, isLive, isLost, rankOf, topology } = this.#deps;
     const isFailing = clock.nowMs() - this.#bucketFailedMs < BUCKET_AVOIDED_MS;
     const bucket = hasBucket ? isFailing ? "failing" : "good" : undefined;
-    return { isLive, isLost, isAwaited: (id) => this.#isAwaited(id), topology: topology(), bucket };
+    return {
+      isLive,
+      isLost,
+      rankOf,
+      isAwaited: (id) => this.#isAwaited(id),
+      topology: topology(),
+      bucket,
+    };
   }
 
   #isAwaited(node: number): boolean {

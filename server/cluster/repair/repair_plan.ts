@@ -17,6 +17,7 @@ import type { Topology } from "../placement/mod.ts";
 import { BUCKET, FREE_DISK_RATIO_MIN, SLOTS_PER_NODE } from "../../replication/mod.ts";
 import { FREE_RATIO_FLOOR } from "./move_plan.ts";
 import type { NodeSlots } from "./node_slots.ts";
+import { RANK, type RankOf } from "../../common/mod.ts";
 import type { RepairStep } from "./repair_step.ts";
 
 /** Minimum number of live replicas that a segment needs to wait for an unresponsive zone. */
@@ -28,6 +29,7 @@ export interface RepairView {
   isLive: (node: number) => boolean;
   /** Whether the node has been absent long enough for its replicas to be replaced. */
   isLost: (node: number) => boolean;
+  rankOf: RankOf;
   /** Whether the node's entire zone is unresponsive and is expected to return. Default: false. */
   isAwaited?: ((node: number) => boolean) | undefined;
   topology: Topology;
@@ -236,7 +238,7 @@ function targetFor(
   subject: StepSubject & { segment: SegmentInfo; staying: readonly number[]; rotation: number },
   view: RepairView,
 ): number | undefined {
-  const { isLive, topology } = view;
+  const { isLive, rankOf, topology } = view;
   const { partition: { assigned, name }, resumesAt, rotation, segment, slots, staying } = subject;
   const live = [...state.nodes.keys()].filter((id) =>
     isLive(id) && !state.draining.has(id) && !segment.replicas.includes(id)
@@ -244,21 +246,25 @@ function targetFor(
   const floor = freeRatioFloorOf(state, segment, view);
   const withSpace = live.filter((id) => topology.freeRatioOf(id, segment.bytes ?? 0) >= floor);
   const candidates = withSpace.length > 0 ? withSpace : live;
-  if (resumesAt !== undefined && candidates.includes(resumesAt)) return resumesAt;
+  const rankMin = Math.min(...candidates.map(rankOf));
+  if (resumesAt !== undefined && candidates.includes(resumesAt) && rankOf(resumesAt) === rankMin) {
+    return resumesAt;
+  }
   const isAssigned = (id: number) => assigned?.includes(id) === true;
   const key = { partition: name, segment: segment.number };
   const ordered = topology.targets(key, { staying, candidates })
-    .sort((a, b) => Number(isAssigned(b)) - Number(isAssigned(a)));
+    .sort((a, b) => Number(isAssigned(b)) - Number(isAssigned(a)) || rankOf(a) - rankOf(b));
   const first = ordered[rotation % Math.max(1, ordered.length)];
   if (first === undefined || slots === undefined || rotation > 0) return first;
   return ordered.find((to) =>
     slots.inbound(to) < SLOTS_PER_NODE && isAssigned(to) === isAssigned(first) &&
+    rankOf(to) === rankOf(first) &&
     topology.isLowOnSpace(to) === topology.isLowOnSpace(first) &&
     topology.keepsSpread([...staying, first], { from: first, to })
   ) ?? first;
 }
 
-/** Chooses the source of a copy to `node`: the cheapest and least busy one first, and a different one per retry. */
+/** Chooses the source of a copy to `node`: by rank, cost and load, and a different one per retry. */
 export function sourceFor(
   state: MetadataState,
   subject: { segment: SegmentInfo; node: number; attempt: number; slots?: NodeSlots | undefined },
@@ -272,8 +278,10 @@ export function sourceFor(
   const costOf = (id: number) => id === BUCKET ? bucketCost : zoneOf(id) === zoneOf(node) ? 0 : 2;
   // Retries need a stable order, so that every source is tried.
   const loadOf = (id: number) => attempt === 0 ? slots?.outbound(id) ?? 0 : 0;
+  const bucketRank = view.bucket === "good" ? RANK.healthy : RANK.impaired;
+  const rankOf = (id: number) => id === BUCKET ? bucketRank : view.rankOf(id);
   const sources = allSourcesOf(segment, view)
-    .sort((a, b) => costOf(a) - costOf(b) || loadOf(a) - loadOf(b));
+    .sort((a, b) => rankOf(a) - rankOf(b) || costOf(a) - costOf(b) || loadOf(a) - loadOf(b));
   return sources[attempt % Math.max(1, sources.length)];
 }
 

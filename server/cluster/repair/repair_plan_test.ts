@@ -7,6 +7,7 @@ import { Topology } from "../placement/mod.ts";
 import { NodeSlots } from "./node_slots.ts";
 import { RepairList } from "./repair_list.ts";
 import { type RepairView, stepFor, targetReplicas, underReplication } from "./repair_plan.ts";
+import { RANK } from "../../common/mod.ts";
 import {
   creation,
   registration,
@@ -39,6 +40,7 @@ function viewOf(options: { dead?: number[]; lost?: number[]; zones?: string }): 
   return {
     topology: new Topology([...zones].map((zone, i) => ({ id: i + 1, zone }))),
     isLive: (id) => !dead.includes(id) && !lost.includes(id),
+    rankOf: () => RANK.healthy,
     isLost: (id) => lost.includes(id),
   };
 }
@@ -320,4 +322,17 @@ Deno.test("RepairList.steps() keeps all nodes busy, with at most two inbound and
   });
   assert.ok(steps.length >= 22, `${steps.length} of 24`);
   for (const id of nodes) assert.ok(slots.inbound(id) <= 2 && slots.outbound(id) <= 2);
+});
+
+Deno.test("stepFor() copies neither from nor to an impaired node, unless there is no other", () => {
+  const state = stateWith({ nodes: 5, replicas: [1, 2, 3], factor: 3 });
+  const planWith = (...impaired: number[]) =>
+    repairPlan(state, {
+      ...viewOf({ lost: [1] }),
+      rankOf: (id) => impaired.includes(id) ? RANK.impaired : RANK.healthy,
+    }, 9);
+  const copy = { kind: "copy", partition: "t", segment: 1 };
+  assert.deepEqual(planWith(2, 4), [{ ...copy, from: 3, node: 5 }]);
+  assert.deepEqual(planWith(3, 5), [{ ...copy, from: 2, node: 4 }]);
+  assert.deepEqual(planWith(2, 3, 4, 5), planWith());
 });

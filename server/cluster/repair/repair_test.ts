@@ -5,7 +5,7 @@ import { NO_JITTER } from "../../../tests/helpers/no_jitter.ts";
 import { silentJobs } from "../../../tests/helpers/silent_jobs.ts";
 import { type Logger, silentLogger } from "../../../world/mod.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
-import { BackgroundJobs, RejectedError } from "../../common/mod.ts";
+import { BackgroundJobs, RANK, RejectedError } from "../../common/mod.ts";
 import { type Change, type Command, type Metadata, MetadataState } from "../../metadata/mod.ts";
 import type { Digest } from "../../replication/mod.ts";
 import { Topology, type Volume } from "../placement/mod.ts";
@@ -91,6 +91,7 @@ function repairAt(
     clock,
     logger: deps.logger ?? silentLogger,
     isLive: (node) => !deps.lost.includes(node),
+    rankOf: () => RANK.healthy,
     isLost: (node) => deps.lost.includes(node),
     absentMs: (node) => deps.lost.includes(node) ? clock.nowMs() : 0,
   });
@@ -187,6 +188,7 @@ Deno.test("Repair does not remove a Raft member that is missing only from stale 
     clock,
     logger: silentLogger,
     isLive: () => true,
+    rankOf: () => RANK.healthy,
     isLost: () => false,
   });
   repair.start();

@@ -170,6 +170,7 @@ export type BackupNeeds = Pick<
   | "crc32c"
   | "isDiskFull"
   | "isLive"
+  | "rankOf"
   | "isRaftLeader"
   | "jobs"
   | "link"

@@ -239,14 +239,14 @@ export class Uploads {
     );
   }
 
-  /** Chooses the replica to upload from. The segment's leader is preferred, because its page cache has the data. */
+  /** Chooses the replica to upload from. Within a rank, the leader is preferred: its page cache has the data. */
   #replicaFor(segment: SegmentInfo, except: readonly number[]): number | undefined {
-    const { clock, everyMs, isLive } = this.#context;
+    const { clock, everyMs, isLive, rankOf } = this.#context;
     const sinceMs = clock.nowMs() - AVOIDED_CYCLES * everyMs;
-    const rankOf = (node: number) =>
+    const costOfNode = (node: number) =>
       (this.#failedMs.get(node) ?? -Infinity) > sinceMs ? 2 : Number(node !== segment.leader);
     return segment.replicas.filter((node) => !except.includes(node) && isLive(node))
-      .sort((a, b) => rankOf(a) - rankOf(b))[0];
+      .sort((a, b) => rankOf(a) - rankOf(b) || costOfNode(a) - costOfNode(b))[0];
   }
 
   /** Runs uploads on one node. Stops after the first failure of the node or of its bucket access. */

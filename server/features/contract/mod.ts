@@ -16,6 +16,7 @@ import type {
   NodeConfig,
   NodeSettingValues,
   Operation,
+  RankOf,
   RequestBugs,
   SettingChanges,
   SettingValues,
@@ -88,6 +89,7 @@ export interface BaseContext extends NodeComponents {
   readonly meter: AppendMeter;
   readonly metadata: Metadata;
   readonly isLive: (node: number) => boolean;
+  readonly rankOf: RankOf;
   readonly isRaftLeader: () => boolean;
   /** Whether clients need no login. */
   readonly isOpen: () => boolean;

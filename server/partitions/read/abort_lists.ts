@@ -159,7 +159,7 @@ async function readFromAnySource(
         }, or use read_uncommitted`,
     );
   }
-  const rank = (node: number) => node === nodeId ? 0 : routes.isResponsive(node) ? 1 : 2;
+  const rank = (node: number) => node === nodeId ? -1 : routes.rankOf(node);
   const { known } = requested;
   let failure: unknown;
   const sources = requested.replicas.toSorted((a, b) => rank(a) - rank(b));

@@ -4,6 +4,7 @@ import { newReadMemory } from "../../../tests/helpers/read_memory.ts";
 import { findAborts } from "./abort_lists.ts";
 import type { Routes } from "../routing/routes.ts";
 import { abortList } from "../../replication/mod.ts";
+import { RANK } from "../../common/mod.ts";
 import { encodeField } from "../../../world/mod.ts";
 
 Deno.test("findAborts() evicts the oldest lists above half of the cache", async () => {
@@ -19,7 +20,7 @@ Deno.test("findAborts() evicts the oldest lists above half of the cache", async 
     ...newReadMemory(undefined, 2 * bytesMax),
     nodeId: 1,
     peers,
-    isResponsive: () => true,
+    rankOf: () => RANK.healthy,
     segments: {},
     partitionNow: () => undefined,
   });

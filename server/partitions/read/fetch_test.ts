@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { fake } from "../../../tests/helpers/fake.ts";
 import { batchOf, type Log } from "../../../storage/mod.ts";
 import { newReadMemory } from "../../../tests/helpers/read_memory.ts";
-import { OffsetOutOfRangeError } from "../../common/mod.ts";
+import { OffsetOutOfRangeError, RANK } from "../../common/mod.ts";
 import type { PartitionInfo } from "../../metadata/mod.ts";
 import { NO_TRANSACTIONS, type OpenSegment } from "../../replication/mod.ts";
 import { emptyFetchFrom, fetchPartition } from "./fetch.ts";
@@ -89,7 +89,7 @@ Deno.test("readAsLeader() reads committed messages from a follower if they aren'
   Object.assign(routes, {
     nodeId: 1,
     zones: NO_ZONES,
-    isResponsive: () => true,
+    rankOf: () => RANK.healthy,
     peers: { call: () => Promise.resolve(reply) },
     segments: { ...routes.segments, requireReplica },
   });

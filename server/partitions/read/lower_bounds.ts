@@ -7,7 +7,7 @@
  * @module
  */
 
-import { withLimit } from "../../common/mod.ts";
+import { RANK, withLimit } from "../../common/mod.ts";
 import { leaderEpochOf, openSegmentOf, type PartitionInfo } from "../../metadata/mod.ts";
 import type { Watermarks } from "../routing/messages.ts";
 import type { Routes } from "../routing/routes.ts";
@@ -67,7 +67,7 @@ export async function refreshWatermarks(
   const sentMs = routes.clock.nowMs();
   const byLeader = Map.groupBy(partitions, (info) => openSegmentOf(info).leader);
   await Promise.all(Array.from(byLeader, async ([leader, infos]) => {
-    if (leader !== routes.nodeId && !routes.isResponsive(leader)) return;
+    if (leader !== routes.nodeId && routes.rankOf(leader) > RANK.withdrawn) return;
     // Skip a partition with an overdue request, so that a stalled leader doesn't delay every fetch.
     const queried = infos.map((info) => ({ name: info.name, followed: routes.followed.of(info) }))
       .filter(({ followed }) =>

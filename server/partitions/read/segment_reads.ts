@@ -189,7 +189,7 @@ export async function readLocalReplica(
 
 /** Tries each remote replica. `failure` is the error from the local replica, if any. */
 async function callReplicas(
-  { isResponsive, nodeId, peers, zones }: Routes,
+  { nodeId, peers, rankOf, zones }: Routes,
   { segment, memory, failure }: {
     segment: OpenReplicaSet | SegmentInfo;
     memory: ResponseMemory | undefined;
@@ -203,8 +203,8 @@ async function callReplicas(
         `backup: seek past it (walrus cli state ${request.partition} shows its offsets)`,
     );
   }
-  // Prefer responsive nodes, and then the local zone.
-  const rank = (id: number) => (isResponsive(id) ? 0 : 2) + Number(zones.isRemote(id));
+  // Prefer the best rank, and then the local zone.
+  const rank = (id: number) => 2 * rankOf(id) + Number(zones.isRemote(id));
   const others = segment.replicas.filter((id) => id !== nodeId).sort((a, b) => rank(a) - rank(b));
   const options = { timeoutMs: REQUEST_TIMEOUT_MS, memory };
   let rejection: RemoteError | undefined;

@@ -11,7 +11,7 @@ import {
 import { newReadMemory } from "../../../tests/helpers/read_memory.ts";
 import { newDrive, open } from "../../../tests/helpers/storage/mod.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
-import { rejectionOf, UnavailableError } from "../../common/mod.ts";
+import { RANK, rejectionOf, UnavailableError } from "../../common/mod.ts";
 import { DecompressionBudget } from "../../records/mod.ts";
 import type { Segments } from "../../replication/mod.ts";
 import { RemoteError } from "../../rpc/mod.ts";
@@ -156,7 +156,7 @@ Deno.test("readSegment() tries connected nodes first", async () => {
     nodeId: 1,
     peers,
     zones: NO_ZONES,
-    isResponsive: (node: number) => node === 4,
+    rankOf: (node: number) => node === 4 ? RANK.healthy : RANK.impaired,
   });
   const segment = fake<SegmentInfo>({ number: 7, replicas: [2, 3, 4] });
   const request = { partition: "t", segment: 7, offset: 0, count: 1, maxBytes: 100 };
@@ -179,7 +179,7 @@ Deno.test("readSegment() finds a segment that has moved while local metadata is 
     },
     partitionNow: () => ({ segments }),
     zones: NO_ZONES,
-    isResponsive: () => true,
+    rankOf: () => RANK.healthy,
     peers: {
       call: (node: number) =>
         node === 3
@@ -203,7 +203,7 @@ Deno.test("CursorSource retains prefetched messages until it has returned all of
     decompression: new DecompressionBudget(new SimClock()),
     ...withSealed({ baseOffset: 0, count: 2 }),
     zones: NO_ZONES,
-    isResponsive: () => true,
+    rankOf: () => RANK.healthy,
     peers: {
       call: () => Promise.resolve(encodeResponse({ ...packed.copy(), firstOffset: 0 })),
     },
@@ -288,7 +288,7 @@ Deno.test("CursorSource returns individual messages of a batch, and decompresses
     decompression: new DecompressionBudget(new SimClock()),
     ...withSealed({ baseOffset: 10, count: 3 }),
     zones: NO_ZONES,
-    isResponsive: () => true,
+    rankOf: () => RANK.healthy,
     peers: { call: reply },
   });
   const reader = new CursorSource(routes, "t");

@@ -14,6 +14,7 @@ import {
   NotLeaderError,
   OutcomeUnknownError,
   type PartitionWithEpoch,
+  type RankOf,
   REQUEST_TIMEOUT_MS,
   SegmentClosedError,
   TopicRecreatedError,
@@ -67,8 +68,7 @@ export interface RoutesDeps {
   metadata: Metadata;
   segments: Segments;
   peers: Peers;
-  /** See `NodeHealth.impaired`. Default: no node. */
-  isImpaired?: (node: number) => boolean;
+  rankOf: RankOf;
   clock: Clock;
   random: Random;
   crc32c: Crc32c;
@@ -122,8 +122,7 @@ export class Routes {
   readonly crc32c: Crc32c;
   readonly segments: Segments;
   readonly peers: Peers;
-  /** Whether a peer is connected and not impaired. A read from any other one may cost a full timeout. */
-  readonly isResponsive: (node: number) => boolean;
+  readonly rankOf: RankOf;
   readonly topicIds: TopicIds;
   readonly decompression: DecompressionBudget;
   readonly memory: MemoryBudget;
@@ -152,7 +151,7 @@ export class Routes {
     this.nodeId = deps.nodeId;
     this.segments = deps.segments;
     this.peers = deps.peers;
-    this.isResponsive = (node) => deps.peers.isConnected(node) && !deps.isImpaired?.(node);
+    this.rankOf = deps.rankOf;
     this.topicIds = new TopicIds(deps.clusterId);
     this.decompression = deps.decompression;
     this.memory = deps.memory;

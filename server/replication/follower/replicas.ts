@@ -426,7 +426,7 @@ export class Replicas {
       if (replica !== undefined) this.#completionJob.forget(segmentSubject(replica));
       this.#live.delete(name);
     }
-    const held = names.filter((name) => store.get(name) !== undefined && !isDeleteDeferred?.(name));
+    const held = names.filter((name) => store.get(name) !== undefined && !isDeleteDeferred(name));
     try {
       // Concurrent deletions share syncs.
       for (let i = 0; i < held.length; i += DELETES_MAX) {
@@ -492,7 +492,7 @@ export class Replicas {
     if (replaced !== null) return !this.#live.has(replaced);
     const target = parseSegmentLogName(name);
     if (target === null) return false;
-    if (this.#deps.metadata().isGone(target)) return !this.#deps.isDeleteDeferred?.(name);
+    if (this.#deps.metadata().isGone(target)) return !this.#deps.isDeleteDeferred(name);
     return !this.#live.has(name) && !this.#unregisteredCopies.has(name) &&
       this.#isOnOtherNodes(target);
   }

@@ -60,7 +60,7 @@ export interface ReplicasDeps {
   /** Memory for chunks in flight, in bytes. Default: the `copies` part of the default memory budget. */
   copyBytesMax?: number;
   /** Whether deletion of an obsolete log is deferred. If so, the provider must call `segmentsRemoved()` later. */
-  isDeleteDeferred?: (name: string) => boolean;
+  isDeleteDeferred: (name: string) => boolean;
   /** Names of logs that may use the reserved space on a full disk, because a recovery is waiting for their tails. */
   urgent?: Set<string>;
   clock: Clock;

@@ -32,6 +32,7 @@ async function holderOf(state: MetadataState, copy: OtherReplicas["copy"]) {
   const store = await open(drive, { limits: {} });
   const digests: Map<string, Digest> = new Map();
   const replicas = new Replicas({
+    isDeleteDeferred: () => false,
     random: NO_JITTER,
     jobs: silentJobs(clock),
     nodeId: 2,

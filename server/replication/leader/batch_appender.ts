@@ -91,12 +91,12 @@ export interface BatchAppenderDeps {
    * next segment can load the table from any replica.
    */
   onUnreadable: () => void;
-  /** Returns the offset at which the last seal with possible data loss ended. Default: 0. */
-  lastLossOffset?: () => number;
+  /** Returns the offset at which the last seal with possible data loss ended, or 0. */
+  lastLossOffset: () => number;
   /** Whether the topic currently uses `LogAppendTime`. Default: false. */
   hasAppendTime?: () => boolean;
-  /** Returns the topic's current metadata. By default, it is no copy of a mirror. */
-  topic?: () => Pick<TopicInfo, "mirror" | "name"> | undefined;
+  /** Returns the topic's current metadata, or `undefined` if it is deleted. */
+  topic: () => Pick<TopicInfo, "mirror" | "name"> | undefined;
   /** Default: {@link TABLE_EVERY_BYTES}. */
   tableEveryBytes?: number | undefined;
   /** Default: {@link ABORT_BATCH_SIZE}. */
@@ -199,7 +199,7 @@ export class BatchAppender {
     const { baseOffset, topic, writer } = this.#deps;
     for (let wait = writer.mustWait(); wait !== null; wait = writer.mustWait()) await wait;
     // ⛔ MR1, MR2. No `await` may separate these checks from the append.
-    if (topic?.()?.mirror === undefined) throw new RejectedError("the topic is no longer mirrored");
+    if (topic()?.mirror === undefined) throw new RejectedError("the topic is no longer mirrored");
     const end = baseOffset + writer.log.endOffset;
     if (offset !== end) throw new RejectedError(`the copy ends at offset ${end}, not ${offset}`);
     writer.requireCapacityFor(records.bytes.length);
@@ -299,7 +299,7 @@ export class BatchAppender {
     };
     let aborts: AbortList | null = null;
     // ⛔ In the same epoch, this transaction has continued the earlier one. Its commit must not reveal that part.
-    const unknownEnd = isEarlier ? this.#deps.lastLossOffset?.() ?? 0 : 0;
+    const unknownEnd = isEarlier ? this.#deps.lastLossOffset() : 0;
     const last = end.isCommit ? unknownEnd - 1 : offset;
     if (openFrom !== null && openFrom <= last) {
       aborts = this.#abortListWith({ producerId: end.producerId, first: openFrom, last });
@@ -365,7 +365,7 @@ export class BatchAppender {
     { begins, isSequenced }: { begins?: ProducerTransaction | undefined; isSequenced: boolean },
   ): void {
     const { writer } = this.#deps;
-    requireUnmirrored(this.#deps.topic?.());
+    requireUnmirrored(this.#deps.topic());
     assert(
       !isSequenced || this.#rollbacks === writer.rollbacks,
       "S1: the producer table has no batch that the log has rolled back",

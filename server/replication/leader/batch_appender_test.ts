@@ -67,6 +67,8 @@ async function setUp(
   let inheritedCount = 0;
   const appenderOf = (writer: SegmentWriter) =>
     new BatchAppender({
+      topic: () => undefined,
+      lastLossOffset: () => 0,
       writer,
       clock,
       budget,

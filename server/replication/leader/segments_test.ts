@@ -70,6 +70,7 @@ class Lone {
       rejectedByReplicas: () => {},
     };
     const replicas = new Replicas({
+      isDeleteDeferred: () => false,
       random: NO_JITTER,
       jobs: silentJobs(clock),
       nodeId: 1,

@@ -65,15 +65,16 @@ const LOG_MESSAGES = {
 } as const satisfies Record<string, AggregatedText>;
 
 /** Dependencies of {@link Failover}. */
-export interface FailoverDeps extends Omit<RecoveryDeps, "timers" | "stampMs" | "onMayHaveLost"> {
+export interface FailoverDeps
+  extends Omit<RecoveryDeps, "isDown" | "timers" | "stampMs" | "onMayHaveLost"> {
   clock: Clock;
   random: Random;
   jobs: BackgroundJobs;
   isRaftLeader: () => boolean;
   /** Time until the node is considered down, in milliseconds. 0 or less if it is down, and Infinity for this node. */
   failoverMsLeft: (node: number) => number;
-  /** See `Liveness.mustYield`. Default: no node. */
-  mustYield?: (node: number) => boolean;
+  /** See `Liveness.mustYield`. */
+  mustYield: (node: number) => boolean;
 }
 
 /** The backoff state of a failed recovery. It may have to wait a long time for a node. */
@@ -212,7 +213,7 @@ export class Failover {
       if (!state.partitions.has(partition)) this.#failures.delete(partition);
     }
     const nowMs = clock.nowMs();
-    const yielding = new Set(state.nodes.keys().filter((id) => this.#deps.mustYield?.(id)));
+    const yielding = new Set(state.nodes.keys().filter((id) => this.#deps.mustYield(id)));
     const due: DueRecovery[] = [];
     const retries: (DueRecovery & { failure: Failure })[] = [];
     for (const info of state.partitions.values()) {

@@ -4,7 +4,7 @@ import { NO_JITTER } from "../../../tests/helpers/no_jitter.ts";
 import { type Logger, silentLogger } from "../../../world/mod.ts";
 import { silentJobs } from "../../../tests/helpers/silent_jobs.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
-import { DEFAULT_TIMEOUTS, RejectedError } from "../../common/mod.ts";
+import { DEFAULT_TIMEOUTS, RANK, RejectedError } from "../../common/mod.ts";
 import { type Command, type Metadata, MetadataState, openSegmentOf } from "../../metadata/mod.ts";
 import { Failover } from "./failover.ts";
 import { creation, registration } from "../../../tests/helpers/metadata/mod.ts";
@@ -48,6 +48,9 @@ function setUp({
     transactions: null,
   };
   const failover = new Failover({
+    rankOf: () => RANK.healthy,
+    mustYield: () => false,
+    backedUpEnd: () => undefined,
     timeouts: DEFAULT_TIMEOUTS,
     random: NO_JITTER,
     jobs: silentJobs(clock),

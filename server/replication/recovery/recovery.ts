@@ -13,6 +13,8 @@ import { assert, type Logger, type SharedTimers, type Timer } from "../../../wor
 import {
   errorCodeOf,
   type FailureTimeouts,
+  RANK,
+  type RankOf,
   RejectedError,
   UnavailableError,
 } from "../../common/mod.ts";
@@ -48,13 +50,12 @@ export interface RecoveryLink {
 export interface RecoveryDeps {
   metadata: Metadata;
   link: RecoveryLink;
-  /** Whether a copy from or to the node would probably fail, or be slow. */
-  isImpaired?: (node: number) => boolean;
+  rankOf: RankOf;
   /** Whether no response can be expected from the node. */
-  isDown?: (node: number) => boolean;
+  isDown: (node: number) => boolean;
   placeNext: (partition: PartitionInfo) => Placement;
   /** Returns how much of an open segment the backup has, or `undefined` without a backup. */
-  backedUpEnd?: (
+  backedUpEnd: (
     open: { partition: PartitionInfo; segment: SegmentInfo },
   ) => Promise<Pick<FenceResponse, "entries" | "length">> | undefined;
   /** Returns the timestamp for a seal. See `wallTimestampMs`. */
@@ -104,13 +105,13 @@ export async function recoverSegment(deps: RecoveryDeps, target: SegmentTarget):
   // ⛔ Only an operator's declaration gives up the records of replicas that don't respond.
   if (responses.length === 0 && haveAllResponded(responses, replicaSet)) {
     // A salvage then fetches the records from the backup, and determines their size and state.
-    const end = await deps.backedUpEnd?.({ partition: partition!, segment: info }) ??
+    const end = await deps.backedUpEnd({ partition: partition!, segment: info }) ??
       EMPTY_SEAL.longest;
     const hasState = end.length > end.entries;
     const longest = { ...EMPTY_SEAL.longest, ...end, hasProducers: hasState, hasQueues: hasState };
     return await seal(deps, target, { longest, responses: [longest], mayHaveLost: true });
   }
-  const healthy = responses.filter(({ node }) => !deps.isImpaired?.(node));
+  const healthy = responses.filter(({ node }) => deps.rankOf(node) !== RANK.impaired);
   await sealLongest(deps, target, {
     ...replicaSet,
     responses: isQuorum(healthy, replicaSet)
@@ -340,9 +341,9 @@ function fenceReplicas(
       deps.link.fence(node, target).then((response) => {
         responses.push({ node, ...response });
         if (--pending === 0) return finish();
-        const healthy = responses.filter(({ node }) => !deps.isImpaired?.(node));
+        const healthy = responses.filter(({ node }) => deps.rankOf(node) !== RANK.impaired);
         const isLast = () =>
-          replicas.every((id) => responses.some(({ node }) => node === id) || deps.isDown?.(id));
+          replicas.every((id) => responses.some(({ node }) => node === id) || deps.isDown(id));
         const counted = healthy.length < responses.length && isLast() ? responses : healthy;
         if (isQuorum(counted, { replicas, permanentlyLost })) {
           straggler ??= deps.timers.after(STRAGGLER_MS, () => finish());

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { fake } from "../../../tests/helpers/fake.ts";
 import { SharedTimers, silentLogger } from "../../../world/mod.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
-import { DEFAULT_TIMEOUTS, RejectedError, RemoteCorruptionError } from "../../common/mod.ts";
+import { DEFAULT_TIMEOUTS, RANK, RejectedError, RemoteCorruptionError } from "../../common/mod.ts";
 import { type Command, type Metadata, openSegmentOf } from "../../metadata/mod.ts";
 import { majorityOf } from "../../../raft/mod.ts";
 import { needsRecovery } from "./failover.ts";
@@ -15,6 +15,9 @@ import {
   sealing,
   stateAfter,
 } from "../../../tests/helpers/metadata/mod.ts";
+
+/** Healthy nodes without a backup. */
+const HEALTHY = { rankOf: () => RANK.healthy, isDown: () => false, backedUpEnd: () => undefined };
 
 function response(node: number, length: number, isCertain = true) {
   return {
@@ -109,6 +112,7 @@ function fullLink(link: Link): RecoveryLink {
 
 function recoveryOf(metadata: Metadata, link: Link, clock: SimClock) {
   return recoverSegment({
+    ...HEALTHY,
     timeouts: DEFAULT_TIMEOUTS,
     metadata,
     link: fullLink(link),
@@ -399,7 +403,13 @@ Deno.test("recoverSegment() seals a segment whose only node had just been remove
   const timers = new SharedTimers(new SimClock());
   const parts = { metadata, link, stampMs: () => 0, timers, logger: silentLogger };
   const placeNext = () => ({ leader: 2, replicas: [2] });
-  await recoverSegment({ ...parts, link: fullLink(link), placeNext, timeouts: DEFAULT_TIMEOUTS }, {
+  await recoverSegment({
+    ...HEALTHY,
+    ...parts,
+    link: fullLink(link),
+    placeNext,
+    timeouts: DEFAULT_TIMEOUTS,
+  }, {
     partition: "t",
     segment: 2,
   });
@@ -428,7 +438,13 @@ Deno.test("recoverSegment() doesn't wait for nodes that were removed before the 
   const timers = new SharedTimers(new SimClock());
   const parts = { metadata, link, stampMs: () => 0, timers, logger: silentLogger };
   const placeNext = () => ({ leader: 1, replicas: [1] });
-  await recoverSegment({ ...parts, link: fullLink(link), placeNext, timeouts: DEFAULT_TIMEOUTS }, {
+  await recoverSegment({
+    ...HEALTHY,
+    ...parts,
+    link: fullLink(link),
+    placeNext,
+    timeouts: DEFAULT_TIMEOUTS,
+  }, {
     partition: "t",
     segment: 2,
   });

@@ -65,6 +65,7 @@ export class TestFollower {
     this.store = await openLogStore({ disk: this.drive.mount(), clock, random });
     this.fences = await Fences.open(this.store);
     this.replicas = new Replicas({
+      isDeleteDeferred: () => false,
       random: NO_JITTER,
       jobs: this.jobs,
       nodeId: 2,
