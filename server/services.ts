@@ -441,7 +441,7 @@ export class Services {
       serveAvailability({ metadata, unavailableNodes, answered }),
       secretRotation.endpoints,
       detector.endpoints,
-      health.endpoints,
+      ...health.endpoints,
       volumes.endpoints,
       laggingNodes.endpoints,
       serveReplicas(segments, clock),

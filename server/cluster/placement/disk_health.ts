@@ -6,7 +6,8 @@
 
 import type { LogStore } from "../../../storage/mod.ts";
 import type { Clock } from "../../../world/mod.ts";
-import type { HealthReport } from "./impairment.ts";
+import type { FailureTimeouts } from "../../common/mod.ts";
+import { type HealthReport, SLOW_DISK } from "./impairment.ts";
 
 /** Number of ticks for which a sample counts. */
 const WINDOW_TICKS = 60;
@@ -16,13 +17,16 @@ const SAMPLES = 5;
 const ERROR_LOGS = 3;
 /** Time for which `check` reports a read error, in milliseconds. */
 const ERROR_REPORT_MS = 60_000;
-/** Mean commit size above which the latency reflects the load and not the disk, in bytes. */
-const COMMIT_BYTES_MAX = 256 * 1024;
+/** Maximum number of samples from one commit that lasts several ticks. A report thus needs two such commits. */
+const COMMIT_SAMPLES_MAX = 3;
+/** Write rate above which a high latency reflects the load and not the disk, in bytes per millisecond. */
+const LOADED_BYTES_PER_MS = 20_000;
 
 /** Keeps the recent samples of commit latency and read errors. */
 export class DiskHealth {
   readonly #store: Pick<LogStore, "stats">;
   readonly #clock: Pick<Clock, "nowMs">;
+  readonly #tickMs: number;
   #readFailedMs = -Infinity;
   #isWriting = false;
   #before = { count: 0, sumMs: 0, bytes: 0 };
@@ -30,7 +34,14 @@ export class DiskHealth {
   #samples: { tick: number; latencyMs: number }[] = [];
   #errors: { tick: number; log: string }[] = [];
 
-  constructor({ clock, store }: { clock: Pick<Clock, "nowMs">; store: Pick<LogStore, "stats"> }) {
+  constructor(
+    { clock, store, timeouts }: {
+      clock: Pick<Clock, "nowMs">;
+      store: Pick<LogStore, "stats">;
+      timeouts: FailureTimeouts;
+    },
+  ) {
+    this.#tickMs = timeouts.failoverMs;
     this.#store = store;
     this.#clock = clock;
   }
@@ -56,18 +67,29 @@ export class DiskHealth {
   tick(isBusy: boolean): Pick<HealthReport, "commitMs" | "hasReadErrors"> {
     const { payloadBytes: bytes, commitLatency: { count, sumMs } } = this.#store.stats;
     const tick = this.#ticks++, before = this.#before, commits = count - before.count;
-    this.#before = { count, sumMs, bytes };
     this.#isWriting = commits > 0;
-    if (commits > 0 && !isBusy && bytes - before.bytes <= commits * COMMIT_BYTES_MAX) {
-      this.#samples.push({ tick, latencyMs: Math.ceil((sumMs - before.sumMs) / commits) });
+    if (commits > 0) this.#before = { count, sumMs, bytes };
+    if (commits > 0 && !isBusy) {
+      const spentMs = sumMs - before.sumMs;
+      const latencyMs = Math.ceil(spentMs / commits);
+      // A large commit is no sign of load: the slower the disk, the more appends each commit collects.
+      const isLoaded = latencyMs > SLOW_DISK.latencyMs &&
+        bytes - before.bytes > spentMs * LOADED_BYTES_PER_MS;
+      const length = Math.max(
+        1,
+        Math.min(Math.floor(latencyMs / this.#tickMs), COMMIT_SAMPLES_MAX),
+      );
+      if (!isLoaded) this.#samples.push(...Array.from({ length }, () => ({ tick, latencyMs })));
     }
     const samples = this.#samples = this.#samples.filter((each) => tick - each.tick < WINDOW_TICKS)
       .slice(-SAMPLES);
     this.#errors = this.#errors.filter((each) => tick - each.tick < WINDOW_TICKS);
+    const latenciesMs = samples.map(({ latencyMs }) => latencyMs);
+    const isSlow = (latencyMs: number) => latencyMs > SLOW_DISK.latencyMs;
+    // If all disks become slow together, this node's earlier samples must not count against the first that reports it.
+    const isOutdated = latenciesMs.slice(-2).every(isSlow) && !latenciesMs.every(isSlow);
     return {
-      commitMs: samples.length < SAMPLES
-        ? null
-        : Math.min(...samples.map(({ latencyMs }) => latencyMs)),
+      commitMs: samples.length < SAMPLES || isOutdated ? null : Math.min(...latenciesMs),
       hasReadErrors: this.#errors.length === ERROR_LOGS,
     };
   }

@@ -6,7 +6,7 @@
  */
 
 /** A disk is slow if its commits take longer than this many milliseconds, and this many times longer than on peers. */
-const SLOW_DISK = { latencyMs: 100, factor: 10 };
+export const SLOW_DISK = { latencyMs: 100, factor: 10 } as const;
 
 /** What a node has observed. */
 export interface HealthReport {
@@ -14,7 +14,7 @@ export interface HealthReport {
   readonly reached: number[];
   /** The peers to which the link is faulty. */
   readonly faulty: { peer: number; nodeEpoch: string }[];
-  /** The recent latency of small commits, in milliseconds. `null` if there were too few. */
+  /** The recent latency of commits, in milliseconds. `null` if there were too few, or if it is rising. */
   readonly commitMs: number | null;
   readonly hasReadErrors: boolean;
 }

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { DEFAULT_TIMEOUTS } from "../../common/mod.ts";
+import { DEFAULT_TIMEOUTS, RANK } from "../../common/mod.ts";
 import { fake } from "../../../tests/helpers/fake.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { type Command, MetadataState, type NodeInfo, openSegmentOf } from "../../metadata/mod.ts";
@@ -166,7 +166,7 @@ Deno.test("Placer assigns the next segment to the next available node, skipping 
   );
 });
 
-Deno.test("Placer assigns a recovered partition to another node, even if its leader is available", () => {
+Deno.test("Placer assigns a recovered or stalled partition to another node, even if its leader is available", () => {
   const { placer, state } = new Group(3);
   const partition = { leader: 2, replicas: [1, 2, 3] };
   state.apply(creation([1, 2, 3], { topic: "wide", partitions: [partition, partition] }), []);
@@ -175,6 +175,7 @@ Deno.test("Placer assigns a recovered partition to another node, even if its lea
     const { leader, replicas } = placer.placeMany()(info);
     assert.notEqual(leader, 2, info.name);
     assert.equal(replicas.length, 3);
+    assert.deepEqual(placer.placeNext(info, { leadership: "leave" }), { leader, replicas });
   }
   const alone = new Group(1);
   alone.state.apply(creation([1]), []);
@@ -224,4 +225,20 @@ Deno.test("Liveness.availableNodes() returns a restarted node only once its new 
   assert.deepEqual(group.liveness.availableNodes(), [1, 3]);
   group.apply(registration(2, { nodeEpoch: "next" }));
   assert.deepEqual(group.liveness.availableNodes(), [1, 2, 3]);
+});
+
+Deno.test("Liveness ranks the nodes, and lets an impaired one lead only if there is no other", () => {
+  const { goneMs, heardMs, impaired, liveness } = new Group(4);
+  goneMs.set(2, 0);
+  heardMs.set(3, -Infinity);
+  impaired.set(4, "slow");
+  assert.deepEqual([1, 2, 3, 4].map((id) => liveness.rankOf(id)), [
+    RANK.healthy,
+    RANK.withdrawn,
+    RANK.disconnected,
+    RANK.impaired,
+  ]);
+  assert.deepEqual([liveness.availableNodes(), liveness.leaderNodes()], [[1, 4], [1]]);
+  impaired.set(1, "slow");
+  assert.deepEqual([liveness.leaderNodes(), liveness.mustYield(4)], [[1, 4], false]);
 });

@@ -32,6 +32,7 @@ import {
   serve,
 } from "../../rpc/mod.ts";
 import { DiskHealth } from "./disk_health.ts";
+import { EchoRates } from "./echo_rate.ts";
 import { findImpaired, findSuspects, type HealthReport } from "./impairment.ts";
 
 /** Larger than a jumbo frame. */
@@ -48,11 +49,22 @@ const REPORT_TICKS = 5;
 const FLAPPING = { outages: 3, ticks: 30 };
 /** Delay of a tick at which the process counts as busy, in milliseconds. */
 const BUSY_MS = 25;
+/** A probe has stalled if it takes this many milliseconds longer than the link's fastest one. */
+const STALL_MS = 25;
+/** This node compares its links with its peers' link after stalls in this many of its last ticks. */
+const REPEATED_STALLS = { count: 3, ticks: 10 };
+/** Pause between two comparisons. */
+const COMPARE_EVERY_TICKS = 8;
+/** The slowdown at which this node's network becomes slow, and the one below which it is healthy again. */
+const SLOWDOWN = { begins: 10, ends: 4 };
+/** Time after which a slow network counts as healthy, if no comparison has succeeded. */
+const SLOW_TICKS = 45;
 
 const HEALTH_RPC = defineService("health", {
   /** Returns the node's report. The request is only padding. */
   probe: rpc<Uint8Array, HealthReport>({
     request: RAW,
+    allowsOneShot: true,
     response: binary(
       struct({
         reached: list(u32),
@@ -82,7 +94,8 @@ export interface NodeHealthDeps {
 /** The link to one process of a peer. */
 class Link {
   isProbing = false;
-
+  /** The duration of the fastest probe. */
+  probeMsMin = Infinity;
   /** The start of the current outage, or Infinity. */
   failingSince = Infinity;
   /** The number of recent outages. */
@@ -103,6 +116,11 @@ class Link {
     this.failedAt = now;
   }
 
+  reported(report: HealthReport, now: number): void {
+    this.report = report;
+    this.reportedAt = now;
+  }
+
   worked(now: number): void {
     this.failingSince = Infinity;
     if (now - this.failedAt >= FLAPPING.ticks) this.outages = 0;
@@ -111,10 +129,7 @@ class Link {
 
 /** This node's view of which nodes are impaired. */
 export class NodeHealth {
-  readonly endpoints: Endpoints = serve(HEALTH_RPC, {
-    probe: () => this.#report,
-    echo: () => PADDING,
-  });
+  readonly endpoints: readonly Endpoints[];
   readonly disk: DiskHealth;
   /** The reason for each impaired node. It may include this node, and nodes that are down. */
   impaired: ReadonlyMap<number, string> = new Map();
@@ -126,12 +141,24 @@ export class NodeHealth {
   #tie = { nodes: "", since: 0 };
   /** See {@link findSuspects}. */
   #suspects: ReadonlySet<number> = new Set();
+  readonly #rates: EchoRates;
+  /** The last ticks in which a probe stalled on a working link. */
+  #stalledAt: number[] = [];
+  /** The earliest start of the next comparison. Infinity while one runs. */
+  #compareAt = 0;
+  /** Until then, this node's network is slow, and it reports all of its links as faulty. */
+  #slowUntil = 0;
   #timer: Timer | null = null;
   #isRunning = false;
 
   constructor(deps: NodeHealthDeps) {
     this.#deps = deps;
     this.disk = new DiskHealth(deps);
+    this.#rates = new EchoRates(deps);
+    this.endpoints = [
+      serve(HEALTH_RPC, { probe: () => this.#report, echo: () => PADDING }),
+      this.#rates.endpoints,
+    ];
   }
 
   start(): void {
@@ -157,9 +184,11 @@ export class NodeHealth {
     this.#timer ??= clock.after(failoverMs, () => {
       this.#timer = null;
       this.#ticks++;
-      this.#report = { ...this.#report, ...this.disk.tick(clock.nowMs() - dueMs > BUSY_MS) };
+      const isBusy = clock.nowMs() - dueMs > BUSY_MS;
+      this.#report = { ...this.#report, ...this.disk.tick(isBusy) };
       this.#judge();
       for (const [peer, link] of this.#links) if (!link.isProbing) this.#probe(peer, link);
+      if (!isBusy) this.#maybeCompare();
       if (this.impaired.size > 0) onImpaired();
       this.#maybeSchedule();
     });
@@ -181,7 +210,7 @@ export class NodeHealth {
     this.#report = {
       ...this.#report,
       reached: [...this.#links.keys()].filter((id) => peers.hadContact(id, timeouts.connectionMs)),
-      faulty: links.filter(([, { isFaulty }]) => isFaulty).map((
+      faulty: links.filter(([, { isFaulty }]) => isFaulty || now < this.#slowUntil).map((
         [peer, { nodeEpoch }],
       ) => (
         {
@@ -229,18 +258,51 @@ export class NodeHealth {
     const isReached = await HEALTH_RPC.probe.call(peers, peer, padding, {
       timeoutMs: timeouts.failoverMs,
     }).then((report) => {
-      link.report = report;
-      link.reportedAt = this.#ticks;
+      link.reported(report, this.#ticks);
       return true;
     }, isResponse);
-    if ((isReached && !isSuspect) || await this.#echo(peer)) link.worked(this.#ticks);
-    else {
+    const probeMs = clock.nowMs() - startMs;
+    if (isReached) link.probeMsMin = Math.min(link.probeMsMin, probeMs);
+    if ((isReached && !isSuspect) || await this.#echo(peer)) {
+      link.worked(this.#ticks);
+      if (probeMs > link.probeMsMin + STALL_MS && !this.#stalledAt.includes(since)) {
+        this.#stalledAt = [...this.#stalledAt, since].slice(-REPEATED_STALLS.count);
+      }
+      if (!isReached) await this.#fetchReport(peer, link);
+    } else {
       // Timeouts are whole ticks, so they race with the tick's timer. Count a tick that is about to fire.
       const elapsedTicks = Math.round((clock.nowMs() - startMs) / timeouts.failoverMs);
       link.failed({ since, now: Math.min(since + elapsedTicks, this.#ticks + 1) });
     }
     link.isProbing = false;
     if (link.isFaulty && !wasFaulty) this.#judge(); // peers get the finding one tick earlier
+  }
+
+  /** Fetches the report on a new connection, because the probe waits behind replication. */
+  async #fetchReport(peer: number, link: Link): Promise<void> {
+    const { peers, timeouts: { failoverMs: timeoutMs } } = this.#deps;
+    const address = peers.addressOf(peer);
+    if (address === undefined || !this.#isRunning) return;
+    await HEALTH_RPC.probe.callAddress(peers, address, new Uint8Array(0), { timeoutMs })
+      .then((report) => link.reported(report, this.#ticks), () => {});
+  }
+
+  /** Tests whether this node's network is slow: after repeated stalls, and then for as long as it is. */
+  async #maybeCompare(): Promise<void> {
+    const isSlow = this.#ticks < this.#slowUntil;
+    const stalls = this.#stalledAt.filter((at) => this.#ticks - at <= REPEATED_STALLS.ticks).length;
+    if (this.#ticks < this.#compareAt || (!isSlow && stalls < REPEATED_STALLS.count)) return;
+    // The nearest peers come first, because a thin link to another site is no fault of this node.
+    const probeMsOf = (id: number) => this.#links.get(id)!.probeMsMin;
+    const [first, second] = this.#report.reached.filter((id) => !this.impaired.has(id))
+      .sort((a, b) => probeMsOf(a) - probeMsOf(b));
+    if (first === undefined || second === undefined) return;
+    this.#compareAt = Infinity;
+    const slowdown = await this.#rates.slowdown(first, second).catch(() => null);
+    this.#compareAt = this.#ticks + COMPARE_EVERY_TICKS;
+    if (slowdown === null) return;
+    const limit = isSlow ? SLOWDOWN.ends : SLOWDOWN.begins;
+    this.#slowUntil = slowdown >= limit ? this.#ticks + SLOW_TICKS : 0;
   }
 
   /** ⛔ Tests the link on a new connection. A probe may only have waited behind replication, and overload is no fault. */

@@ -134,6 +134,7 @@ export class Placer {
     if (leader !== null && nodes.healthy.includes(leader)) {
       return this.#placeAfter(partition, { leader, nodes, advertised: [] });
     }
+    if (leadership === "leave") return this.#placeElsewhere(partition, nodes);
     const { advertisedLeader, topic } = partition;
     const isSingle = topic.partitions.length === 1;
     if (leadership === "return") {
@@ -165,7 +166,7 @@ export class Placer {
     const others = nodes.healthy.filter((id) => id !== leader);
     const healthy = others.length > 0 ? others : nodes.healthy;
     const next = this.#nextLeader(partition, { ...nodes, healthy, mayStay: false });
-    const advertised = [partition.advertisedLeader];
+    const advertised = [partition.advertisedLeader].filter((id) => id !== leader);
     return this.#placeAfter(partition, { leader: next, nodes, advertised });
   }
 

@@ -56,9 +56,9 @@ export interface Succession {
   /** The preferred leader, which is used if it is available. Kafka clients move to it. */
   leader?: number | null;
   /**
-   * For a topic with one partition. `rotate`: the next node leads, and Kafka clients stay on their node. `leave`: they
-   * move too. `return`: their node leads if it can, and otherwise they move. Default: `keep`, which prefers their node
-   * but doesn't move them.
+   * `leave`: another node leads, and Kafka clients leave this one. `rotate`, for a topic with one partition: the next
+   * node leads, and they stay on their node. `return`: their node leads if it can, and otherwise they move. Default:
+   * `keep`, which prefers their node but doesn't move them.
    */
   leadership?: "keep" | "rotate" | "leave" | "return";
 }
