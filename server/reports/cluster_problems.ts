@@ -102,8 +102,11 @@ function impairmentProblems(
   ) => ({
     severity: "error",
     text: `node ${node} is impaired: ${reason}`,
-    advice:
-      `Repair its network or disk. If that is impossible, stop it and run: walrus cli nodes remove ${node}`,
+    // Both ends of a cut link are impaired, and together they may be a majority.
+    advice: impaired.length > 1
+      ? "Repair its network or disk. Several nodes are affected, so check the links between them first. " +
+        "If a link can't be repaired, stop only one of its ends, and run: walrus cli check"
+      : `Repair its network or disk. If that is impossible, stop it and run: walrus cli nodes remove ${node}`,
   }));
 }
 

@@ -118,3 +118,15 @@ Deno.test("Appends resume within ten seconds if the longest tail is behind an MT
   assert.ok(acknowledged > 0, "no append has succeeded");
   cluster.finish();
 });
+
+Deno.test("check doesn't advise removing both ends of a cut link", async () => {
+  const { check, finish, network, wait } = await damagedCluster("one link", "", SHAPE);
+  await wait(3000);
+  network.partition(["n2"], ["n3"]);
+  await wait(20_000);
+  const problems = await check();
+  assert.match(problems, /node 2 is impaired/);
+  assert.match(problems, /node 3 is impaired/);
+  assert.doesNotMatch(problems, /nodes remove/);
+  finish();
+});
