@@ -19,6 +19,7 @@ import {
   type BackupDeps,
   type BackupStatus,
   callerOf,
+  isAwaited,
   lagThresholdMsOf,
   type LogEnd,
   type PlannerStatus,
@@ -281,10 +282,12 @@ export class Backup {
       wasUnshared: this.#wasUnshared,
       sweepsAtOnce,
     };
-    const nodes = [...metadata.state.nodes.keys()].filter(isLive);
-    const responses = await Promise.all(
-      nodes.map((id) => call(id, "appoint", appointment).catch(() => null)),
+    const live = [...metadata.state.nodes.keys()].filter(isLive);
+    const calls = new Map(
+      live.map((id) => [id, call(id, "appoint", appointment).catch(() => null)]),
     );
+    const nodes = live.filter((id) => isAwaited(this.context, id));
+    const responses = await Promise.all(nodes.map((id) => calls.get(id)));
     if (prefix !== this.#refreshPrefix()) return;
     const planned = responses[nodes.indexOf(node)]?.planned;
     if (planned) {

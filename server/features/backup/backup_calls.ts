@@ -9,6 +9,7 @@ import type { ObjectStore } from "../../../world/mod.ts";
 import {
   type BucketBounds,
   CallTimeoutError,
+  RANK,
   RejectedError,
   REQUEST_TIMEOUT_MS,
   withLimit,
@@ -219,6 +220,11 @@ export interface BackupContext extends BackupDeps, BucketBounds {
 export interface PrefixContext extends BackupContext {
   /** ⛔ Nothing outside this prefix is uploaded or deleted. */
   readonly prefix: string;
+}
+
+/** Whether a call to all nodes waits for this one. An impaired peer would delay each cycle by a timeout. */
+export function isAwaited({ nodeId, rankOf }: BackupDeps, node: number): boolean {
+  return node === nodeId || rankOf(node) !== RANK.impaired;
 }
 
 /** Returns a client for {@link BACKUP_RPC}. Local calls go directly to the `own` endpoints, with the same timeout. */

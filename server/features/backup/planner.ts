@@ -21,6 +21,7 @@ import {
 import { type BackgroundJob, REQUEST_TIMEOUT_MS, UnavailableError } from "../../common/mod.ts";
 import { isFolded, type SegmentInfo } from "../../metadata/mod.ts";
 import {
+  isAwaited,
   lagThresholdMsOf,
   type LogEnd,
   type PlannerStatus,
@@ -394,7 +395,8 @@ export class Planner {
   async #deferDeletes(ms: number): Promise<void> {
     const { call, isLive, metadata } = this.#context;
     const nodes = [...metadata.state.nodes.keys()].filter(isLive);
-    await Promise.allSettled(nodes.map((node) => call(node, "deferDeletes", ms)));
+    const calls = nodes.map((node) => call(node, "deferDeletes", ms).catch(() => {}));
+    await Promise.all(calls.filter((_, at) => isAwaited(this.#context, nodes[at]!)));
   }
 
   async #runSurvey(startMs: number): Promise<SurveyResult> {

@@ -212,8 +212,9 @@ export class Tiers {
    * uploaded from it and would then always match.
    */
   async #verifyAgainstReplicas({ partition, segment }: Due, digest: Digest): Promise<void> {
-    const { isLive, link } = this.#context;
-    const live = segment.replicas.filter(isLive), needed = Math.max(1, Math.min(2, live.length));
+    const { isLive, link, rankOf } = this.#context;
+    const live = segment.replicas.filter(isLive).sort((a, b) => rankOf(a) - rankOf(b));
+    const needed = Math.max(1, Math.min(2, live.length));
     let matchCount = 0;
     for (const node of live) {
       const other = await link.digest(node, targetOf(partition.name, segment)).catch(() => null);
