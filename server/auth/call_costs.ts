@@ -87,6 +87,7 @@ const BROKER_COSTS: Costs<Broker> = {
     "fetch",
     "fetchTail",
     "isLedByPeer",
+    "mustRedirect",
     "raiseLowerBounds",
     "zoneFetch",
     "confirmLeadership",

@@ -128,6 +128,11 @@ export interface Broker {
   confirmLeadership(): LeadershipCheck;
   /** Whether Kafka clients are told that another available node leads the partition, according to local metadata. */
   isLedByPeer(partition: string): boolean;
+  /**
+   * Whether Kafka clients must be sent to the partition's leader, because this node alone is impaired. Without an error,
+   * they would keep using this node until their next metadata refresh, which takes minutes.
+   */
+  mustRedirect(partition: string): boolean;
   /** Replaces the locally known watermarks in a fetch response with those of the leaders. Never rejects. */
   raiseLowerBounds(bounds: readonly LowerBound[]): Promise<void>;
   /** Waits for new data in any of the partitions (long poll). Call it after an empty fetch. */

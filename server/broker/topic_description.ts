@@ -68,10 +68,16 @@ export function advertisedLeaderOf(
   { rankOf, isUsable }: Pick<TopicView, "rankOf" | "isUsable">,
 ): number {
   const { advertisedLeader } = partition;
-  const { leader } = openSegmentOf(partition);
-  if (advertisedLeader === undefined || !isUsable(advertisedLeader)) return leader;
-  const rank = rankOf(advertisedLeader);
-  return rank === RANK.withdrawn || rank === RANK.impaired ? leader : advertisedLeader;
+  if (advertisedLeader !== undefined && isUsable(advertisedLeader)) {
+    const rank = rankOf(advertisedLeader);
+    if (rank !== RANK.withdrawn && rank !== RANK.impaired) return advertisedLeader;
+  }
+  const { leader, replicas } = openSegmentOf(partition);
+  if (rankOf(leader) !== RANK.impaired) return leader;
+  // The healthy replicas take over. Behind a slow link or disk, the leader itself may not learn that for minutes.
+  const others = replicas.filter((id) => rankOf(id) !== RANK.impaired);
+  if (2 * others.length <= replicas.length) return leader;
+  return others.find((id) => rankOf(id) === RANK.healthy && isUsable(id)) ?? leader;
 }
 
 /**

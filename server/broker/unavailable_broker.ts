@@ -45,6 +45,7 @@ export function unavailableBroker(reason: string): Broker {
     fetchTail: () => null,
     zoneFetch: () => null,
     raiseLowerBounds: () => Promise.resolve(),
+    mustRedirect: () => false,
     isLedByPeer: () => false,
     waitForData: () => ({ done: Promise.resolve(), cancel: () => {} }),
   });

@@ -530,7 +530,10 @@ export class KafkaSession implements Session {
     request.onHandled = this.#largeRequest.detachReservation();
     if (request.expectsResponse) this.#responses.add(request);
     const batch = this.#reader.bytes.subarray(recordsStart, recordsEnd);
-    request.append(batch, this.#orderedAppends());
+    request.append(batch, {
+      appends: this.#orderedAppends(),
+      broker: this.#client.access.broker(),
+    });
   }
 
   #onSingleDone(request: SingleProduce): void {

@@ -9,6 +9,7 @@
  * @module
  */
 
+import type { Broker } from "../../broker/mod.ts";
 import type { AppendWaiter } from "../../../storage/mod.ts";
 import { getInt16, getInt32, wrapU32 } from "../../../world/mod.ts";
 import type { OrderedAppends } from "../../partitions/mod.ts";
@@ -241,11 +242,14 @@ export class SingleProduce extends ReservedResponse implements AppendWaiter, Pro
   }
 
   /** Validates the batch and starts the append. The bytes are copied before this returns. */
-  append(batch: Uint8Array, appends: OrderedAppends): void {
+  append(
+    batch: Uint8Array,
+    { appends, broker }: { appends: OrderedAppends; broker: Pick<Broker, "mustRedirect"> },
+  ): void {
     this.#appends = appends;
     try {
       const partition = this.#partition = this.#deps.names.of(this.topic, this.index);
-      prepareBatch(batch, this.#deps, { appends, partition });
+      prepareBatch(batch, this.#deps, { appends, broker, partition });
     } catch (error) {
       return this.reject(error);
     }

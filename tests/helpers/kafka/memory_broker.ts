@@ -144,6 +144,10 @@ export class MemoryBroker implements Partial<Broker> {
     return CONFIRMED;
   }
 
+  mustRedirect(): boolean {
+    return false;
+  }
+
   fetchTail(): null {
     return null;
   }

@@ -10,6 +10,7 @@ import {
   UnavailableError,
   wireMessage,
 } from "../../../common/mod.ts";
+import type { Broker } from "../../../broker/mod.ts";
 import { checkProducedBatch, markKafkaProduced, RecordBatchError } from "../../../records/mod.ts";
 import type { BatchWaiter, OrderedAppends } from "../../../partitions/mod.ts";
 import { DisconnectError } from "../../mod.ts";
@@ -190,7 +191,7 @@ class ProducedPartition implements BatchWaiter, PartitionResult {
       }
       const batch = records ?? new Uint8Array(0);
       const appends = call.appends(), partition = call.names.of(this.#topic, this.index);
-      prepareBatch(batch, call.deps, { appends, partition });
+      prepareBatch(batch, call.deps, { appends, broker: call.broker, partition });
       // Read the log start offset now. When the append completes, the partition's state is no longer in the CPU cache.
       this.logStartOffset = appends.startOffset(partition);
       appends.begin(partition, batch, this, write);
@@ -242,11 +243,11 @@ export function errorResult(index: number, error: unknown): PartitionResult {
   return { index, ...fields, baseOffset: -1, recordErrors };
 }
 
-/** Rejects a corrupt or oversized batch, and marks any other as that of a Kafka client. */
+/** Rejects a corrupt, oversized or misdirected batch, and marks any other as that of a Kafka client. */
 export function prepareBatch(
   batch: Uint8Array,
   deps: KafkaDeps,
-  target: { appends: OrderedAppends; partition: string },
+  target: { appends: OrderedAppends; broker: Pick<Broker, "mustRedirect">; partition: string },
 ): void {
   validateBatchSize(batch.length, deps);
   try {
@@ -256,6 +257,10 @@ export function prepareBatch(
     const isRetriable = error instanceof RecordBatchError && error.code === "CORRUPT_MESSAGE";
     if (isRetriable) target.appends.postpone(target.partition)();
     throw error;
+  }
+  if (target.broker.mustRedirect(target.partition)) {
+    target.appends.postpone(target.partition)();
+    throw new UnavailableError("this node is impaired: send the batch to the partition's leader");
   }
   markKafkaProduced(batch);
 }
