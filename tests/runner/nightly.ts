@@ -40,6 +40,7 @@ const ONLY_DENO = `${ROOT}.cache/only-deno`;
 const BUG_PARTS = 2;
 /** The simulations that other parts than `seeds` run, with a higher effort. */
 const LASTING_FAULTS = "tests/sim/lasting/lasting_faults_test.ts";
+const SLOW_NODES = "tests/sim/lasting/rates_test.ts";
 const CRASH_STEPS = "tests/sim/seeded/crash_steps_test.ts";
 const MIXED_BUILDS = "tests/sim/operations/mixed_builds_test.ts";
 
@@ -55,7 +56,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
     phases: () => [
       simulationPhase(
         simulationFiles().filter((file) =>
-          ![LASTING_FAULTS, CRASH_STEPS, MIXED_BUILDS].includes(file)
+          ![LASTING_FAULTS, SLOW_NODES, CRASH_STEPS, MIXED_BUILDS].includes(file)
         ),
       ),
     ],
@@ -64,6 +65,12 @@ export const PARTS: Readonly<Record<string, Part>> = {
   "crash-steps": {
     summary: "a kill and a power loss at every step of the simulated crash scenarios",
     phases: () => [onAllCpus(...Object.keys(CRASH_SCENARIOS).map(allCrashesStep))],
+  },
+  rates: {
+    ...filePart("500 simulations of a slow link or disk, which must leave half of the rate", [
+      SLOW_NODES,
+    ]),
+    effort: 63,
   },
   lasting: {
     ...filePart("about 150 simulations of network and disk faults that never end", [

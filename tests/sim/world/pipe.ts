@@ -31,9 +31,21 @@ export interface LinkLimits {
   readonly packetBytesMax?: number;
   /** The rate of each connection. */
   readonly bytesPerSecond?: number;
+  /** The connections of all links with this object share its rate, and take turns. */
+  readonly bottleneck?: Bottleneck;
   /** Additional one-way delay of data. */
   readonly delayMs?: number;
 }
+
+/** One direction of a network interface. */
+export interface Bottleneck {
+  readonly bytesPerSecond: number;
+  /** The end of the last turn that a connection has reserved. */
+  freeAtMs: number;
+}
+
+/** A connection's turn at a bottleneck lasts this long, or for one packet. */
+const TURN = { ms: 20, bytesMin: 1400 };
 
 interface PendingWrite {
   resolve: () => void;
@@ -54,6 +66,7 @@ export class Pipe {
   #heldBytes = 0;
   /** Arrival time of the latest chunk in flight. Later chunks never overtake it. */
   #lastArrivalMs = 0;
+  #hasTurn = false;
   #ended = false;
   #endArrived = false;
   #resetReason: string | null = null;
@@ -156,14 +169,43 @@ export class Pipe {
     }
     this.#giveUp?.cancel();
     this.#giveUp = null;
-    const { bytesPerSecond = Infinity, delayMs = 0, packetBytesMax = Infinity } =
+    const { bottleneck, bytesPerSecond = Infinity, delayMs = 0, packetBytesMax = Infinity } =
       this.#options.limits() ?? {};
+    if (bottleneck !== undefined) return this.#maybeTakeTurn(bottleneck);
     const dropped = this.#queued.findIndex((chunk) => (chunk?.length ?? 0) > packetBytesMax);
     for (const chunk of this.#queued.splice(0, dropped < 0 ? Infinity : dropped)) {
       this.#lastArrivalMs = Math.max(this.#lastArrivalMs, clock.nowMs() + latencyMs() + delayMs) +
         1000 * (chunk?.length ?? 0) / bytesPerSecond;
       clock.after(this.#lastArrivalMs - clock.nowMs(), () => this.#onArrival(chunk));
     }
+  }
+
+  #maybeTakeTurn(bottleneck: Bottleneck): void {
+    if (this.#hasTurn) return;
+    const { clock, latencyMs } = this.#options;
+    const bytesPerMs = bottleneck.bytesPerSecond / 1000;
+    let leftBytes = Math.max(TURN.bytesMin, Math.floor(TURN.ms * bytesPerMs));
+    bottleneck.freeAtMs = Math.max(bottleneck.freeAtMs, clock.nowMs());
+    while (leftBytes > 0 && this.#queued.length > 0) {
+      const chunk = this.#queued.shift() ?? null;
+      const part = chunk?.subarray(0, leftBytes) ?? null;
+      if (chunk !== null && chunk.length > leftBytes) {
+        this.#queued.unshift(chunk.subarray(leftBytes));
+      }
+      leftBytes -= part?.length ?? 0;
+      bottleneck.freeAtMs += (part?.length ?? 0) / bytesPerMs;
+      // The microsecond keeps the order, despite rounding.
+      this.#lastArrivalMs = Math.max(
+        this.#lastArrivalMs + 0.001,
+        bottleneck.freeAtMs + latencyMs(),
+      );
+      clock.after(this.#lastArrivalMs - clock.nowMs(), () => this.#onArrival(part));
+    }
+    this.#hasTurn = true;
+    clock.after(bottleneck.freeAtMs - clock.nowMs(), () => {
+      this.#hasTurn = false;
+      this.wake();
+    });
   }
 
   #onArrival(chunk: Uint8Array | null): void {

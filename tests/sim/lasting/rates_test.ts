@@ -1,0 +1,68 @@
+import assert from "node:assert/strict";
+import { testSeeds } from "../../helpers/world/test_effort.ts";
+import { checkOf } from "../damage/damaged_cluster.ts";
+import { drawRateCase, LoadedCluster, type RateCase, runRateCase } from "./rates.ts";
+
+/** The link passes the echo of 16 KiB, but carries a fraction of the load. */
+const CRAWLING: RateCase = {
+  seed: 0,
+  slowness: { link: "out", bytesPerSecond: 60_000 },
+  nodes: 3,
+  partitions: 3,
+  loadBytesPerSecond: 300_000,
+  isRaftLeader: false,
+  hasBucket: false,
+  hasMirror: false,
+};
+
+/** A slower link fails the echo when it is saturated, whatever other links do (docs/internals/impaired-nodes.md). */
+const EQUAL_BYTES_PER_SECOND_MIN = 200_000;
+
+for (const seed of testSeeds(8)) {
+  Deno.test(`A slow node leaves half of the rate, seed ${seed}`, () =>
+    runRateCase(drawRateCase(seed)));
+}
+
+Deno.test("Kafka clients leave a node with a slow link", () => runRateCase(CRAWLING));
+
+Deno.test("The backup doesn't wait for a node with a slow link", () =>
+  runRateCase({ ...CRAWLING, slowness: { link: "both", bytesPerSecond: 9000 }, hasBucket: true }));
+
+Deno.test("check names a node for as long as its link is slow", async () => {
+  const loaded = await LoadedCluster.start({ ...CRAWLING, loadBytesPerSecond: 30_000 });
+  const { administer, clock, machines, network } = loaded.cluster;
+  loaded.slowDown(machines[2]!, CRAWLING.slowness);
+  for (let left = 4; left > 0; left--) {
+    await clock.runFor(20_000);
+    assert.match(await administer(checkOf), /node 3 is impaired: its network/);
+  }
+  network.healAll();
+  await clock.runFor(15_000);
+  assert.equal(await administer(checkOf), "");
+  loaded.finish();
+});
+
+// In seed 9, all disks become slow together.
+for (const seed of new Set([9, ...testSeeds(2)])) {
+  Deno.test(`No node is accused if all are equally slow, seed ${seed}`, async () => {
+    const spec = drawRateCase(seed);
+    const loaded = await LoadedCluster.start(spec);
+    const { administer, clock, machines } = loaded.cluster;
+    // A simulated link has only one bottleneck, so it must be at the same end of all links.
+    const slowness = "link" in spec.slowness
+      ? {
+        link: "out" as const,
+        bytesPerSecond: Math.max(spec.slowness.bytesPerSecond, EQUAL_BYTES_PER_SECOND_MIN),
+      }
+      : spec.slowness;
+    for (const machine of machines) loaded.slowDown(machine, slowness);
+    for (let second = 1; second <= 40; second++) {
+      await clock.runFor(1000);
+      for (const { host } of machines) {
+        const { impaired = [] } = await administer((broker) => broker.status(), host);
+        assert.ok(impaired.length === 0, JSON.stringify({ second, host, slowness, impaired }));
+      }
+    }
+    loaded.finish();
+  });
+}
