@@ -90,7 +90,7 @@ function withAcls(check: Authorizer): Broker {
       const readable = bounds.filter(({ position }) => mayRead(position.partition));
       if (readable.length > 0) await broker.raiseLowerBounds(readable);
     },
-    mustRedirect: (name) => broker.mustRedirect(name) && canDescribeTopic(name),
+    mustRedirect: (name) => canDescribeTopic(name) && broker.mustRedirect(name),
     isLedByPeer: (name) => canDescribeTopic(name) && broker.isLedByPeer(name),
     waitForData(waits, waitMs, options) {
       const allowed = waits.filter(({ partition }) => mayRead(partition));
