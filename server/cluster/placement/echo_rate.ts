@@ -74,7 +74,11 @@ export class EchoRates {
 
   async #measure(peer: number): Promise<EchoRate> {
     const emptyMs = await this.#echoMs(peer, 0);
-    const slowMs = SLOW_ECHO.extraMs + SLOW_ECHO.emptyEchoes * emptyMs;
+    // On a saturated link, the empty echo waits in a queue too.
+    const slowMs = Math.min(
+      SLOW_ECHO.extraMs + SLOW_ECHO.emptyEchoes * emptyMs,
+      this.#deps.timeouts.connectionMs,
+    );
     let bytesPerMs = 0;
     for (const bytes of SIZES_BYTES) {
       let echoMs = await this.#echoMs(peer, bytes);
@@ -90,9 +94,14 @@ export class EchoRates {
   async #echoMs(peer: number, bytes: number): Promise<number> {
     const { clock, peers, timeouts } = this.#deps;
     const startMs = clock.nowMs();
-    await ECHO_RPC.reflect.callAddress(peers, this.#addressOf(peer), new Uint8Array(bytes), {
-      timeoutMs: timeouts.unusableMs,
-    });
+    try {
+      await ECHO_RPC.reflect.callAddress(peers, this.#addressOf(peer), new Uint8Array(bytes), {
+        timeoutMs: 2 * timeouts.connectionMs,
+      });
+    } catch (error) {
+      // The empty echo has shown that the peer responds, so a timeout at either end is an upper bound of the rate.
+      if (bytes === 0 || clock.nowMs() - startMs <= timeouts.connectionMs) throw error;
+    }
     return clock.nowMs() - startMs;
   }
 

@@ -52,9 +52,9 @@ const BUSY_MS = 25;
 /** A probe has stalled if it takes this many milliseconds longer than the link's fastest one. */
 const STALL_MS = 25;
 /** This node compares its links with its peers' link after stalls in this many of its last ticks. */
-const REPEATED_STALLS = { count: 3, ticks: 10 };
-/** Pause between two comparisons. */
-const COMPARE_EVERY_TICKS = 8;
+const REPEATED_STALLS = { count: 3, ticks: 15 };
+/** Pause after a comparison. */
+const COMPARE_EVERY_TICKS = { completed: 8, failed: 2 };
 /** The slowdown at which this node's network becomes slow, and the one below which it is healthy again. */
 const SLOWDOWN = { begins: 10, ends: 4 };
 /** Time after which a slow network counts as healthy, if no comparison has succeeded. */
@@ -74,6 +74,8 @@ const HEALTH_RPC = defineService("health", {
       }),
     ),
   }),
+  /** Reports that the caller's probe has stalled. A node's own probes don't test its inbound rate. */
+  stalled: rpc<null, void>(),
   /** The request and the response are padding. */
   echo: rpc<Uint8Array, Uint8Array>({ request: RAW, response: RAW, allowsOneShot: true }),
 });
@@ -156,7 +158,11 @@ export class NodeHealth {
     this.disk = new DiskHealth(deps);
     this.#rates = new EchoRates(deps);
     this.endpoints = [
-      serve(HEALTH_RPC, { probe: () => this.#report, echo: () => PADDING }),
+      serve(HEALTH_RPC, {
+        probe: () => this.#report,
+        stalled: () => this.#recordStall(),
+        echo: () => PADDING,
+      }),
       this.#rates.endpoints,
     ];
   }
@@ -265,8 +271,9 @@ export class NodeHealth {
     if (isReached) link.probeMsMin = Math.min(link.probeMsMin, probeMs);
     if ((isReached && !isSuspect) || await this.#echo(peer)) {
       link.worked(this.#ticks);
-      if (probeMs > link.probeMsMin + STALL_MS && !this.#stalledAt.includes(since)) {
-        this.#stalledAt = [...this.#stalledAt, since].slice(-REPEATED_STALLS.count);
+      if (probeMs > link.probeMsMin + STALL_MS) {
+        this.#recordStall();
+        if (isReached) HEALTH_RPC.stalled.call(peers, peer, null).catch(() => {});
       }
       if (!isReached) await this.#fetchReport(peer, link);
     } else {
@@ -276,6 +283,11 @@ export class NodeHealth {
     }
     link.isProbing = false;
     if (link.isFaulty && !wasFaulty) this.#judge(); // peers get the finding one tick earlier
+  }
+
+  #recordStall(): void {
+    if (this.#stalledAt.includes(this.#ticks)) return;
+    this.#stalledAt = [...this.#stalledAt, this.#ticks].slice(-REPEATED_STALLS.count);
   }
 
   /** Fetches the report on a new connection, because the probe waits behind replication. */
@@ -299,7 +311,7 @@ export class NodeHealth {
     if (first === undefined || second === undefined) return;
     this.#compareAt = Infinity;
     const slowdown = await this.#rates.slowdown(first, second).catch(() => null);
-    this.#compareAt = this.#ticks + COMPARE_EVERY_TICKS;
+    this.#compareAt = this.#ticks + COMPARE_EVERY_TICKS[slowdown === null ? "failed" : "completed"];
     if (slowdown === null) return;
     const limit = isSlow ? SLOWDOWN.ends : SLOWDOWN.begins;
     this.#slowUntil = slowdown >= limit ? this.#ticks + SLOW_TICKS : 0;

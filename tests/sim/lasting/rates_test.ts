@@ -18,7 +18,8 @@ const CRAWLING: RateCase = {
 /** A slower link fails the echo when it is saturated, whatever other links do (docs/internals/impaired-nodes.md). */
 const EQUAL_BYTES_PER_SECOND_MIN = 200_000;
 
-for (const seed of testSeeds(8)) {
+// In seed 239, only the probes of the node's peers stall.
+for (const seed of new Set([239, ...testSeeds(8)])) {
   Deno.test(`A slow node leaves half of the rate, seed ${seed}`, () =>
     runRateCase(drawRateCase(seed)));
 }
