@@ -25,3 +25,4 @@ export {
   type VerifyWorld,
   type VisitedEntry,
 } from "./recovery/verify_store.ts";
+export * from "./recovery/store_remains.ts";

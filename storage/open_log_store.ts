@@ -32,6 +32,7 @@ import {
   recover,
   type Recovered,
   type RecoveryWorld,
+  rewriteLostFooters,
   writeBack,
 } from "./recovery/mod.ts";
 import { isNoSpace, type ReserveOptions } from "./writing/mod.ts";
@@ -90,6 +91,25 @@ export async function openLogStore(
   world: LogStoreWorld,
   options: LogStoreOptions = {},
 ): Promise<LogStore> {
+  try {
+    return await openOnce(world, options);
+  } catch (error) {
+    if (!(error instanceof MissingFileError)) throw error;
+    const { logger = silentLogger, crc = crc32cByTables } = world;
+    const deps = {
+      ...world,
+      logger,
+      crc,
+      limits: resolveLimits(options.limits),
+      bootId: options.bootId ?? "",
+    };
+    const files = await DataFiles.open(world.disk, deps.limits);
+    if (!await rewriteLostFooters(files, deps).finally(() => files.close())) throw error;
+    return await openOnce(world, options);
+  }
+}
+
+async function openOnce(world: LogStoreWorld, options: LogStoreOptions): Promise<LogStore> {
   const { disk, random, logger = silentLogger, crc = crc32cByTables } = world;
   const { durability = "each", bootId = "" } = options;
   const limits = resolveLimits(options.limits);

@@ -77,6 +77,19 @@ export function joinCrc32c(first: number, second: number, secondBytes: number): 
   return wrapU32(first ^ second);
 }
 
+/**
+ * Returns the index of the one bit whose flip explains `difference`, the XOR of the actual and the expected CRC, or
+ * `null` if there is none. ⚠ Other damage yields an index with a probability of `8 * lengthBytes / 2 ** 32`.
+ */
+export function findFlippedBit(difference: number, lengthBytes: number): number | null {
+  let effect = 1;
+  for (let bit = 8 * lengthBytes - 1; bit >= 0; bit--) {
+    effect = effect & 1 ? (effect >>> 1) ^ POLYNOMIAL : effect >>> 1;
+    if ((effect ^ difference) === 0) return bit;
+  }
+  return null;
+}
+
 /** Multiplies two polynomials modulo the CRC polynomial. */
 function productOf(a: number, b: number): number {
   let product = 0;

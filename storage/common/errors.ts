@@ -33,9 +33,9 @@ const LOST_FILES_ADVICE = "Stop the process, restore the files, and start it aga
  */
 export function preserveDirectoryAdvice(nodeId?: number): string {
   const remove = nodeId === undefined ? "nodes remove" : `nodes remove ${nodeId}`;
-  return "Move the data directory aside and keep it: walrus dump can print the messages that remain in it. " +
+  return "Move the data directory aside and keep it. " +
     `If other nodes have replicas, remove this node (walrus cli ${remove}) and start it with a new directory and ` +
-    "--join to replicate the data again.";
+    "--join to replicate the data again. If no quorum is left, walrus restore --from-dir <path> makes a new cluster from it.";
 }
 
 /** Returns the error with which a failed store rejects all later appends. */
@@ -102,9 +102,10 @@ export class CorruptJournalError extends CorruptionError {
   /** Takes the journal position, and the file and byte offset of the corrupt frame. */
   constructor(position: number, file: string, fileOffset: number) {
     super("catalog", position, file, fileOffset);
-    this.message =
-      `Failed to open the data directory: the journal is corrupt in ${file} at byte ${fileOffset}. ` +
-      `Nothing was changed. ${preserveDirectoryAdvice()} Without replicas, consider restoring a backup.`;
+    markUnusable(
+      this,
+      `Failed to open the data directory: the journal is corrupt in ${file} at byte ${fileOffset}. Nothing was changed.`,
+    );
   }
 }
 
@@ -116,8 +117,11 @@ export class CorruptColdListError extends CorruptionError {
   /** Takes the file names of the copies, and the byte offset of the record. */
   constructor(files: readonly string[], fileOffset: number) {
     super(COLD_LIST_NAME, 0, files[0]!, fileOffset);
-    this.message = `The index of sealed logs is corrupt in both ${files.join(" and ")} at byte ` +
-      `${fileOffset}. Nothing was changed. ${preserveDirectoryAdvice()} Without replicas, consider restoring a backup.`;
+    const copies = files.join(" and ");
+    markUnusable(
+      this,
+      `The index of sealed logs is corrupt in both ${copies} at byte ${fileOffset}. Nothing was changed.`,
+    );
   }
 }
 
@@ -137,9 +141,11 @@ export class MissingFileError extends Error {
     const more = files.length > LISTED_FILES_MAX
       ? `, and ${files.length - LISTED_FILES_MAX} more`
       : "";
-    super(
+    super();
+    markUnusable(
+      this,
       `Failed to open the data directory: ${listed}${more}. Nothing was changed. Restore the files and start again: ` +
-        `check that their disk is mounted and that symbolic links are valid. If they are permanently lost: ${preserveDirectoryAdvice()}`,
+        `check that their disk is mounted and that symbolic links are valid. If they are permanently lost:`,
     );
   }
 }
@@ -161,4 +167,27 @@ export class UnstableDiskError extends Error {
 export class ForeignDirectoryError extends Error {
   /** The error name. Set explicitly, because bundlers may rename classes. */
   override readonly name = "ForeignDirectoryError";
+}
+
+/** The directory is too damaged for a start. It is thrown, or is the `cause` of a more specific error. */
+export class UnusableDirectoryError extends ForeignDirectoryError {
+  /** @param problem The message without its advice, which depends on whether the cluster has other nodes. */
+  constructor(
+    readonly problem: string,
+    { nodeId, ...options }: ErrorOptions & { nodeId?: number } = {},
+  ) {
+    super(`${problem} ${preserveDirectoryAdvice(nodeId)}`, options);
+  }
+
+  /** Returns the error or its cause, whichever has this class. */
+  static of(error: unknown): UnusableDirectoryError | null {
+    const cause = error instanceof Error ? error.cause : null;
+    return [error, cause].find((each) => each instanceof UnusableDirectoryError) ?? null;
+  }
+}
+
+function markUnusable(error: Error, problem: string): void {
+  const cause = new UnusableDirectoryError(problem);
+  error.message = cause.message;
+  error.cause = cause;
 }

@@ -100,6 +100,8 @@ export interface FrameBuffer {
 export interface FrameKey {
   readonly crc: Crc32c;
   readonly salt: number;
+  /** If set, a reader corrects one flipped bit per frame in its buffer, and reports an id of that frame. */
+  readonly onCorrected?: ((frame: string) => void) | undefined;
 }
 
 /** Writes the header and checksum of a frame whose body is already at `at + 48`. */

@@ -4,8 +4,9 @@
  * @module
  */
 
-import { payloadBytesOf } from "../common/mod.ts";
+import { findFlippedBit, payloadBytesOf } from "../common/mod.ts";
 import {
+  claimsOfHeader,
   decodeFrameHeader,
   FRAME_ALIGN_BYTES,
   FRAME_EPOCH_AT,
@@ -17,6 +18,8 @@ import {
   isChecksumValid,
   TERMINATOR_BYTES,
 } from "./frame.ts";
+
+const OWNER_FIELDS = ["logId", "journalEpoch", "generation"] as const;
 
 /** The identity of an extent, which each of its frames repeats. */
 interface FrameOwner {
@@ -50,6 +53,39 @@ export class FrameScanner {
    * shorter. After the verdict "frame", `header` holds the frame's fields.
    */
   validate(at: number, extentBytesLeft: number): FrameVerdict {
+    const verdict = this.#check(at, extentBytesLeft);
+    if (verdict !== "bad" || this.#key.onCorrected === undefined) return verdict;
+    return this.#correct(at, extentBytesLeft);
+  }
+
+  /** Tries the bit of the body that the checksum points to, and each bit of the header. */
+  #correct(at: number, extentBytesLeft: number): FrameVerdict {
+    const differences = OWNER_FIELDS.filter((field) => this.header[field] !== this.#owner[field]);
+    if (differences.length > 1) return "bad";
+    const frame = this.#buffer.bytes.subarray(at);
+    const { bodyBytes, checksum, seed } = claimsOfHeader(frame, this.#key);
+    const end = FRAME_HEADER_BYTES + bodyBytes;
+    const bits = Array.from({ length: 8 * FRAME_HEADER_BYTES }, (_, bit) => bit);
+    if (end <= frame.length) {
+      const bit = findFlippedBit(
+        this.#key.crc(frame, FRAME_HEADER_BYTES, end, seed) ^ checksum,
+        bodyBytes,
+      );
+      if (bit !== null) bits.unshift(8 * FRAME_HEADER_BYTES + bit);
+    }
+    for (const bit of bits) {
+      const byte = Math.floor(bit / 8);
+      frame[byte]! ^= 1 << bit % 8;
+      if (this.#check(at, extentBytesLeft) === "frame" && this.isBodyComplete(at)) {
+        this.#key.onCorrected!(`${this.header.logId} ${this.header.firstPosition}`);
+        return "frame";
+      }
+      frame[byte]! ^= 1 << bit % 8;
+    }
+    return "bad";
+  }
+
+  #check(at: number, extentBytesLeft: number): FrameVerdict {
     if (extentBytesLeft < FRAME_HEADER_BYTES) return "empty";
     const availableBytes = this.#buffer.bytes.length - at;
     if (availableBytes < FRAME_HEADER_BYTES) return "short";

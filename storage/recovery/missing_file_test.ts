@@ -192,3 +192,21 @@ Deno.test("LogStore does not modify a data file that reappears while it runs", a
   assert(store.stats.files > 2);
   assert.deepEqual(drive.copyFile(name).subarray(0, 20), bytes);
 });
+
+for (const [end, run] of Object.entries(ENDS)) {
+  Deno.test(`LogStore rewrites a lost footer only behind valid frames (${end})`, async () => {
+    for (const loss of ["zeroed", "cut", "zeroed with frames"]) {
+      const original = newDrive();
+      await run(original);
+      original.kill();
+      const drive = newDrive();
+      for (const [name, bytes] of filesOf(original)) drive.putFile(name, bytes);
+      const name = dataFileName(1);
+      const bytes = drive.copyFile(name);
+      const lostFrom = loss === "zeroed with frames" ? 256 : -FILE_FOOTER_BYTES;
+      drive.putFile(name, loss === "cut" ? bytes.slice(0, lostFrom) : bytes.fill(0, lostFrom));
+      if (lostFrom > 0) await assert.rejects(open(drive), MissingFileError);
+      else assert.deepEqual(await contentOf(drive), await contentOf(original), loss);
+    }
+  });
+}

@@ -26,15 +26,8 @@ export function findMissing(
     owners: Iterable<{ extents: readonly ExtentLocation[] }>;
   },
 ): string[] {
-  const requiredSizes = new Map<number, number>();
-  for (const { extents } of owners) {
-    for (const { fileNumber, start, sizeBytes } of extents) {
-      const end = start + sizeBytes;
-      if (end > (requiredSizes.get(fileNumber) ?? 0)) requiredSizes.set(fileNumber, end);
-    }
-  }
   const missing: string[] = [];
-  for (const [fileNumber, endBytes] of [...requiredSizes].sort(([a], [b]) => a - b)) {
+  for (const [fileNumber, endBytes] of [...requiredSizesOf(owners)].sort(([a], [b]) => a - b)) {
     const file = files.get(fileNumber);
     const { name, disk, sizeBytes } = file;
     if (disk === null) missing.push(`${name} is missing`);
@@ -47,7 +40,21 @@ export function findMissing(
 
 /** Describes a file whose footer does not match its name or its store. */
 function describeMismatch({ identity }: DataFile, storeId: string): string {
-  if (identity === null || identity === "empty") return "is empty";
+  if (identity === null || identity === "empty") return "is zeroed or truncated at its end";
   if (identity.storeId !== storeId) return "belongs to another data directory";
   return `is a copy of ${dataFileName(identity.number)}`;
+}
+
+/** Returns the end of the last extent in each file, by file number. */
+export function requiredSizesOf(
+  owners: Iterable<{ extents: readonly ExtentLocation[] }>,
+): Map<number, number> {
+  const requiredSizes = new Map<number, number>();
+  for (const { extents } of owners) {
+    for (const { fileNumber, start, sizeBytes } of extents) {
+      const end = start + sizeBytes;
+      if (end > (requiredSizes.get(fileNumber) ?? 0)) requiredSizes.set(fileNumber, end);
+    }
+  }
+  return requiredSizes;
 }

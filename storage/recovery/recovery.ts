@@ -28,6 +28,7 @@ import {
   dropTrimmedCorruptRanges,
   type ExtentImage,
   FRAME_HEADER_BYTES,
+  type FrameKey,
   isLostSector,
   isSectorStart,
   type LogImage,
@@ -44,9 +45,9 @@ import {
   type Crc32c,
   ForeignDirectoryError,
   MissingFileError,
-  preserveDirectoryAdvice,
   RecordReader,
   type RecoveryReport,
+  UnusableDirectoryError,
 } from "../common/mod.ts";
 import { FoundColdLogs } from "../cold/mod.ts";
 import { reconcileExtents } from "./reconcile_extents.ts";
@@ -57,7 +58,7 @@ import { type FileLocation, type RecoveryDeps, TailScan } from "./tail_scan.ts";
 import type { UnsyncedFrameRange } from "./unsynced_frames.ts";
 
 /** Dependencies and options of recovery. */
-export interface RecoveryWorld {
+export interface RecoveryWorld extends Pick<FrameKey, "onCorrected"> {
   disk: Pick<ReadableDisk, "read">;
   clock: Clock;
   logger: Logger;
@@ -160,9 +161,9 @@ export const NO_CHECKPOINT: string = `${CHECKPOINT_NAMES.join(" and ")} are miss
 
 async function rejectForeign(disk: ReadableDisk, damaged: readonly string[]): Promise<void> {
   if (damaged.length > 0) {
-    throw new ForeignDirectoryError(
+    throw new UnusableDirectoryError(
       `The checkpoint files ${CHECKPOINT_NAMES.join(" and ")} are not valid Walrus checkpoints. ` +
-        `Nothing was changed. Check the directory path, or restore either file. If both are lost: ${preserveDirectoryAdvice()}`,
+        `Nothing was changed. Check the directory path, or restore either file. If both are lost:`,
     );
   }
   const hasData = (await disk.list()).some(({ name }) => dataFileNumber(name) !== null);
@@ -198,7 +199,7 @@ export async function recover(
   };
   for (const log of checkpoint.image.logs) dropTrimmedCorruptRanges(log);
   const olderExtents = takeOlderJournal(checkpoint.image);
-  const key = { crc: world.crc, salt: checkpoint.image.salt };
+  const key = { crc: world.crc, salt: checkpoint.image.salt, onCorrected: world.onCorrected };
   const recovery = new Recovery(
     checkpoint.image,
     { ...world, cold, files, key, lastCommit },
