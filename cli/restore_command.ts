@@ -33,6 +33,8 @@ export interface BackupFlags {
 /** Flags of `walrus restore`. */
 export interface RestoreFlags extends BackupFlags, AccessFlags {
   nodeId: number;
+  fromDir?: string;
+  yes?: boolean;
   dryRun?: boolean;
   json?: boolean;
   download?: "all" | "needed";
@@ -79,9 +81,14 @@ export function makeRestoreCommand(
     new Command("restore"),
     "backup location, as on the original nodes",
   )
+    .addOption(
+      new Option("--from-dir <path>", "restore from a stopped node's data directory instead")
+        .conflicts(["bucket", "at", "cluster", "json", "download", "topic", "as", "consumers"]),
+    )
+    .option("--yes", "with --from-dir, don't ask for confirmation")
     .option("--dry-run", "only show what would be restored")
     .option("--json", "with --dry-run, print JSON")
-    .option("--data-dir <path>", "empty target directory (default: ./data)")
+    .option("--data-dir <path>", "empty target directory (default: ./data, or in place)")
     .option("--node-id <n>", "id of the restored node", integerBetween(1, NODE_ID_MAX), 1)
     .addOption(
       new Option("--download <mode>", "needed: leave old segments in the bucket").choices([
@@ -99,9 +106,20 @@ export function makeRestoreCommand(
     .addOption(addressOption("nodes to connect to, with --as"))
     .addHelpText("after", HELP);
   return addAccessOptions(command).action(async (flags: RestoreFlags) => {
+    if (flags.fromDir !== undefined) {
+      const { restoreFromDirectory } = await import("./restore_from_directory.ts");
+      const isSpecified = (name: string) => command.getOptionValueSource(name) === "cli";
+      const target = {
+        nodeId: isSpecified("nodeId") ? flags.nodeId : undefined,
+        dataDir: isSpecified("dataDir") ? flags.dataDir : undefined,
+      };
+      return deps.onExitCode(
+        await restoreFromDirectory({ ...flags, ...target, fromDir: flags.fromDir }, deps.output),
+      );
+    }
     if (flags.bucket === undefined) {
       throw new UsageError(
-        "walrus restore requires --bucket <url>, as on the original nodes.",
+        "walrus restore requires --bucket <url>, as on the original nodes, or --from-dir <path>.",
       );
     }
     if (flags.json && !flags.dryRun) throw new UsageError("--json requires --dry-run.");
@@ -147,4 +165,5 @@ Exit codes: 0 success, 1 the restore failed or the backup is incomplete.
 Examples:
   walrus restore --bucket s3://backups/prod --dry-run
   walrus restore --bucket s3://backups/prod --data-dir data/1 --node-id 1
-  walrus restore --bucket s3://backups/prod --at 1d --topic logs --as old-logs`;
+  walrus restore --bucket s3://backups/prod --at 1d --topic logs --as old-logs
+  walrus restore --from-dir data/1`;

@@ -107,7 +107,7 @@ export async function planDownload(
 }
 
 /** Returns the space available for the restore, including the files of an interrupted restore. */
-async function freeSpaceOf(dataDir: string, disk: RealDisk): Promise<number> {
+export async function freeSpaceOf(dataDir: string, disk: RealDisk): Promise<number> {
   const { freeBytes = Infinity } = await volumeOf(dataDir) ?? {};
   return (await disk.list()).reduce((sum, { sizeBytes }) => sum + sizeBytes, freeBytes);
 }

@@ -7,7 +7,7 @@ const identity = { nodeId: 4, clusterId: "c1", peers: [] };
 const node: RefusedNode = { identity, dataDir: "/my data", bucketUrl: null, wallMs: 0 };
 const error = new MissingFileError(["data-00000001 is missing"]);
 
-Deno.test("withSingleNodeRemedy() advises a restore if there is a bucket, and otherwise a dump", () => {
+Deno.test("withSingleNodeRemedy() advises a restore from the bucket, or else from the directory", () => {
   const textOf = (bucketUrl: string | null) =>
     describeError(withSingleNodeRemedy(error, { ...node, bucketUrl }), { withStack: true });
   assert.match(
@@ -16,13 +16,13 @@ Deno.test("withSingleNodeRemedy() advises a restore if there is a bucket, and ot
   );
   assert.match(
     textOf(null),
-    /Restore the files and start again.*walrus dump --data-dir '.my data..old-19700101T000000Z'/s,
+    /Restore the files and start again.*walrus restore --from-dir '.my data.' --yes/s,
   );
-  assert.doesNotMatch(textOf(null), /--join|walrus restore/);
+  assert.doesNotMatch(textOf(null), /--join|--bucket/);
 });
 
 Deno.test("withSingleNodeRemedy() doesn't change other errors, or those of a larger cluster", () => {
-  const other = new Error("address in use");
+  const other = new Error(error.message);
   assert.equal(withSingleNodeRemedy(other, node), other);
   for (const change of [{ peers: [{ id: 2, host: "b", port: 1 }] }, { unfit: "rolled back" }]) {
     assert.equal(

@@ -34,10 +34,10 @@ import {
   type Log,
   LogClosedError,
   type LogStore,
-  preserveDirectoryAdvice,
   type RecordBatch,
   RecordBatchBuilder,
   RecordReader,
+  UnusableDirectoryError,
 } from "../storage/common/mod.ts";
 import { NO_NODE, type RestoredState } from "./core_state.ts";
 import type { Entry } from "./entry.ts";
@@ -324,8 +324,8 @@ export class DurableRaftLog {
           replay.onRecord(records.payload(), position);
         } catch (error) {
           if (!(error instanceof MalformedError)) throw error;
-          throw new RaftLogCorruptError(
-            `Record ${position} of the Raft log is invalid: ${error.message}. ${preserveDirectoryAdvice()}`,
+          throw unusableLogError(
+            `Record ${position} of the Raft log is invalid: ${error.message}.`,
           );
         }
         position++;
@@ -340,9 +340,14 @@ export class DurableRaftLog {
   }
 }
 
+function unusableLogError(problem: string, options?: ErrorOptions): RaftLogCorruptError {
+  const cause = new UnusableDirectoryError(problem, options);
+  return new RaftLogCorruptError(cause.message, { cause });
+}
+
 function corruptLogError(options?: ErrorOptions): RaftLogCorruptError {
-  return new RaftLogCorruptError(
-    `The Raft log on disk is corrupt, so this node may have lost metadata or a vote. ${preserveDirectoryAdvice()}`,
+  return unusableLogError(
+    `The Raft log on disk is corrupt, so this node may have lost metadata or a vote.`,
     options,
   );
 }
@@ -377,6 +382,10 @@ class DurableReplay {
   #snapshot: Snapshot | null = null;
   #entries: { entry: Entry; position: number }[] = [];
   #chunks: { index: number; bytes: number; data: Uint8Array[] } | null = null;
+
+  get snapshot(): Snapshot | null {
+    return this.#snapshot;
+  }
 
   get firstIndex(): number {
     return this.#entries[0]?.entry.index ?? (this.#snapshot?.index ?? 0) + 1;
@@ -443,19 +452,58 @@ class DurableReplay {
     this.#entries = this.#entries.filter(({ entry }) => entry.index > base);
     const entries = this.#entries.map(({ entry }) => entry);
     if (entries.length > 0 && entries[0]!.index !== base + 1) {
-      throw new RaftLogCorruptError(
-        `The Raft log starts at entry ${
-          entries[0]!.index
-        }, but its snapshot ends at ${base}. ${preserveDirectoryAdvice()}`,
+      throw unusableLogError(
+        `The Raft log starts at entry ${entries[0]!.index}, but its snapshot ends at ${base}.`,
       );
     }
     if (this.#hardState === null) {
       // The first write was torn.
       if (entries.length === 0 && snapshot === null) return null;
-      throw new RaftLogCorruptError(
-        `The Raft log has entries, but no record of the current term. ${preserveDirectoryAdvice()}`,
+      throw unusableLogError(
+        `The Raft log has entries, but no record of the current term.`,
       );
     }
     return { hardState: this.#hardState, snapshot, entries };
+  }
+}
+
+/** Collects what is left of a damaged log, for a restore. ⛔ No Raft node may continue from the result. */
+export class RaftLogRemains {
+  /** The last complete snapshot. */
+  snapshot: Snapshot | null = null;
+  /** The entries after the snapshot, in order. Their indexes may have gaps. */
+  entries: Entry[] = [];
+  /** Whether a record could not be decoded. */
+  isInvalid = false;
+  readonly #snapshots = new DurableReplay();
+  #committed = 0;
+
+  /** Whether the log ends before an entry that it shows as committed. */
+  get lacksCommitted(): boolean {
+    return ((this.entries.at(-1) ?? this.snapshot)?.index ?? 0) < this.#committed;
+  }
+
+  /** Adds the next readable record. */
+  add(payload: Uint8Array): void {
+    try {
+      const reader = new ByteReader(payload);
+      const type = TYPES[reader.u8() - 1];
+      if (type === "entry") return this.#addEntry(RECORDS.entry.read(reader));
+      this.#snapshots.onRecord(payload, 0);
+      if (type === "hardState") this.#committed = RECORDS.hardState.read(reader).committed;
+      const { snapshot } = this.#snapshots;
+      if (type !== "marker" || snapshot === null) return;
+      const { installed } = RECORDS.marker.read(reader);
+      this.snapshot = snapshot;
+      this.entries = installed ? [] : this.entries.filter(({ index }) => index > snapshot.index);
+    } catch (error) {
+      if (!(error instanceof MalformedError)) throw error;
+      this.isInvalid = true;
+    }
+  }
+
+  #addEntry(entry: Entry): void {
+    while ((this.entries.at(-1)?.index ?? -1) >= entry.index) this.entries.pop();
+    if (entry.index > (this.snapshot?.index ?? 0)) this.entries.push(entry);
   }
 }

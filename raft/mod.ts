@@ -33,7 +33,7 @@
  */
 
 export { bootstrapState, RaftCore } from "./core.ts";
-export { beginWithSnapshot, RAFT_LOG_NAME } from "./durable_log.ts";
+export { beginWithSnapshot, RAFT_LOG_NAME, RaftLogRemains } from "./durable_log.ts";
 export * from "./errors.ts";
 export { MAX_COMMAND_BYTES, MAX_SNAPSHOT_BYTES } from "./limits.ts";
 export { MAX_VOTERS } from "./membership.ts";

@@ -5,7 +5,7 @@
  */
 
 import { RAFT_LOG_NAME, RaftNode, RaftRollbackError } from "../raft/mod.ts";
-import { type LogStore, preserveDirectoryAdvice } from "../storage/mod.ts";
+import { type LogStore, preserveDirectoryAdvice, UnusableDirectoryError } from "../storage/mod.ts";
 import { type Address, formatAddress, type Logger, untilAborted } from "../world/mod.ts";
 import { type NodeShareSessions, shareSessionMetrics } from "./protocols/kafka/mod.ts";
 import type { ClientListener } from "./protocols/mod.ts";
@@ -611,8 +611,8 @@ export class RunningNode implements Node {
   }
 
   /** Handles a permanent rejection of the data directory. A serving node stops, and a starting one fails. */
-  #rejectDirectory(why: string): void {
-    this.#rejection ??= new DirectoryRejectedError(why);
+  #rejectDirectory(why: string, options?: ErrorOptions): void {
+    this.#rejection ??= new DirectoryRejectedError(why, options);
     this.#disconnectPeers();
     if (this.#isServing) this.stop();
     else this.#startAbort.abort(this.#rejection);
@@ -663,7 +663,10 @@ export class RunningNode implements Node {
     // While this node replays the metadata log, it encounters earlier incarnations with the same id.
     const isOwn = own?.incarnation === this.#identity.incarnation;
     if (isOwn && !this.#epochs.learnRegistered(own.nodeEpoch, this.#store?.get(RAFT_LOG_NAME))) {
-      return this.#rejectDirectory(rolledBackText(this.nodeId));
+      const cause = new UnusableDirectoryError(
+        "node.json was rolled back: the Raft log has a later start of this node.",
+      );
+      return this.#rejectDirectory(rolledBackText(this.nodeId), nodes.size === 1 ? { cause } : {});
     }
     this.#addresses.nodesChanged(nodes, change);
     if (this.#raft) this.#addresses.disconnectRemoved(this.#raft.status.config);

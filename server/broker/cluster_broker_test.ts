@@ -196,7 +196,7 @@ Deno.test("ClusterBroker.removeNode() gives recovery advice when a majority is d
     await assert.rejects(node.broker.removeNode(2, { acceptLoss }), (error: Error) => {
       assert.match(
         error.message,
-        /majority of the 2 voters; unreachable: 2\. .*walrus dump/,
+        /majority of the 2 voters; unreachable: 2\. .*walrus restore --from-dir/,
       );
       return error instanceof UnavailableError;
     });

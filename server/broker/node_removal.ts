@@ -34,7 +34,7 @@ export async function startNodeRemoval(
     throw new UnavailableError(
       `cannot remove node ${id} without a majority of the ${voters.length} voters; ` +
         `unreachable: ${missing.join(", ")}. Restart them. If their disks are permanently lost, ` +
-        `create a new cluster from the data that walrus dump recovers from the other nodes ` +
+        `create a new cluster from a remaining node with walrus restore --from-dir ` +
         `(see docs/operating/runbooks/quorum-lost.md)`,
     );
   }

@@ -51,7 +51,7 @@ export function applySalvage(
     sha256: null,
   };
   partition.compaction = { ...compaction, rewrite: null };
-  recordOutcome(partition, { ...command, endOffset: old.baseOffset + old.count });
+  recordSalvageOutcome(partition, { ...command, endOffset: old.baseOffset + old.count });
   changes.push({ kind: "partition", partition: name, segment: number }, {
     kind: "gone",
     partition: name,
@@ -59,9 +59,12 @@ export function applySalvage(
   return null;
 }
 
-function recordOutcome(
+/** Records the aborted transactions and the lost offsets of a salvaged segment. */
+export function recordSalvageOutcome(
   partition: PartitionInfo,
-  { abortedFrom, endOffset, lost, segment }: CommandOf<"salvageSegment"> & { endOffset: number },
+  { abortedFrom, endOffset, lost, segment }:
+    & Pick<CommandOf<"salvageSegment">, "abortedFrom" | "lost" | "segment">
+    & { endOffset: number },
 ): void {
   const aborted = partition.aborted.filter((each) => each.segment !== segment);
   if (abortedFrom !== null) aborted.push({ segment, abortedFrom, endOffset });

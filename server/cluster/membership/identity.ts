@@ -17,6 +17,7 @@
  * | `hadUsers` | whether the cluster has users. If true, a restarted node requires authentication until it learns that there are none. Default: false |
  * | `unfit` | the reason why the directory is permanently unusable; normally absent |
  * | `restoring` | the cluster and restore point that `walrus restore` is writing; absent once it has finished |
+ * | `oldFilesDirectory` | with `unfit`, while `walrus restore --from-dir` moves the old files there |
  * | `awaitsBucket` | set by a restore; absent once the node has been started with a bucket |
  * | `crc` | CRC-32C of the JSON without this key, so that a corrupt id is not mistaken for another cluster's |
  *
@@ -28,7 +29,7 @@ import {
   crc32cByTables,
   ForeignDirectoryError,
   isStoreFile,
-  preserveDirectoryAdvice,
+  UnusableDirectoryError,
 } from "../../../storage/mod.ts";
 import { SerialTasks } from "../../common/mod.ts";
 import { METADATA_FORMAT, type NodeInfo } from "../../metadata/mod.ts";
@@ -40,8 +41,7 @@ const COPY_NAME = "node.copy";
 /** Names of both files, in the order in which they are written. */
 export const IDENTITY_FILES: readonly string[] = [COPY_NAME, FILE_NAME];
 const RESTORE_TEXT =
-  `Restore ${FILE_NAME} or its copy ${COPY_NAME} from a backup. Without a backup, replace the node (replicated data), ` +
-  `or export the messages with walrus dump and import them into a new node (unreplicated data)`;
+  `Restore ${FILE_NAME} or its copy ${COPY_NAME} from a backup. If both are lost:`;
 
 /** The last known address of another node. */
 export interface PeerAddress {
@@ -71,6 +71,7 @@ export interface Identity {
   hadUsers?: boolean;
   unfit?: string;
   restoring?: string;
+  oldFilesDirectory?: string;
   awaitsBucket?: boolean;
 }
 
@@ -132,7 +133,7 @@ export async function readIdentity(disk: Disk): Promise<Identity | null> {
   if (damage !== null) throw damage;
   const data = (await disk.list()).find(({ name }) => isStoreFile(name));
   if (data === undefined) return null;
-  throw new ForeignDirectoryError(
+  throw new UnusableDirectoryError(
     `${FILE_NAME} is missing, but the data directory contains data (${data.name}), so the node id is unknown. ` +
       RESTORE_TEXT,
   );
@@ -201,13 +202,13 @@ function decode(bytes: Uint8Array | null, name: string): Identity | ForeignDirec
     const stored: Identity & { crc?: unknown } = JSON.parse(new TextDecoder().decode(bytes));
     ({ crc, ...identity } = stored);
   } catch {
-    return new ForeignDirectoryError(
+    return new UnusableDirectoryError(
       `${name} in the data directory is corrupt or was written by another program: it is not JSON. ${RESTORE_TEXT}`,
     );
   }
   const expected = checksumOf(identity);
   if (crc !== expected) {
-    return new ForeignDirectoryError(
+    return new UnusableDirectoryError(
       `${name} in the data directory is corrupt: its checksum is ${crc}, expected ${expected}. ${RESTORE_TEXT}`,
     );
   }
@@ -235,6 +236,6 @@ function validateIdentity(identity: Identity, nodeId: number): void {
   }
   // ⛔ The directory's data loss is permanent, even if no peer can detect it any more.
   if (identity.unfit !== undefined) {
-    throw new ForeignDirectoryError(`${identity.unfit}. ${preserveDirectoryAdvice(nodeId)}`);
+    throw new UnusableDirectoryError(`${identity.unfit}.`, { nodeId });
   }
 }

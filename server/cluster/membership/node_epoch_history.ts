@@ -5,7 +5,7 @@
  * @module
  */
 
-import { ForeignDirectoryError, type Log, preserveDirectoryAdvice } from "../../../storage/mod.ts";
+import { type Log, UnusableDirectoryError } from "../../../storage/mod.ts";
 import { DiskError, type Logger } from "../../../world/mod.ts";
 import type { IdentityFile } from "./identity.ts";
 import {
@@ -85,11 +85,10 @@ export class NodeEpochHistory {
    */
   mustHaveRaftLog(nodeId: number, raftLog: Pick<Log, "endPosition"> | undefined): void {
     if (this.former.confirmed === null || raftLog?.endPosition) return;
-    throw new ForeignDirectoryError(
+    throw new UnusableDirectoryError(
       "the Raft log is missing from the data directory: check that the data files belong to this node.json, " +
-        `and restore the correct files. If that is not possible: ${
-          preserveDirectoryAdvice(nodeId)
-        }`,
+        `and restore the correct files. If that is not possible:`,
+      { nodeId },
     );
   }
 

@@ -14,3 +14,5 @@
 
 export * from "./damage_report.ts";
 export * from "./feature.ts";
+export * from "./patched_log.ts";
+export * from "./rebuild.ts";

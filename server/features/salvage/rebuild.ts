@@ -14,11 +14,12 @@
 import { batchOf, type Crc32c, type RecordBatch, RecordReader } from "../../../storage/mod.ts";
 import { joinBytes } from "../../../world/mod.ts";
 import { GAP_PRODUCER_ID, UNKNOWN_TRANSACTION } from "../../common/mod.ts";
-import { hasControlRecords, isHole } from "../../metadata/mod.ts";
+import { type CommandOf, hasControlRecords, isHole, type SegmentInfo } from "../../metadata/mod.ts";
 import { type Routes, segmentsIn } from "../../partitions/mod.ts";
 import {
   type AbortedRange,
   type Control,
+  CURSOR_RECORD_BYTES,
   decodeControl,
   decodeQueues,
   encodeMove,
@@ -38,7 +39,8 @@ import { type SealedTransactions, TransactionReplay } from "./transaction_replay
 const RANGES_PER_RECORD = 4096;
 
 /** Dependencies of {@link rebuildSegment}. */
-export interface RebuildDeps extends Pick<Routes, "segments"> {
+export interface RebuildDeps {
+  readonly segments: Pick<Routes["segments"], "manifests">;
   readonly copies: Pick<Copies, "mayHaveState" | "open">;
   readonly crc32c: Crc32c;
   /** Called after each chunk. It yields to other work, and throws if the node is stopping. */
@@ -231,4 +233,25 @@ async function replayEarlier(
     }
   }
   return null;
+}
+
+/** Returns the fields of `salvageSegment` that describe the old and the new log. */
+export function salvagedFieldsOf(
+  { count, replicaChanges }: SegmentInfo,
+  { control, hidden, length, log }: Pick<Rebuilt, "control" | "hidden" | "length" | "log">,
+): Omit<CommandOf<"salvageSegment">, "generation" | "kind" | "partition" | "replicas" | "segment"> {
+  const ranges = [
+    ...log.lost,
+    ...hidden.map(({ first, last }) => ({ firstOffset: first, endOffset: last + 1 })),
+  ];
+  const first = ranges.reduce((first, { firstOffset }) => Math.min(first, firstOffset), Infinity);
+  const end = ranges.reduce((end, { endOffset }) => Math.max(end, endOffset), 0);
+  return {
+    expectedChanges: replicaChanges,
+    length,
+    bytes: log.batchBytes + CURSOR_RECORD_BYTES * (length - count!),
+    timestampMsMax: log.timestampMsMax,
+    abortedFrom: control.transactions.abortedFrom,
+    lost: first < end ? { first, end } : null,
+  };
 }

@@ -15,21 +15,9 @@
 import { majorityOf } from "../../../raft/mod.ts";
 import { assert, ByteWriter, type Timer } from "../../../world/mod.ts";
 import { type BackgroundJob, RejectedError } from "../../common/mod.ts";
-import {
-  foldedRangeOf,
-  parsePartitionName,
-  requireFormat,
-  type SegmentInfo,
-  segmentOf,
-} from "../../metadata/mod.ts";
+import { foldedRangeOf, parsePartitionName, requireFormat, segmentOf } from "../../metadata/mod.ts";
 import { segmentsIn } from "../../partitions/mod.ts";
-import {
-  CURSOR_RECORD_BYTES,
-  logNameOf,
-  type SegmentTarget,
-  segmentWith,
-  targetOf,
-} from "../../replication/mod.ts";
+import { logNameOf, type SegmentTarget, segmentWith, targetOf } from "../../replication/mod.ts";
 import type { CompactionNeeds } from "../compaction/context.ts";
 import { NewLog } from "../compaction/new_log.ts";
 import type { NodeContext } from "../contract/mod.ts";
@@ -43,7 +31,7 @@ import {
 } from "./damage_report.ts";
 import type { HeldState, OffsetsOutcome } from "./held_state.ts";
 import { lossText } from "./loss_text.ts";
-import { rebuildSegment, type Rebuilt } from "./rebuild.ts";
+import { rebuildSegment, type Rebuilt, salvagedFieldsOf } from "./rebuild.ts";
 
 /** Interval between passes while there are suspects, in milliseconds. */
 const PASS_MS = 1000;
@@ -439,7 +427,7 @@ export class Salvager {
       "D2: only the accepted loss is given up",
     );
     assert(log.count === sealed.segment.count, "a salvaged log has every offset of its segment");
-    const replicas = await log.finish(), fields = fieldsOf(sealed.segment, rebuilt);
+    const replicas = await log.finish(), fields = salvagedFieldsOf(sealed.segment, rebuilt);
     if (examined.offsets?.entries === "lost") {
       suspect.unsavedEnd = await this.#heldState.prepareSwap({
         segment: number,
@@ -464,25 +452,4 @@ function dismiss(suspect: Suspect): void {
     producers: null,
     unsavedEnd: null,
   });
-}
-
-/** Returns the fields of `salvageSegment` that describe the old and the new log. */
-function fieldsOf(
-  { count, replicaChanges }: SegmentInfo,
-  { control, hidden, length, log }: Rebuilt,
-) {
-  const ranges = [
-    ...log.lost,
-    ...hidden.map(({ first, last }) => ({ firstOffset: first, endOffset: last + 1 })),
-  ];
-  const first = ranges.reduce((first, { firstOffset }) => Math.min(first, firstOffset), Infinity);
-  const end = ranges.reduce((end, { endOffset }) => Math.max(end, endOffset), 0);
-  return {
-    expectedChanges: replicaChanges,
-    length,
-    bytes: log.batchBytes + CURSOR_RECORD_BYTES * (length - count!),
-    timestampMsMax: log.timestampMsMax,
-    abortedFrom: control.transactions.abortedFrom,
-    lost: first < end ? { first, end } : null,
-  };
 }

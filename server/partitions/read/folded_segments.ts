@@ -16,7 +16,7 @@ import type { Routes } from "../routing/routes.ts";
  * @throws {UnavailableError} if the manifest of a folded range can't be read.
  */
 export async function segmentsIn(
-  { segments }: Pick<Routes, "segments">,
+  { segments }: { segments: Pick<Routes["segments"], "manifests"> },
   { entry, partition, sinceMs = 0 }: {
     partition: PartitionInfo;
     entry: SegmentInfo;

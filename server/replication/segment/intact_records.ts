@@ -63,9 +63,13 @@ export async function readIntact(
     if (!(error instanceof CorruptionError)) throw error;
     const range = await log.readCorrupt(error.position);
     if (range.next.position <= position) throw error;
-    const runs = verifiedRecords(range, crc32c) ?? verifiedBatches(range, { baseOffset, crc32c });
-    return { runs, next: range.next.position };
+    return { runs: intactRunsIn(range, { baseOffset, crc32c }), next: range.next.position };
   }
+}
+
+/** Returns the records of a corrupt range that a checksum vouches for. */
+export function intactRunsIn(range: CorruptBytes, check: BatchCheck): IntactRun[] {
+  return verifiedRecords(range, check.crc32c) ?? verifiedBatches(range, check);
 }
 
 /** Returns the newest readable control state of an open segment, and whether it is the last one that was written. */

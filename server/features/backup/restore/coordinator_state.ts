@@ -30,6 +30,9 @@ import { TransactionalId } from "../../transactions/transactional_id.ts";
 /** Target size of one append, in bytes. */
 const APPEND_BYTES = 256 * 1024;
 
+/** Maximum number of commits that are learned from markers. Further ones count as aborted where they are open. */
+const LEARNED_COMMITS_MAX = 1_000_000;
+
 /** Dependencies for writing the new offsets topic. */
 export interface RewriteDeps {
   readonly clock: Clock;
@@ -49,6 +52,8 @@ export class CoordinatorState {
   readonly #open: Set<TransactionNumber> = new Set();
   /** The last transaction of each transactional id, if it is committed. */
   readonly #committed: BigUint64Array;
+  /** The commits that only markers show. */
+  readonly #learned: Set<TransactionNumber> = new Set();
   /** The committed offsets of the topic that {@link offsetsOf} was last called for, by partition. */
   #ofTopic: { topic: string; offsets: Map<string, (StoredOffset & { owner: string })[]> } | null =
     null;
@@ -104,7 +109,15 @@ export class CoordinatorState {
 
   /** Whether a transaction that is open in a partition has committed. It is always the last one of its id. */
   isCommitted(transaction: TransactionNumber): boolean {
+    if (this.#learned.has(transaction)) return true;
     return this.#committed.includes(transaction);
+  }
+
+  /** Records that a partition has the transaction's commit marker. */
+  learnCommit({ transaction }: { transaction: TransactionNumber }): void {
+    if (!this.isDecided(transaction) && this.#learned.size < LEARNED_COMMITS_MAX) {
+      this.#learned.add(transaction);
+    }
   }
 
   /** Yields the records of the new topic. Each batch is valid only until the next iteration. */

@@ -4,6 +4,7 @@
  * - `backup.ts` selects the cluster and the restore point.
  * - `plan.ts` determines what is restored. `coordinator_state.ts` has the groups and the transaction outcomes.
  * - `restore.ts` writes a data directory, with `restored_partition.ts`, `closing_segment.ts` and `restored_logs.ts`.
+ * - `directory_restore.ts` restores from a data directory instead, with the other `directory_*.ts` files.
  * - `in_place_restore.ts` excludes sealed segments from the download.
  * - `folded_ranges.ts` reads the segments that are listed in manifests.
  * - `last_complete.ts` finds an earlier restore point if the selected one is incomplete.
@@ -17,6 +18,7 @@
 
 export * from "./backup.ts";
 export * from "./committed_records.ts";
+export * from "./directory_restore.ts";
 export {
   expectedBatchesOf,
   findMissing,

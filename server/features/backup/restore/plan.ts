@@ -62,6 +62,12 @@ export interface PlannedPartition {
   readonly status: "whole" | "silent" | "excluded";
 }
 
+/** The part of a plan that doesn't depend on the source of the records. */
+export interface ClusterPlan
+  extends Pick<RestorePlan, "coordinator" | "cursors" | "inBucket" | "partitions" | "state"> {
+  readonly restorePoint: Pick<RestorePoint, "timeMs">;
+}
+
 /** A restore plan. Executing it modifies it, so it can be used only once. */
 export interface RestorePlan {
   readonly backup: Backup;

@@ -36,10 +36,11 @@ import {
   type MetadataState,
   NEW_BACKUP_HISTORY,
 } from "../../../metadata/mod.ts";
+import type { StoredLogs } from "../../../replication/mod.ts";
 import { RestoreError, withUntrusted } from "./backup.ts";
 import { type Hole, unfoldDownloaded } from "./folded_ranges.ts";
 import { logsLeftInBucket } from "./in_place_restore.ts";
-import { type RestorePlan, SKIPPED_SEGMENTS } from "./plan.ts";
+import { type ClusterPlan, type RestorePlan, SKIPPED_SEGMENTS } from "./plan.ts";
 import { RestoredLogs } from "./restored_logs.ts";
 import { RestoredPartition } from "./restored_partition.ts";
 
@@ -88,20 +89,50 @@ export function restore(
   world: RestoreWorld,
   options: RestoreOptions,
 ): Promise<Restored> {
-  return withUntrusted(plan.restorePoint.timeMs, () => writeDirectory(plan, world, options));
+  return withUntrusted(plan.restorePoint.timeMs, async () => {
+    await requireEmpty(world.disk);
+    await unfoldDownloaded(plan);
+    return await writeCluster(plan, world, {
+      ...options,
+      // The prefix name starts with the cluster id.
+      oldClusterId: plan.backup.clusterId.split(".")[0]!,
+      restoring: `${plan.backup.clusterId} ${plan.restorePoint.timeMs}`,
+      awaitsBucket: true,
+      storedLogs: logsLeftInBucket(plan, world.clock),
+      async fill(partitions, logs) {
+        await download(plan, partitions, options);
+        await logs.written();
+        if (plan.lostOffsetsSegments > 0 || partitions.some(({ hasHoles }) => hasHoles)) {
+          await options.onMissingData?.();
+        }
+        for (const partition of partitions) if (partition.hasHoles) await partition.markHoles(plan);
+      },
+    });
+  });
 }
 
-async function writeDirectory(
-  plan: RestorePlan,
+/** Where a restore takes its records from: a bucket or a data directory. */
+export interface RecordSource {
+  readonly oldClusterId: string;
+  /** Identifies the source. The complete segments of an interrupted restore with the same value are reused. */
+  readonly restoring: string;
+  readonly awaitsBucket: boolean;
+  readonly storedLogs: StoredLogs;
+  /** Passes the records to the partitions, which are in the plan's order. */
+  fill(partitions: readonly RestoredPartition[], logs: RestoredLogs): Promise<void>;
+}
+
+/** Writes the data directory of the new cluster. Throws like {@link restore}. */
+export async function writeCluster(
+  plan: ClusterPlan,
   { crc32c = crc32cByTables, ...world }: RestoreWorld,
-  options: RestoreOptions,
+  options: RestoreOptions & RecordSource,
 ): Promise<Restored> {
   const { clock, disk, random } = world, { limits = {}, nodeId } = options;
   const interruptedId = await requireEmpty(disk);
-  await unfoldDownloaded(plan);
-  const restoring = `${plan.backup.clusterId} ${plan.restorePoint.timeMs}`;
+  const { awaitsBucket, oldClusterId, restoring, storedLogs } = options;
   const identity = { ...newIdentity(nodeId, random), format: plan.state.format };
-  const { newProducerId } = assignNewClusterId(identity, { plan, random });
+  const { newProducerId } = assignNewClusterId(identity, { oldClusterId, random });
   const save = (fields: Partial<Identity>) =>
     new IdentityFile(disk, { ...identity, ...fields }).save();
   // ⛔ Record the restore point only after the logs of any other restore point have been deleted.
@@ -109,17 +140,12 @@ async function writeDirectory(
   const store = await openLogStore({ ...world, crc: crc32c }, { limits });
   try {
     const logs = new RestoredLogs(store);
-    const storedLogs = logsLeftInBucket(plan, clock);
     const deps = { plan, logs, storedLogs, crc32c, nodeId, wallMs: Math.round(clock.wallMs()) };
     const partitions = plan.partitions.map((planned) => new RestoredPartition(deps, planned));
     await deleteUnfinished(store, interruptedId === restoring ? partitions : [], logs);
     await save({ restoring });
-    await download(plan, partitions, options);
+    await options.fill(partitions, logs);
     await logs.written();
-    if (plan.lostOffsetsSegments > 0 || partitions.some(({ hasHoles }) => hasHoles)) {
-      await options.onMissingData?.();
-    }
-    for (const partition of partitions) if (partition.hasHoles) await partition.markHoles();
     await forEachConcurrently(partitions, (partition) => partition.close(), {
       concurrency: CLOSE_BATCH_SIZE,
     });
@@ -138,7 +164,7 @@ async function writeDirectory(
     await beginWithSnapshot(store, { id: nodeId, snapshot, clock, logger: silentLogger });
     await store.close();
     await options.beforeFinish?.();
-    await save({ hadUsers: hasLogins(plan.state), awaitsBucket: true });
+    await save({ hadUsers: hasLogins(plan.state), ...awaitsBucket && { awaitsBucket } });
     return {
       clusterId: identity.clusterId!,
       holes: partitions.flatMap(({ holes }) => holes),
@@ -153,10 +179,9 @@ async function writeDirectory(
 /** ⛔ M9. Assigns a cluster id whose producer ids differ from the old cluster's. Returns their generator. */
 function assignNewClusterId(
   identity: Identity,
-  { plan, random }: { plan: RestorePlan; random: Random },
+  { oldClusterId, random }: { oldClusterId: string; random: Random },
 ): TransactionalProducerIds {
-  // The prefix name starts with the cluster id.
-  const old = new TransactionalProducerIds(plan.backup.clusterId.split(".")[0]!, random);
+  const old = new TransactionalProducerIds(oldClusterId, random);
   for (;;) {
     bootstrapCluster(identity, random);
     const ids = new TransactionalProducerIds(identity.clusterId!, random);

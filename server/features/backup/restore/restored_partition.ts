@@ -43,6 +43,7 @@ import { type Closing, encodeClosing, restoredQueues } from "./closing_segment.t
 import { readCommitted } from "./committed_records.ts";
 import type { Hole } from "./folded_ranges.ts";
 import {
+  type ClusterPlan,
   type PlannedPartition,
   type RestorePlan,
   type SegmentToRestore,
@@ -52,7 +53,7 @@ import type { RestoredLogs } from "./restored_logs.ts";
 
 /** Dependencies shared by all partitions of a restore. */
 export interface PartitionDeps {
-  readonly plan: RestorePlan;
+  readonly plan: ClusterPlan;
   readonly logs: RestoredLogs;
   readonly storedLogs: StoredLogs;
   readonly crc32c: Crc32c;
@@ -119,10 +120,10 @@ export class RestoredPartition {
    * Turns incomplete segments into holes. The readable parts of the last segment are salvaged, because it may span days
    * and many objects.
    */
-  async markHoles(): Promise<void> {
+  async markHoles(plan: RestorePlan): Promise<void> {
     const { logs } = this.#deps, info = this.#info, { segments } = info;
     for (const wanted of this.wanted.filter(({ end, position }) => position < end)) {
-      if (wanted === this.wanted.at(-1)) await this.#salvage(wanted);
+      if (wanted === this.wanted.at(-1)) await this.#salvage(wanted, plan);
       else {
         await logs.delete(info, wanted.segment);
         this.#makeHole(wanted.segment);
@@ -148,8 +149,8 @@ export class RestoredPartition {
    * Salvages the messages after the first gap into new segments. Control records after the gap are dropped, because the
    * positions that they reference are no longer valid.
    */
-  async #salvage(wanted: SegmentToRestore): Promise<void> {
-    const { logs, plan } = this.#deps, info = this.#info, { segment } = wanted;
+  async #salvage(wanted: SegmentToRestore, plan: RestorePlan): Promise<void> {
+    const { logs } = this.#deps, info = this.#info, { segment } = wanted;
     const { endOffset, nextSegment } = this.#planned;
     const { endOffset: count = 0, endPosition: length = 0 } = logs.get(info, segment) ?? {};
     Object.assign(segment, { count, length });
@@ -186,8 +187,11 @@ export class RestoredPartition {
     const last = this.wanted.at(-1)?.segment, log = last && logs.get(info, last);
     if (log !== undefined) {
       const control = await lastControlOf(log);
-      last!.bytes = log.payloadBytes - (control?.extraBytes ?? 0);
-      setStateBytes(last!, control);
+      // A salvaged segment's size is known, and its `extraBytes` includes lost records.
+      if (last!.generation === 0) {
+        last!.bytes = log.payloadBytes - (control?.extraBytes ?? 0);
+        setStateBytes(last!, control);
+      }
       last!.timestampMsMax = await largestTimestampOf(log);
       this.#recordAborts(last!, control);
     }

@@ -42,7 +42,7 @@ const FOLLOWED_BYTES_MIN = 8 * 1024 * 1024;
 
 /** Returns the settings of the offsets topic. They keep it at about 125% of its live records, plus the open segment. */
 export function offsetsTopicSettingsOf(
-  { bounds, maxSegmentBytes }: NodeConfig,
+  { bounds, maxSegmentBytes }: Pick<NodeConfig, "bounds" | "maxSegmentBytes">,
 ): Record<string, string> {
   return {
     "cleanup.policy": "compact",

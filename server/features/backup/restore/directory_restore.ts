@@ -1,0 +1,177 @@
+/**
+ * Restores a single-node cluster from one node's data directory (docs/internals/directory-restore.md). The directory is
+ * only read: once to plan, and once to copy.
+ *
+ * @module
+ */
+
+import { RecordReader } from "../../../../storage/mod.ts";
+import type { Clock, Random } from "../../../../world/mod.ts";
+import type { Identity } from "../../../cluster/membership/identity.ts";
+import { transactionNumber } from "../../../common/mod.ts";
+import {
+  hasLogins,
+  newUserSecret,
+  openSegmentOf,
+  type PartitionInfo,
+} from "../../../metadata/mod.ts";
+import { isAbortMarker, messagesOf } from "../../../records/mod.ts";
+import {
+  decodeStep,
+  parseSegmentLogName,
+  type TransactionStep,
+} from "../../../replication/segment/mod.ts";
+import {
+  decodeOffsetRecord,
+  INTERNAL_OFFSETS_TOPIC,
+  OffsetTable,
+} from "../../groups/offsets/mod.ts";
+import { RestoreError } from "./backup.ts";
+import { CoordinatorState } from "./coordinator_state.ts";
+import { type DirectoryMetadata, readDirectoryMetadata } from "./directory_metadata.ts";
+import { type ChunkVisitor, DirectoryPartition } from "./directory_partition.ts";
+import { type DirectorySource, findSegments } from "./directory_segments.ts";
+import type { ClusterPlan, PlannedPartition } from "./plan.ts";
+import { type Restored, type RestoreOptions, type RestoreWorld, writeCluster } from "./restore.ts";
+
+/** A user without a password. It keeps authentication enabled if all real users are lost. */
+export const LOCK_USER = "restore-lock";
+
+/** What a directory still has. Executing the plan modifies it, so it can be used only once. */
+export interface DirectoryPlan extends ClusterPlan, DirectoryMetadata {
+  readonly identity: Identity | null;
+  /** By partition name, including the offsets topic. */
+  readonly sources: ReadonlyMap<string, DirectoryPartition>;
+  /** The partitions whose open segment had no replica on this node. */
+  readonly withoutEnd: readonly string[];
+  /** Whether {@link LOCK_USER} was added. */
+  readonly isLocked: boolean;
+  /** Size of the records to write, in bytes. */
+  readonly bytes: number;
+}
+
+/** Reads the whole directory. `identity` is `null` if it is lost. @throws {DiskError} */
+export async function planDirectoryRestore(
+  source: DirectorySource,
+  { clock, identity, random }: { identity: Identity | null; clock: Clock; random: Random },
+): Promise<DirectoryPlan> {
+  const metadata = await readDirectoryMetadata(source.store, identity);
+  const { state } = metadata;
+  const wallMs = Math.round(clock.wallMs());
+  const targets = Map.groupBy(
+    source.store.logs.keys().map(parseSegmentLogName).filter((target) => target !== null).filter((
+      target,
+    ) => !state.isGone(target)),
+    ({ partition }) => partition,
+  );
+  const sources = new Map<string, DirectoryPartition>();
+  const withoutEnd: string[] = [];
+  const planPartition = async (partition: PartitionInfo, visit: ChunkVisitor) => {
+    const { name, topic } = partition;
+    const found = await findSegments(source, { partition, targets: targets.get(name) ?? [] });
+    const isReplica = identity === null ||
+      openSegmentOf(partition).replicas.includes(identity.nodeId);
+    if (!isReplica && found.at(-1)!.logs.length === 0) withoutEnd.push(name);
+    const hasQueues = state.queues.of(topic.name).size > 0;
+    sources.set(name, new DirectoryPartition(source, { partition, found, hasQueues }));
+    return await sources.get(name)!.plan({ visit, wallMs });
+  };
+
+  const table = new OffsetTable();
+  const offsets = state.partitions.get(INTERNAL_OFFSETS_TOPIC);
+  const cursors = offsets === undefined ? null : await planPartition(offsets, (chunk) => {
+    for (const message of messagesOf(chunk)) {
+      table.apply(decodeOffsetRecord(message), message.offset);
+    }
+  });
+  const coordinator = new CoordinatorState(
+    table,
+    transactionNumber(cursors?.first.segment ?? 0, cursors?.first.offset ?? 0),
+  );
+  const partitions: PlannedPartition[] = [];
+  for (const partition of state.partitions.values()) {
+    if (partition !== offsets) {
+      partitions.push(await planPartition(partition, commitFinder(coordinator)));
+    }
+  }
+  const inBucket = sources.values().flatMap((each) => each.inBucket);
+  return {
+    ...metadata,
+    identity,
+    sources,
+    withoutEnd,
+    partitions,
+    cursors,
+    coordinator,
+    inBucket: new Map(
+      inBucket.map((segment) => [segment, { stored: segment.stored!, sha256: segment.sha256! }]),
+    ),
+    restorePoint: { timeMs: lastActivityOf(partitions, wallMs) },
+    isLocked: maybeLock(metadata, { identity, random }),
+    bytes: sources.values().reduce((sum, { bytes }) => sum + bytes, 0),
+  };
+}
+
+/** Writes the new cluster into an empty directory. @throws {RestoreError | DiskError | DiskFullError} */
+export function restoreDirectory(
+  plan: DirectoryPlan,
+  world: RestoreWorld,
+  options: RestoreOptions,
+): Promise<Restored> {
+  let totalBytes = 0;
+  const onBytes = (bytes: number) => {
+    totalBytes += bytes;
+    options.onProgress?.(totalBytes);
+  };
+  return writeCluster(plan, world, {
+    ...options,
+    oldClusterId: plan.identity?.clusterId ?? "",
+    // Nothing of an interrupted restore is reused, because the source may have changed.
+    restoring: `directory ${world.random.uuid()}`,
+    awaitsBucket: plan.partitions.some(({ info }) =>
+      info.segments.some(({ stored }) => stored !== null)
+    ),
+    storedLogs: () => null,
+    async fill(partitions) {
+      for (const [index, { info: { name } }] of plan.partitions.entries()) {
+        if (await plan.sources.get(name)!.copyTo(partitions[index]!, onBytes)) continue;
+        throw new RestoreError(
+          `two reads of ${name} returned different data: copy the directory to a healthy disk, and restore from that copy`,
+        );
+      }
+    },
+  });
+}
+
+/** A commit marker in one partition decides a transaction in all, even if the local offsets topic lags behind it. */
+function commitFinder(coordinator: CoordinatorState): ChunkVisitor {
+  let step: TransactionStep | null = null;
+  return ({ bytes }) => {
+    for (const reader = new RecordReader(bytes); reader.next();) {
+      const isMarker = reader.isBlank && reader.end > reader.start;
+      if (isMarker && step?.isBegin === false && !isAbortMarker(reader.payload(), 0)) {
+        coordinator.learnCommit(step);
+      }
+      step = reader.isControl ? decodeStep(reader.payload()) : null;
+    }
+  };
+}
+
+/** Estimates when the node stopped, for rule M8 of docs/internals/restore.md. */
+function lastActivityOf(partitions: readonly PlannedPartition[], wallMs: number): number {
+  return partitions.values().flatMap(({ info }) => info.segments)
+    .flatMap(({ sealedMs, timestampMsMax }) => [sealedMs, timestampMsMax])
+    .reduce((last, ms) => ms < wallMs ? Math.max(last, ms) : last, 0);
+}
+
+/** ⛔ A cluster that may have had users never comes up open. Returns whether {@link LOCK_USER} was needed. */
+function maybeLock(
+  { isDamaged, state }: DirectoryMetadata,
+  { identity, random }: { identity: Identity | null; random: Random },
+): boolean {
+  const mayHaveHadUsers = hasLogins(state) || (identity === null ? isDamaged : identity.hadUsers);
+  if (!mayHaveHadUsers || hasLogins({ nodes: new Map(), users: state.users })) return false;
+  const user = { name: LOCK_USER, credentials: [], quota: null, expectedVersion: null };
+  state.apply({ kind: "putUser", ...user, secret: newUserSecret(random) }, []);
+  return true;
+}
