@@ -82,8 +82,8 @@ async function runCase(
     console.log(`case ${number} (${template.name}, ${fault}, ${seconds} s): ${result}`);
   };
   try {
-    const outcome = await runTrial(site, template.contents);
-    report(outcome);
+    const outcome = await runTrial(site, { ...template, prefersDirectory: random.chance(0.5) });
+    report([outcome, ...site.transcript.join("\n").match(/^KEPT .*ACLs?$/m) ?? []].join(", "));
     rmSync(site.folder, { recursive: true });
     return outcome;
   } catch (error) {

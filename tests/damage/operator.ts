@@ -29,31 +29,59 @@ export class Operator {
   /** The commands from `check` that were run. */
   readonly commands: string[] = [];
   /** How the node was rebuilt after a refused start. */
-  rebuiltBy: "restore" | "dump" | null = null;
+  rebuiltBy: "restore" | "directory" | null = null;
   readonly #site: Site;
   readonly #losses: AnnouncedLoss[] = [];
-  #dumpOutput = "";
+  /** The output of `walrus restore --from-dir`. */
+  #report = "";
 
   constructor(site: Site) {
     this.#site = site;
   }
 
   /** Starts the node. If it refuses, follows the numbered steps that it prints. */
-  async start(): Promise<void> {
+  async start({ prefersDirectory }: { prefersDirectory: boolean }): Promise<void> {
     const site = this.#site;
     if (await site.start()) return;
     const text = site.lines.join("\n"), steps = text.split(/^\d\. /m).slice(1);
     assert.ok(!/internal error|^\s+at /m.test(text), `the start crashed: ${text}`);
     assert.ok(steps.length > 0, `a refused start has no remedy: ${site.lines.at(-1)}`);
-    this.rebuiltBy = /^ +walrus restore /m.test(text) ? "restore" : "dump";
+    const fromDirectory = /walrus restore --from-dir \S+/.exec(text)?.[0];
+    assert.ok(fromDirectory, `a refused start doesn't name the restore: ${text}`);
+    const hasBackup = /^ +walrus restore --bucket /m.test(text);
+    this.rebuiltBy = hasBackup && !prefersDirectory ? "restore" : "directory";
+    if (hasBackup && prefersDirectory) steps.splice(0, 2, ` ${fromDirectory} --yes`);
     for (const step of steps) {
       if (step.startsWith("Start the node")) assert.ok(await site.start(), site.lines.at(-1));
       const script = step.split("\n").filter((line) => line.startsWith(" ")).join("\n");
       if (script === "") continue;
       const { success, text } = await site.shell(script);
       assert.ok(success, `the remedy failed: ${text}`);
-      if (this.rebuiltBy === "dump") this.#dumpOutput += text;
+      if (this.rebuiltBy === "directory") this.#report += text;
     }
+    if (this.isMetadataUnknown) {
+      const anonymous = await site.http("GET /cluster").catch(() => null);
+      assert.ok(anonymous === null || !this.#report.includes("all users"), "the cluster is open");
+      const { success, text } = await site.shell(
+        "walrus cli --data-dir data grant anonymous alter cluster",
+      );
+      assert.ok(success, text);
+    }
+    for (const [, topic, rest] of this.#report.matchAll(/^LOST +(\S+): (.*)/gm)) {
+      const [, first, last = first] = /offsets? (\d+)(?: to (\d+))?/.exec(rest!) ?? [];
+      const lost = first ? [{ firstOffset: Number(first), endOffset: Number(last) + 1 }] : [];
+      this.#losses.push({ topic: topic!, lost, hidden: [] });
+    }
+  }
+
+  /** Whether a restore has announced that the last messages may be missing. */
+  get areEndsUnknown(): boolean {
+    return /^UNKNOWN the end of each partition/m.test(this.#report);
+  }
+
+  /** Whether a restore has announced that topics, queues and users may be missing. */
+  get isMetadataUnknown(): boolean {
+    return /^UNKNOWN some metadata changes/m.test(this.#report);
   }
 
   /** Runs `check` and its remedies, if it fails. Polls over HTTP to save processes. Returns whether it passed. */
@@ -75,13 +103,12 @@ export class Operator {
 
   /** Whether a loss in this topic was announced. The state that its log stores may then be older. */
   isDamaged(topic: string): boolean {
-    return this.rebuiltBy === "dump" || this.#losses.some((loss) => loss.topic === topic);
+    return this.isMetadataUnknown || this.#losses.some((loss) => loss.topic === topic);
   }
 
   /** Whether the loss of this message was announced. */
   isLost(topic: string, { offset, producerId }: Written): boolean {
-    const dumped = this.#dumpOutput;
-    if (dumped.includes("may be missing") || dumped.includes(`segment/${topic}/`)) return true;
+    if (this.areEndsUnknown) return true;
     const covers = ({ endOffset, firstOffset }: OffsetRange) =>
       offset >= firstOffset && offset < endOffset;
     return this.#losses.filter((loss) => loss.topic === topic).some(({ hidden, lost }) =>

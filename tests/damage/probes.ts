@@ -53,7 +53,7 @@ export class Probes {
   /** Runs all probes concurrently. */
   async useAll(): Promise<Verdict[]> {
     const topics = Object.keys(this.#contents.topics);
-    if (this.#operator.rebuiltBy === "dump") await this.#recreateTopics(topics);
+    if (this.#operator.isMetadataUnknown) await this.#recreateTopics(topics);
     else await this.#retry("user", () => this.#site.http(`GET /users/${USER}`));
     const verdicts = await Promise.all([
       this.#retryLastBatch(),
@@ -96,14 +96,13 @@ export class Probes {
     written.push({ ...message, offset });
     return () =>
       assert.ok(
-        offset > previousOffset || this.#operator.rebuiltBy === "dump",
+        offset > previousOffset || this.#operator.areEndsUnknown,
         `${topic} reused offset ${offset}`,
       );
   }
 
   /** A retry of an acknowledged batch must not append it again, unless it was lost. */
   async #retryLastBatch(): Promise<Verdict> {
-    if (this.#operator.rebuiltBy === "dump") return () => {};
     const topic = "idempotent", written = this.#contents.topics[topic]!, last = written.at(-1)!;
     const producer = this.#contents.producers.idempotent;
     producer.sequence--;
@@ -222,7 +221,7 @@ export class Probes {
         isAllowed: ({ state }) => state !== "aborted",
         isRequired: ({ state }) => state !== "aborted" && state !== "overwritten",
       });
-      if (mayRepeat || this.#operator.rebuiltBy === "dump") return;
+      if (mayRepeat) return;
       for (const { key, offset, value } of messages) {
         const written = this.#contents.topics[topic]!.find((each) => each.value === value)!;
         assert.ok(

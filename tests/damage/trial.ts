@@ -11,8 +11,8 @@ import { Probes, type Verdict } from "./probes.ts";
 import type { Site } from "./site.ts";
 import type { Contents } from "./template.ts";
 
-/** The acceptable ends of a case. `restore` and `dump` are the remedies of a refused start. */
-export const OUTCOMES = ["unharmed", "commands", "restore", "dump"] as const;
+/** The acceptable ends of a case. `restore` and `directory` are the remedies of a refused start. */
+export const OUTCOMES = ["unharmed", "commands", "restore", "directory"] as const;
 
 /** Time after which a client counts as stuck. It exceeds the backoff of failed bucket reads. */
 const STUCK_MS = 60_000;
@@ -21,7 +21,7 @@ const POLL_MS = 150;
 /** Runs a case, and kills the node. @throws if data is wrong, a client is stuck, or a remedy fails. */
 export async function runTrial(
   site: Site,
-  contents: Contents,
+  { contents, prefersDirectory }: { contents: Contents; prefersDirectory: boolean },
 ): Promise<typeof OUTCOMES[number]> {
   const operator = new Operator(site), stop = new AbortController();
   const probes = new Probes(site, { contents, operator, signal: stop.signal });
@@ -43,7 +43,7 @@ export async function runTrial(
     for (const verdict of await work) verdict();
   };
   try {
-    await operator.start();
+    await operator.start({ prefersDirectory });
     await attendTo(probes.useAll());
     if (operator.commands.length === 0) return operator.rebuiltBy ?? "unharmed";
     // The result of the commands must be durable.

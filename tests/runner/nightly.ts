@@ -84,7 +84,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
     ...clusterFiles("accept_loss", "metrics", "client_kills", "groups"),
   ]),
   disks: filePart("power cuts, and full, corrupt, missing or rolled-back disks", [
-    ...clusterFiles("power_cut", "full_disk", "corrupt_disk", "missing_disk"),
+    ...clusterFiles("power_cut", "full_disk", "corrupt_disk", "missing_disk", "quorum_lost"),
     ...clusterFiles("rolled_back_directory", "trim", "erasure", "deletion_preview", "segment_cost"),
     ...clusterFiles("principal_memory"),
   ]),

@@ -6,74 +6,15 @@
  */
 
 import assert from "node:assert/strict";
-import type { ClusterBroker } from "../../../server/broker/mod.ts";
 import type { DamagedSegment } from "../../../server/features/salvage/mod.ts";
 import type { LocatedFrames } from "../../../storage/mod.ts";
-import { keyedBatch } from "../../helpers/records/mod.ts";
 import { testSeeds } from "../../helpers/world/test_effort.ts";
 import { SeededRandom } from "../world/mod.ts";
-import { type DamagedCluster, damagedCluster, valueOf } from "./damaged_cluster.ts";
+import { type DamagedCluster, damagedCluster } from "./damaged_cluster.ts";
+import { producerOf, type Written } from "./recorded_producer.ts";
 
 const ROUNDS = 3;
 const STEPS = 40;
-
-interface Written {
-  readonly value: string;
-  readonly producerId: bigint;
-  isCommitted: boolean;
-}
-
-/** A transactional producer that records its messages by offset. */
-async function producerOf(
-  { call }: DamagedCluster,
-  { id, isOldProtocol, written }: {
-    id: string;
-    isOldProtocol: boolean;
-    written: Map<number, Written>;
-  },
-) {
-  let producer = await call((broker) =>
-    (broker as ClusterBroker).transactionAdmin.init(id, { timeoutMs: 900_000 })
-  );
-  let sequence = 0;
-  const open: Written[] = [];
-  return {
-    async send() {
-      const message = {
-        value: valueOf(written.size),
-        producerId: producer.producerId,
-        isCommitted: false,
-      };
-      const fields = { ...producer, sequence: sequence++, isTransactional: true };
-      written.set(
-        await call((broker) => {
-          const appends = broker.openAppends();
-          const append = () =>
-            appends.append("t", keyedBatch([{ key: null, ...message }], fields), {
-              transactionalId: id,
-              mayAdd: true,
-            });
-          // After a lost batch, the leader takes the next one only as a retry.
-          return append().catch(append);
-        }),
-        message,
-      );
-      open.push(message);
-    },
-    async end(isCommit: boolean) {
-      if (open.length === 0) return;
-      const decision = { isCommit, isOldProtocol, isAwaited: true };
-      producer = {
-        ...producer,
-        ...await call((broker) =>
-          (broker as ClusterBroker).transactionAdmin.end(producer, decision)
-        ),
-      };
-      if (!isOldProtocol) sequence = 0;
-      for (const message of open.splice(0)) message.isCommitted = isCommit;
-    },
-  };
-}
 
 /** Returns the location of each extent of `t`. */
 async function extentsOf({ clock, machines }: DamagedCluster): Promise<LocatedFrames[]> {

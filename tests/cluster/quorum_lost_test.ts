@@ -1,0 +1,42 @@
+import assert from "node:assert/strict";
+import { startCommand } from "./command.ts";
+import { killAll, READY_TIMEOUT_MS, requestOnce, withCluster } from "./mod.ts";
+import { pause } from "./load.ts";
+
+const RUNBOOK = new URL("../../docs/operating/runbooks/quorum-lost.md", import.meta.url);
+
+Deno.test("The runbook for a lost quorum makes three nodes from one survivor", () =>
+  withCluster({}, async ({ nodes, restart }) => {
+    const survivor = nodes[0]!;
+    const { clientPort, dataDir } = survivor.options;
+    assert.equal(await requestOnce(clientPort, "REGISTER t"), "OK");
+    for (let n = 0; n < 3; n++) assert.equal(await requestOnce(clientPort, `PUT t m${n}`), "OK");
+    assert.equal(await requestOnce(clientPort, "GET t"), "OK m0");
+    // The survivor may not be part of the last write quorum.
+    await pause(1000);
+    await killAll(nodes);
+    for (const { options } of nodes.slice(1)) {
+      await Deno.remove(options.dataDir, { recursive: true });
+    }
+
+    const [review, restore] = (await Deno.readTextFile(RUNBOOK)).matchAll(
+      /^ +walrus (restore .*)/gm,
+    )
+      .map(([, words]) => words!.replace("/var/lib/walrus", dataDir));
+    const identity = await Deno.readTextFile(`${dataDir}/node.json`);
+    for (const [words, code] of [[review!, 0], [restore!, 1], [`${restore} --yes`, 0]] as const) {
+      assert.equal(await Deno.readTextFile(`${dataDir}/node.json`), identity);
+      const run = startCommand(words, {});
+      assert.equal(await run.code, code, run.text);
+      assert.match(
+        run.text,
+        /KEPT +1 topic, 1 partition, 3 offsets.*revoked ACLs may return.*needs about/s,
+      );
+    }
+    survivor.start();
+    await survivor.ready({ timeoutMs: READY_TIMEOUT_MS });
+    await restart();
+    for (const n of [1, 2]) {
+      assert.equal(await requestOnce(nodes[n]!.options.clientPort, "GET t"), `OK m${n}`);
+    }
+  }));
