@@ -23,7 +23,7 @@ export function describeDirectory(plan: DirectoryPlan, store: StoreRemains): str
     UNKNOWN: doubtsOf(plan, store),
   };
   return Object.entries(sections).flatMap(([label, lines]) =>
-    lines.map((line) => `${label.padEnd(8)}${line}\n`)
+    [...new Set(lines)].map((line) => `${label.padEnd(8)}${line}\n`)
   ).join("");
 }
 
@@ -85,9 +85,19 @@ function lossesOf({ guessedTopics, isLocked, sources, withoutEnd }: DirectoryPla
   return lines;
 }
 
-function doubtsOf({ identity, isDamaged, state }: DirectoryPlan, store: StoreRemains): string[] {
+function doubtsOf(
+  { identity, isDamaged, sources, state }: DirectoryPlan,
+  store: StoreRemains,
+): string[] {
   const nodeCount = Math.max(state.nodes.size, 1 + (identity?.peers.length ?? 0));
   const lines: string[] = [];
+  for (const [name, { isEndGuessed }] of sources) {
+    if (isEndGuessed) {
+      lines.push(
+        `${name}: its last offsets. More messages may be lost, and their offsets may be reused`,
+      );
+    }
+  }
   if (nodeCount > 1) {
     lines.push(
       `what the rest of the ${nodeCount} nodes accepted without this one. Continue only if a majority is permanently lost, and stop the others`,

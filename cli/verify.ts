@@ -88,7 +88,7 @@ function describe(report: VerifyReport): string {
   } else if (report.bad.some(({ log, kind }) => log === JOURNAL && kind === "corrupt")) {
     lines.push(
       "The journal is corrupt: a node can't start from this directory, and the list above may be incomplete. " +
-        `${preserveDirectoryAdvice()} If there are no other nodes, restore from a backup.`,
+        preserveDirectoryAdvice(),
     );
   }
   if (report.bad.some(({ log }) => log === COLD_LIST_NAME)) {

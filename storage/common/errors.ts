@@ -33,9 +33,9 @@ const LOST_FILES_ADVICE = "Stop the process, restore the files, and start it aga
  */
 export function preserveDirectoryAdvice(nodeId?: number): string {
   const remove = nodeId === undefined ? "nodes remove" : `nodes remove ${nodeId}`;
-  return "Move the data directory aside and keep it. " +
+  return "Move the data directory aside and keep it: it may be the last copy. " +
     `If other nodes have replicas, remove this node (walrus cli ${remove}) and start it with a new directory and ` +
-    "--join to replicate the data again. If no quorum is left, walrus restore --from-dir <path> makes a new cluster from it.";
+    "--join to replicate the data again. If no quorum is left, restore a backup, or run walrus restore --from-dir <path>.";
 }
 
 /** Returns the error with which a failed store rejects all later appends. */

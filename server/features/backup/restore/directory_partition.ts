@@ -53,6 +53,11 @@ export class DirectoryPartition {
     this.#hasQueues = options.hasQueues;
   }
 
+  /** Whether the partition may have had higher offsets than its plan. */
+  get isEndGuessed(): boolean {
+    return this.#found.at(-1)!.isBaseGuessed === true;
+  }
+
   /** Reads all records, and determines the losses. */
   async plan(
     { visit, wallMs }: { visit: ChunkVisitor; wallMs: number },

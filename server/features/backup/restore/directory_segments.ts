@@ -40,6 +40,8 @@ export interface FoundSegment {
   readonly logs: readonly LogRemains[];
   /** Whether a seal describes the segment. Otherwise only its records show its transactions and its state. */
   hasSeal: boolean;
+  /** Whether the base offset is only a lower bound, because neither metadata nor a batch shows it. */
+  isBaseGuessed?: boolean;
 }
 
 /**
@@ -64,9 +66,9 @@ export async function findSegments(
   for (const target of targets.toSorted((a, b) => (a.generation ?? 0) - (b.generation ?? 0))) {
     const { generation = 0, segment: number } = target;
     const known = byNumber.get(number);
-    if (known ? known.logs.length > 0 || known.segment.stored !== null : number < open.number) {
-      continue;
-    }
+    if (known ? known.logs.length > 0 : number < open.number) continue;
+    const isPartial = logsOf(target)[0]!.end.offset < (known?.segment.count ?? 0);
+    if (known?.segment.stored && isPartial) continue;
     byNumber.set(number, {
       segment: { ...open, number, generation },
       logs: logsOf(target),
@@ -83,7 +85,9 @@ export async function findSegments(
     if (!each.hasSeal) {
       const [log] = each.logs;
       const assumed = each.segment === open ? open.baseOffset : end;
-      segment.baseOffset = await baseOffsetOf(log, source.crc32c) ?? assumed;
+      const baseOffset = await baseOffsetOf(log, source.crc32c);
+      each.isBaseGuessed = baseOffset === null && each.segment !== open;
+      segment.baseOffset = baseOffset ?? assumed;
       segment.count = log?.end.offset ?? 0;
       segment.length = log?.end.position ?? 0;
     }
