@@ -24,7 +24,8 @@ export function lookupCommand(deps: ShellDeps): Command {
   const command = shellCommand(deps, {
     name: "lookup",
     summary: "Print the latest value of a key.",
-    note: "Requires a compacted topic. Exits with 3 if the key has no value.",
+    note:
+      "Requires a compacted topic. Exits with 3 if the key has no value.\nA key with a schema is found by the JSON that is shown for it.",
     examples: ["lookup prices tea", "lookup prices tea --json"],
   }).argument("<topic>", "", topicName).argument("<key>").addOption(templateOption());
   return addFormatFlags(command).clientAction(
@@ -52,7 +53,9 @@ export function lookupCommand(deps: ShellDeps): Command {
 function encodeKey(key: string): string {
   if (key === "") throw new UsageError("The key must not be empty.");
   // URL normalization removes the path segments `.` and `..`.
-  return /^\.\.?$/.test(key) ? `${btoa(key)}?encoding=base64url` : encodeURIComponent(key);
+  return /^\.\.?$/.test(key)
+    ? `${btoa(key)}?encoding=base64url`
+    : `${encodeURIComponent(key)}?decode=true`;
 }
 
 function decodeMessage(

@@ -65,7 +65,8 @@ export function Keys({ topic: { name } }: { topic: TopicDetails }): JSX.Element 
           <Empty title={search === "" ? "No keys" : `No keys match “${search}”`}>
             {search !== "" && (
               <p>
-                For a binary or deleted key,{" "}
+                Enter a decoded key in full, as it is shown. For a part of it, or a binary or
+                deleted key,{" "}
                 <a href={linkTo(["topics", name], { key: search })}>search the messages</a>.
               </p>
             )}

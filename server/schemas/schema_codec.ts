@@ -7,8 +7,9 @@
 import { type Clock, concatBytes, errorMessage, Semaphore } from "../../world/mod.ts";
 import { BoundedMap, InvalidSettingError, UnavailableError } from "../common/mod.ts";
 import type { CodecRequest, Outcome } from "./formats/types.ts";
+import { Quarantine } from "./quarantine.ts";
 import { type RegistryAccess, RegistryClient } from "./registry_client.ts";
-import { type Content, frame, type Part, unframe } from "./wire_format.ts";
+import { type Content, frame, keyLike, mayBeLong, type Part, unframe } from "./wire_format.ts";
 
 export type { Content, Part };
 
@@ -20,9 +21,12 @@ const BATCH_INPUTS_MAX = 1000;
 const DECODED_CHARS = 1024 * 1024;
 /** Maximum size of the messages that one call encodes, in bytes. A schema's defaults can make them much larger. */
 const ENCODED_BYTES_MAX = 4 * 1024 * 1024;
-/** Time for which a schema isn't used for a topic after it has exceeded the sandbox's limits, in milliseconds. */
-const QUARANTINE_MS = 60_000;
 const QUARANTINED_MAX = 1000;
+/** Time for which it is cached whether a subject exists, in milliseconds, and the maximum number of subjects. */
+const SUBJECT_MS = 10_000;
+const SUBJECTS_MAX = 2000;
+/** Number of bytes that hold the message indexes of any real Protobuf payload. */
+const INDEXES_BYTES = 32;
 /** Maximum number of batches that wait for the sandbox. Their requests hold memory that other clients need. */
 const WAITING_MAX = 64;
 const PARTS = ["key", "value"] as const;
@@ -69,10 +73,9 @@ export class SchemaCodec {
   readonly #world: SchemaWorld;
   readonly #clock: Clock;
   readonly #sandbox = new Semaphore(1);
-  /** By operation, topic and schema id. Topics share schemas, and the cause may be one message. */
-  readonly #quarantined = new BoundedMap<string, { error: unknown; endMs: number }>(
-    QUARANTINED_MAX,
-  );
+  /** By operation, topic and schema id. */
+  readonly #quarantined = new BoundedMap<string, Quarantine>(QUARANTINED_MAX);
+  readonly #subjects = new BoundedMap<string, { exists: boolean; endMs: number }>(SUBJECTS_MAX);
   #waiting = 0;
 
   constructor(world: SchemaWorld, clock: Clock) {
@@ -92,12 +95,19 @@ export class SchemaCodec {
     { signal, topic }: { topic: string; signal: AbortSignal },
   ): Promise<Decoded[]> {
     const jobs = new Map<string, Job[]>();
-    const results = messages.slice(0, BATCH_INPUTS_MAX).map((message) => {
+    const batch = messages.slice(0, BATCH_INPUTS_MAX);
+    const hasSubject = {
+      key: batch.some((each) => unframe(each, "key")) && await this.#hasSubject(`${topic}-key`),
+      value: batch.some((each) => mayBeLong(each, "value") && unframe(each, "value")) &&
+        await this.#hasSubject(`${topic}-value`),
+    };
+    const results = batch.map((message) => {
       const decoded: Decoded = {};
       for (const part of PARTS) {
         const found = unframe(message, part);
-        if (found) {
-          jobs.getOrInsert(found.id, []).push({
+        // Otherwise a number would be shown as a record of another topic.
+        if (found && (hasSubject[part] || !mayBeLong(message, part))) {
+          jobs.getOrInsert(`${part} ${found.id}`, []).push({
             payload: found.payload,
             result: decoded[part] = { schemaId: found.id },
           });
@@ -114,8 +124,13 @@ export class SchemaCodec {
       for (const result of [key, value]) {
         if (isDone(result)) continue;
         // Binary keys often look like schema ids, so keys have their own limits.
-        const scope = result === key ? `${topic}/key` : topic;
-        chars += await this.#decodeFirst(jobs.get(result!.schemaId)!, scope);
+        const scope = result === key
+          ? { topic: `${topic}/key`, mayHaveWindow: hasSubject.key }
+          : { topic };
+        chars += await this.#decodeFirst(
+          jobs.get(`${result === key ? "key" : "value"} ${result!.schemaId}`)!,
+          scope,
+        );
       }
       if (this.#clock.scheduler.isTimeUp) await this.#clock.scheduler.next("request");
     }
@@ -144,6 +159,7 @@ export class SchemaCodec {
     for (let bytes = 0; left.length > 0;) {
       const outcomes = await this.#convert(left, {
         operation: "encode",
+        mayHaveWindow: part === "key",
         messageName,
         schema,
         id,
@@ -171,11 +187,60 @@ export class SchemaCodec {
     return encoded;
   }
 
+  /**
+   * Encodes a key with the schema of the message `like`, or with the latest one of `TOPIC-key`. Returns `null` if there
+   * is no such schema.
+   *
+   * @throws {InvalidSettingError | UnavailableError} as {@link encode} does.
+   */
+  async encodeKey(
+    json: string,
+    { like, topic }: { like?: Content; topic: string },
+  ): Promise<Uint8Array | null> {
+    const text = new TextEncoder().encode(json);
+    const hasSubject = await this.#hasSubject(`${topic}-key`);
+    if (like === undefined) {
+      if (!hasSubject) return null;
+      const options = { choice: { version: "latest" }, part: "key", topic } as const;
+      return (await this.encode([{ key: text, value: null, headers: [] }], options))[0]!.key;
+    }
+    const found = unframe(like, "key");
+    if (found === null) return null;
+    const scope = { id: found.id, topic: `${topic}/key` };
+    const [outcome] = await this.#convert([{ payload: text }], {
+      ...scope,
+      operation: "encode",
+      schema: await this.registry.byId(scope.id, scope.topic),
+      like: found.payload.subarray(0, INDEXES_BYTES).toBase64(),
+      mayHaveWindow: hasSubject,
+    });
+    if (typeof outcome !== "string") throw new InvalidSettingError(outcome!.error);
+    return keyLike(like, Uint8Array.fromBase64(outcome));
+  }
+
+  /** While the registry is unavailable, the last answer stays. */
+  async #hasSubject(subject: string): Promise<boolean> {
+    const cached = this.#subjects.get(subject);
+    if (cached && this.#clock.nowMs() < cached.endMs) return cached.exists;
+    let exists = true;
+    try {
+      await this.registry.byVersion({ subject, version: "latest" }, `${subject}/subject`);
+    } catch (error) {
+      if (error instanceof UnavailableError) return cached?.exists ?? false;
+      exists = false;
+    }
+    this.#subjects.renew(subject, { exists, endMs: this.#clock.nowMs() + SUBJECT_MS });
+    return exists;
+  }
+
   /** Completes and removes the first jobs of one schema, at least one. Returns the length of their JSON. */
-  async #decodeFirst(jobs: Job[], topic: string): Promise<number> {
+  async #decodeFirst(
+    jobs: Job[],
+    scope: Pick<Conversion, "mayHaveWindow" | "topic">,
+  ): Promise<number> {
     const id = jobs[0]!.result.schemaId;
-    const outcomes = await this.registry.byId(id, topic)
-      .then((schema) => this.#convert(jobs, { operation: "decode", schema, id, topic }))
+    const outcomes = await this.registry.byId(id, scope.topic)
+      .then((schema) => this.#convert(jobs, { operation: "decode", schema, id, ...scope }))
       .catch((error) => {
         if (error instanceof BusyError) throw error;
         return new Array<Outcome>(jobs.length).fill({ error: errorMessage(error) });
@@ -217,11 +282,15 @@ export class SchemaCodec {
   }
 
   async #run(
-    inputs: Uint8Array[],
-    { id, topic, ...request }: Conversion,
+    all: readonly Uint8Array[],
+    conversion: Conversion,
   ): Promise<Outcome[]> {
-    const key = `${request.operation} ${topic} ${id}`, quarantine = this.#quarantined.get(key);
-    if (quarantine && this.#clock.nowMs() < quarantine.endMs) throw quarantine.error;
+    const { id, topic, ...request } = conversion;
+    const key = `${request.operation} ${topic} ${id}`;
+    const earlier = this.#quarantined.get(key);
+    const quarantine = earlier && this.#clock.nowMs() < earlier.endMs ? earlier : new Quarantine();
+    const inputs = quarantine.admit(all);
+    if (inputs.length === 0) return [{ error: quarantine.reason }];
     try {
       const outcomes = await this.#world.convert({
         ...request,
@@ -233,11 +302,10 @@ export class SchemaCodec {
       }
       throw new Error("the sandbox returned no result");
     } catch (cause) {
-      const error = new InvalidSettingError(
-        `a conversion with this schema failed: ${errorMessage(cause)}`,
-      );
-      this.#quarantined.renew(key, { error, endMs: this.#clock.nowMs() + QUARANTINE_MS });
-      throw error;
+      const reason = `a conversion with this schema failed: ${errorMessage(cause)}`;
+      quarantine.onCrash(inputs, { nowMs: this.#clock.nowMs(), reason });
+      this.#quarantined.renew(key, quarantine);
+      return await this.#run(inputs.slice(0, 1), conversion);
     }
   }
 }

@@ -18,7 +18,7 @@ function setUp(paths: Record<string, object>, latencyMs = 0) {
       });
     },
     convert: ({ lengths }) =>
-      lengths[0]! > 10
+      lengths.some((length) => length > 10)
         ? Promise.reject(new Error(`crash ${++crashes.count}`))
         : Promise.resolve(["10"]),
   }, clock);
@@ -27,15 +27,15 @@ function setUp(paths: Record<string, object>, latencyMs = 0) {
   return { clock, codec, crashes, decode };
 }
 
-Deno.test("SchemaCodec quarantines a schema for one topic, also after it is fetched again", async () => {
+Deno.test("SchemaCodec quarantines only the message that crashed, also after its schema is fetched again", async () => {
   const { clock, codec, crashes, decode } = setUp({
     "/schemas/ids/1": SCHEMA,
     "/subjects/evil-value/versions/1": SCHEMA,
   });
   const value = Uint8Array.of(...VALID.value, ...new Uint8Array(20));
   await decode("evil", { value });
-  assert.match((await decode("evil")).error!, /crash 1/);
-  assert.equal((await decode("good")).json, "10");
+  assert.match((await decode("evil", { value })).error!, /crash 1/);
+  assert.equal((await decode("evil")).json, "10");
   for (let i = 0; i < 3; i++) {
     await assert.rejects(
       codec.encode([{ ...VALID, value }], {
@@ -49,10 +49,37 @@ Deno.test("SchemaCodec quarantines a schema for one topic, also after it is fetc
   assert.equal(crashes.count, 2);
 });
 
+Deno.test("SchemaCodec decodes the messages between bad ones, and bounds the crashes", async () => {
+  const { codec, crashes } = setUp({ "/schemas/ids/1": SCHEMA });
+  const messages = Array.from(
+    { length: 100 },
+    (_, i) =>
+      i % 2 === 0
+        ? VALID
+        : { ...VALID, value: Uint8Array.of(...VALID.value, ...new Uint8Array(20), i) },
+  );
+  const results = await codec.decode(messages, {
+    signal: new AbortController().signal,
+    topic: "t",
+  });
+  assert.equal(results.filter(({ value }) => value!.json).length, 50);
+  assert.equal(crashes.count, 7);
+});
+
+Deno.test("SchemaCodec decodes eight bytes only if their topic has a subject", async () => {
+  const { decode } = setUp({
+    "/schemas/ids/1": SCHEMA,
+    "/subjects/t-value/versions/latest": SCHEMA,
+  });
+  const value = Uint8Array.of(...VALID.value, 0, 0);
+  assert.equal(await decode("counts", { value }), undefined);
+  assert.equal((await decode("t", { value })).json, "10");
+});
+
 Deno.test("SchemaCodec finds a value's schema after many keys that only look like schema ids", async () => {
   const { decode } = setUp({ "/schemas/ids/1": SCHEMA });
   for (let i = 0; i < 20; i++) {
-    await decode("t", { key: Uint8Array.of(0, 0, 1, 9, i, 0, 0, 0), value: null });
+    await decode("t", { key: Uint8Array.of(0, 0, 1, 9, i, 0, 0, 0, 0), value: null });
   }
   assert.equal((await decode("t")).json, "10");
 });

@@ -46,6 +46,21 @@ export function unframe(message: Content, part: Part): { id: string; payload: Ui
   };
 }
 
+/** Whether the part may be a plain 64-bit number. From 2^24 on, those begin like a schema id. */
+export function mayBeLong(message: Content, part: Part): boolean {
+  return message[part]?.length === 8 && !message.headers.some(({ name }) => name === HEADERS[part]);
+}
+
+/** Returns a key with another payload, in the form of the message's key. That must have a schema id. */
+export function keyLike(message: Content, payload: Uint8Array): Uint8Array {
+  const key = message.key!;
+  // It is negative if a header has the message indexes.
+  const headBytes = key.length - unframe(message, "key")!.payload.length;
+  return headBytes < 0
+    ? payload.subarray(-headBytes)
+    : concatBytes([key.subarray(0, headBytes), payload]);
+}
+
 /** Replaces a part with the id and the payload. It drops the part's header, which readers would prefer. */
 export function frame<Message extends Content>(
   message: Message,

@@ -96,6 +96,38 @@ Deno.test("A node with a schema registry", ({ step }) =>
         },
       );
 
+      await step("finds each key as it is shown", async () => {
+        await client.http("POST /v1/topics", {
+          name: "items",
+          settings: { "cleanup.policy": "compact" },
+        });
+        const first = registry.add("items-key", avroRecord("K", { id: "int" }));
+        const second = registry.add("items-key", avroRecord("K", { id: "long" }));
+        const time = [0, 0, 1, 160, 0, 0, 0, 7];
+        const keys = [
+          first(2),
+          second(4),
+          first(6, ...time),
+          second(6, ...time, ...time),
+          second(6, ...time, 0, 0, 0, 1),
+        ];
+        await client.produce("items", keys.map((key, at) => ({ key, value: `v${at}` })));
+        const list = async (search = "") =>
+          (await client.http<KeyPage>(
+            `GET /v1/topics/items/keys?decode=true&search=${encodeURIComponent(search)}`,
+          )).messages;
+        const messages = await list();
+        assert.equal(
+          messages[1]!.decoded!.key!.json,
+          '{"key":{"id":3},"windowStart":1786706395143}',
+        );
+        for (const message of messages) {
+          assert.deepEqual(await list(message.decoded!.key!.json!), [message]);
+        }
+        assert.equal(await cli('lookup items {"id":1}'), "v0\n");
+        assert.match(await cli('lookup items {"id":9}'), /has no value/);
+      });
+
       await step("answers hostile schemas and payloads with errors, and goes on", async () => {
         const code = `a;Deno.writeTextFileSync("${folder}/escaped","");b`;
         const bomb = numbers.slice(1, 40).reduce(

@@ -11,7 +11,8 @@ import { PAGE_BYTES_MAX } from "./messages.ts";
 import { HttpError, invalidRequest } from "./problems.ts";
 import { jsonOf, type Route, route } from "./routes.ts";
 import { count, integer, TopicPath } from "./schemas.ts";
-import { DECODE_QUERY, decodedFields, decoderOf } from "./registry.ts";
+import { DECODE_QUERY, decodedFields, decoderOf, ENCODE_QUERY, maybeEncode } from "./registry.ts";
+import { findShownKey } from "./shown_keys.ts";
 
 /** Maximum time to wait for a key's next message, in milliseconds. */
 const WAIT_MS_MAX = 60_000;
@@ -54,17 +55,23 @@ export const KEY_ROUTES: readonly Route[] = [
       ...DECODE_QUERY,
       limit: integer(1, PAGE_ROWS_MAX).default(50),
       after: base64.optional().describe("`next` from the previous page"),
-      search: z.string().max(200).default("").describe("A substring of the key"),
+      search: z.string().max(KEY_CHARS_MAX).default("").describe(
+        "A substring of the key. With `decode`, also the JSON of an entire key",
+      ),
     }),
     response: jsonOf(KeyPage, "Messages sorted by key bytes"),
   }, async (call) => {
     const { broker, largeValues, params, query: { after, limit, search }, session } = call;
-    const page = await broker.tables.page(params.topic, {
+    const selection = {
       search: ENCODER.encode(search),
       after: after === undefined ? null : decode("after", after),
       count: limit,
       bytesMax: session.admission.responses.reserve(PAGE_BYTES_MAX),
-    });
+    };
+    let page = await broker.tables.page(params.topic, selection);
+    const shown = after === undefined ? await findShownKey(search, call) : null;
+    const row = shown && (await broker.tables.newest(params.topic, shown)).row;
+    if (row) page = { ...page, rows: [row], next: null };
     const fields = await decodedFields(
         page.rows.map(({ message }) => message),
         await decoderOf(call),
@@ -84,10 +91,11 @@ export const KEY_ROUTES: readonly Route[] = [
     summary: "Get the latest value of a key",
     description:
       "Requires a compacted topic. If the key is in several partitions, the latest timestamp wins. " +
-      "Returns 404 `unknownKey` if the key has no value or was deleted.",
+      "Returns 404 `unknownKey` if the key has no value or was deleted. With `decode`, a key is also found by its JSON.",
     params: TopicPath.extend({ key: z.string().max(KEY_CHARS_MAX) }),
     query: z.object({
       ...DECODE_QUERY,
+      keySchema: ENCODE_QUERY.keySchema.describe("Encode the key, which is JSON, as for an append"),
       encoding: z.enum(["text", "base64url"]).default("text").describe("Encoding of the key"),
       waitMs: integer(0, WAIT_MS_MAX).default(0).describe(
         "Maximum time to wait for the key's next message, in milliseconds. Then the current value is returned",
@@ -102,8 +110,19 @@ export const KEY_ROUTES: readonly Route[] = [
     const { broker: { tables }, closed, largeValues, params, query, session } = call;
     const { key: text, topic } = params;
     const { encoding, seen, waitMs } = query;
-    const key = encoding === "text" ? ENCODER.encode(text) : decode("key", text);
+    const given = encoding === "text" ? ENCODER.encode(text) : decode("key", text);
+    const [encoded] = await maybeEncode([{ key: given, value: null, headers: [] }], call, {
+      operation: "read",
+    });
+    let { key } = encoded!;
     let result = await tables.newest(topic, key);
+    const shown = result.row === null && query.keySchema === undefined
+      ? await findShownKey(text, call)
+      : null;
+    if (shown !== null) {
+      key = shown;
+      result = await tables.newest(topic, key);
+    }
     if (waitMs > 0 && (seen === undefined || seen === versionOf(result.row))) {
       result = { ...result, row: null }; // the row may be large, and thousands of requests may wait
       const signal = AbortSignal.any([session.finishing, closed]);

@@ -15,7 +15,8 @@ import { UnavailableError } from "../../common/mod.ts";
 
 const CHOICE = /^(?:(?<subject>.+)@)?(?<version>latest|[1-9]\d{0,8})(?:\/(?<messageName>[\w.]+))?$/;
 
-type TopicCall = RouteCall & { readonly params: { topic: string } };
+/** A call of a route below a topic. */
+export type TopicCall = RouteCall & { readonly params: { topic: string } };
 
 /** Decodes the messages of one request. See `SchemaCodec`. */
 export interface MessageDecoder {
@@ -131,12 +132,13 @@ export async function decodedFields(
 export async function maybeEncode<Each extends Content>(
   messages: Each[],
   call: TopicCall & { query: { keySchema?: string | undefined; valueSchema?: string | undefined } },
+  { operation = "write" }: { operation?: "read" | "write" } = {},
 ): Promise<Each[]> {
   for (const part of ["key", "value"] as const) {
     const { messageName, subject, version } =
       CHOICE.exec(call.query[`${part}Schema`] ?? "")?.groups ?? {};
     if (version === undefined) continue;
-    const codec = await codecFor("write", call);
+    const codec = await codecFor(operation, call);
     messages = await codec.encode(messages, {
       choice: { messageName, subject, version },
       part,
@@ -147,7 +149,7 @@ export async function maybeEncode<Each extends Content>(
 }
 
 /** The topic must exist, because each topic has its own allowance of requests to the registry. */
-async function codecFor(
+export async function codecFor(
   operation: "read" | "write",
   { access, broker, deps, params: { topic } }: TopicCall,
 ): Promise<SchemaCodec> {

@@ -9,6 +9,7 @@ import { avroCodec } from "./avro.ts";
 import { jsonSchemaCodec } from "./json_schema.ts";
 import { protobufCodec } from "./protobuf.ts";
 import type { Codec, CodecRequest, Outcome, SchemaSource } from "./types.ts";
+import { withWindows } from "./windowed_keys.ts";
 
 const FORMATS = { AVRO: avroCodec, JSON: jsonSchemaCodec, PROTOBUF: protobufCodec } as const;
 /** Maximum length of one result, and the total after which a batch ends, in characters. */
@@ -28,9 +29,12 @@ export class Converter {
 
   constructor(readonly nowMs: () => number) {}
 
-  convert({ bytes, lengths, messageName, operation, schema }: CodecRequest): Outcome[] {
-    const codec = this.#codecOf(schema),
-      all = Uint8Array.fromBase64(bytes),
+  convert(
+    { bytes, lengths, like, mayHaveWindow, messageName, operation, schema }: CodecRequest,
+  ): Outcome[] {
+    const codec = mayHaveWindow ? withWindows(this.#codecOf(schema)) : this.#codecOf(schema);
+    const message = like === undefined ? messageName : Uint8Array.fromBase64(like);
+    const all = Uint8Array.fromBase64(bytes),
       outcomes: Outcome[] = [];
     const endMs = this.nowMs() + BATCH_MS, decoder = new TextDecoder("utf-8", { fatal: true });
     let at = 0, chars = 0;
@@ -39,7 +43,7 @@ export class Converter {
       try {
         const result = operation === "decode"
           ? codec.decode(input)
-          : codec.encode(decoder.decode(input), messageName).toBase64();
+          : codec.encode(decoder.decode(input), message).toBase64();
         if (result.length > RESULT_CHARS_MAX) {
           throw new Error(`the result exceeds ${RESULT_CHARS_MAX} characters`);
         }

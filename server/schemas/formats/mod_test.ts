@@ -240,3 +240,18 @@ Deno.test("JSON Schema finds a reference by its name or its $id", () => {
     assert.throws(() => encode("true"), /Expected "number"/);
   }
 });
+
+Deno.test("Protobuf knows all of google.type, and shows a time that is out of range", () => {
+  const files =
+    "calendar_period color date datetime dayofweek decimal expr fraction interval latlng localized_text money month phone_number postal_address quaternion timeofday";
+  const imports = files.split(" ").map((name) => `import "google/type/${name}.proto";`).join("");
+  const { decode } = codecOf(
+    "PROTOBUF",
+    `syntax = "proto3"; ${imports} message A { google.type.Month month = 1; google.protobuf.Timestamp at = 2; }`,
+  );
+  assert.equal(
+    decode("00080c120708808080808020"),
+    '{"month":"DECEMBER","at":{"seconds":1099511627776,"nanos":0}}',
+  );
+  assert.equal(decode("00080c1200"), '{"month":"DECEMBER","at":"1970-01-01T00:00:00Z"}');
+});

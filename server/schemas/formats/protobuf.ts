@@ -12,22 +12,13 @@ import protobuf from "protobufjs";
 import protojson from "protobufjs/ext/protojson.js";
 import { decimalFrom, ExactNumber, parseExactJson } from "../../../world/exact_json.ts";
 import { decimalBytes, decimalText, isNumber, shortFloat, unscaledOf } from "./numbers.ts";
+import { builtInImport } from "./protobuf_imports.ts";
 import type { Codec, SchemaSource } from "./types.ts";
 
 type Members = Record<string, unknown>;
 
 const DECIMAL = ".confluent.type.Decimal";
-/** Imports that registries know without a reference, apart from those in the library. Fields are numbered from 1. */
-const BUILT_IN: Readonly<Record<string, string>> = {
-  "confluent/type/decimal.proto": "Decimal, bytes value, uint32 precision, int32 scale",
-  "google/type/date.proto": "Date, int32 year, int32 month, int32 day",
-  "google/type/decimal.proto": "Decimal, string value",
-  "google/type/fraction.proto": "Fraction, int64 numerator, int64 denominator",
-  "google/type/latlng.proto": "LatLng, double latitude, double longitude",
-  "google/type/money.proto": "Money, string currency_code, int64 units, int32 nanos",
-  "google/type/timeofday.proto":
-    "TimeOfDay, int32 hours, int32 minutes, int32 seconds, int32 nanos",
-};
+const TIME_TYPES = ["Duration", "Timestamp"] as const;
 
 /** Stands in for an `Any`'s type if the schema lacks it. Its JSON is `value`, with the bytes in Base64. */
 const OPAQUE: protobuf.Type = Object.create(
@@ -42,23 +33,48 @@ const OPAQUE: protobuf.Type = Object.create(
 
 /** Parses a `.proto` file. */
 export function protobufCodec(source: SchemaSource): Codec {
-  const { file, root } = load(source);
+  const codec = codecOf(load(source));
+  let withPlainTimes: Codec | undefined;
+  return {
+    encode: codec.encode,
+    decode(payload) {
+      try {
+        return codec.decode(payload);
+      } catch (error) {
+        const { message } = error as Error;
+        if (!TIME_TYPES.some((name) => message.startsWith(`google.protobuf.${name} `))) throw error;
+        withPlainTimes ??= plainTimesCodecOf(source);
+        return withPlainTimes.decode(payload);
+      }
+    },
+  };
+}
+
+/** ProtoJSON has no text for a time that is out of range. Under another name, it is shown as `seconds` and `nanos`. */
+function plainTimesCodecOf(source: SchemaSource): Codec {
+  const types = load(source);
+  for (const name of TIME_TYPES) {
+    const type = types.root.lookup(`.google.protobuf.${name}`);
+    if (type !== null) Object.defineProperty(type, "fullName", { value: `.${name}` });
+  }
+  return codecOf(types);
+}
+
+function codecOf({ file, root }: ReturnType<typeof load>): Codec {
   const resolve = (type: protobuf.Type) => root.lookupType(type.fullName);
   return {
     decode: (payload) => {
-      const reader = protobuf.Reader.create(payload), count = reader.sint32();
-      let found: protobuf.Namespace | undefined = file;
-      for (let i = 0; i < Math.max(1, count) && found; i++) {
-        found = messagesIn(found)[count === 0 ? 0 : reader.sint32()];
-      }
-      if (!(found instanceof protobuf.Type)) {
-        throw new Error("the message indexes select no message of the schema");
-      }
-      const type = resolve(found);
+      const reader = protobuf.Reader.create(payload);
+      const type = resolve(readType(reader, file));
       return JSON.stringify(shown(protojson.toJson(type, type.decode(reader)), type));
     },
-    encode: (json, name) => {
-      const found = name === undefined ? messagesIn(file)[0] : file.lookupType(name), path = [];
+    encode: (json, message) => {
+      const found = message === undefined
+        ? messagesIn(file)[0]
+        : typeof message === "string"
+        ? file.lookupType(message)
+        : readType(protobuf.Reader.create(message), file);
+      const path = [];
       if (found === undefined) throw new Error("the schema has no message");
       for (let at: unknown = found; at instanceof protobuf.Type; at = at.parent) {
         path.unshift(messagesIn(at.parent!).indexOf(at));
@@ -83,7 +99,7 @@ function load(
       loaded.add(name);
       const common = protobuf.common.get(name)?.nested;
       if (common) root.addJSON(common);
-      else add(references.find((each) => each.name === name)?.text ?? builtIn(name));
+      else add(references.find((each) => each.name === name)?.text ?? builtInImport(name));
     }
   };
   add(text);
@@ -95,16 +111,15 @@ function load(
   return { root, file: own.package ? own.root.define(own.package) : own.root };
 }
 
-/** An unknown import is empty, because most define only options. A missing type is an error when it is resolved. */
-function builtIn(path: string): string {
-  // Protovalidate's options refer to this enum. Its values are shown as numbers.
-  if (path === "google/protobuf/descriptor.proto") {
-    return 'syntax = "proto3"; package google.protobuf; message FieldDescriptorProto { enum Type { UNKNOWN = 0; } }';
+/** Reads the message indexes. */
+function readType(reader: protobuf.Reader, file: protobuf.Namespace): protobuf.Type {
+  const count = reader.sint32();
+  let found: protobuf.Namespace | undefined = file;
+  for (let i = 0; i < Math.max(1, count) && found; i++) {
+    found = messagesIn(found)[count === 0 ? 0 : reader.sint32()];
   }
-  if (!Object.hasOwn(BUILT_IN, path)) return "";
-  const [name, ...fields] = BUILT_IN[path]!.split(", ");
-  return `syntax = "proto3"; package ${path.split("/", 2).join(".")}; ` +
-    `message ${name} { ${fields.map((field, i) => `${field} = ${i + 1};`).join(" ")} }`;
+  if (found instanceof protobuf.Type) return found;
+  throw new Error("the message indexes select no message of the schema");
 }
 
 function messagesIn({ nestedArray }: protobuf.Namespace): protobuf.Type[] {

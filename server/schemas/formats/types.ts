@@ -18,6 +18,10 @@ export interface CodecRequest {
   readonly schema: SchemaSource;
   /** The Protobuf message to encode. Default: the first in the file. */
   readonly messageName?: string | undefined;
+  /** The beginning of a payload, in Base64. It selects the Protobuf message instead of `messageName`. */
+  readonly like?: string | undefined;
+  /** Whether the inputs may be windowed keys. */
+  readonly mayHaveWindow?: boolean | undefined;
   /** The concatenated inputs, in Base64. */
   readonly bytes: string;
   readonly lengths: readonly number[];
@@ -29,5 +33,6 @@ export type Outcome = string | { readonly error: string };
 /** A parsed schema. Both methods throw for invalid input. Payloads exclude the schema id. */
 export interface Codec {
   decode(payload: Uint8Array): string;
-  encode(json: string, messageName?: string): Uint8Array;
+  /** @param message The name of a Protobuf message, or a payload of it. */
+  encode(json: string, message?: string | Uint8Array): Uint8Array;
 }
