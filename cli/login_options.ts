@@ -230,9 +230,12 @@ function issuerOf(
       ...all(scopeList).length > 0 ? all(scopeList) : scopeList.default.split(","),
     ]),
   ].join(" ");
+  // Nothing is fetched from such an issuer, so it is only a name. That of AD FS begins with `http:`.
+  const isOnlyName = one(keys) !== undefined && (clientId ?? cliClientId) === undefined &&
+    isSecureUrl(url.replace(/^http:/, "https:"));
   return {
     name,
-    url: secureUrl(issuer, url),
+    url: isOnlyName ? url : secureUrl(issuer, url),
     audiences: all(audience),
     userClaim: one(userClaim) ?? userClaim.default,
     groupsClaim: one(groupsClaim) ?? groupsClaim.default,
@@ -274,9 +277,12 @@ function itemsOf(
 
 function secureUrl(setting: Setting, url: string): string {
   if (isSecureUrl(url)) return url;
+  const exception = setting === LOGIN_SETTINGS.issuer
+    ? ", or with --oidc-keys and without sign-on"
+    : "";
   throw new UsageError(
     `Invalid ${flagOf(setting)} ${
       withoutUrlSecrets(url)
-    }: expected an https URL without credentials. http is allowed only on loopback.`,
+    }: expected an https URL without credentials. http is allowed only on loopback${exception}.`,
   );
 }

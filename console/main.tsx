@@ -11,13 +11,13 @@ import "./style.css";
 import { type JSX, render } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import {
-  AclContext,
   apiPath,
   type Cluster,
   mayOf,
   type Polled,
   request,
   type Session,
+  SessionContext,
   usePolled,
 } from "./api/mod.ts";
 import { ClusterPage, DocsPage, NodePage, useClusterHistory } from "./cluster/mod.ts";
@@ -65,7 +65,7 @@ function Console(): JSX.Element {
   // without users has no login.
   const canLogIn = session.value !== null && user === null && !isSuperuser;
   return (
-    <AclContext.Provider value={acls}>
+    <SessionContext.Provider value={session.value}>
       <Shell
         cluster={cluster}
         section={section}
@@ -82,7 +82,7 @@ function Console(): JSX.Element {
           canDescribeAll={session.value === null || isSuperuser}
         />
       </Shell>
-    </AclContext.Provider>
+    </SessionContext.Provider>
   );
 }
 

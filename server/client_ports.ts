@@ -50,6 +50,7 @@ export async function listenForClients(
         crc32c,
         loadConsole,
         maxFrameBytes,
+        hasClientCa: config.clientCertificates !== undefined,
         issuers: config.issuers ?? [],
         schemas: schemasOf(world),
         decompression: deps.decompression,

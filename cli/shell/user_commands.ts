@@ -31,6 +31,8 @@ import {
   isUserName,
   NO_QUOTA,
   OPERATIONS,
+  otherLoginOf,
+  PASSWORD_ENDS_CERTIFICATE,
   PRINCIPAL_RULE,
   publicPrincipalsAt,
   RESOURCES,
@@ -90,24 +92,29 @@ function usersCommand(deps: ShellDeps): Command {
   for (const command of commands) users.addCommand(command);
   return users.clientAction(async (client, { json }: JsonFlag) => {
     const list = await listOf(client, "users");
-    if (list.length === 0 && (await client.http<Session>("GET /v1/session")).isClusterOpen) {
+    const session = await client.http<Session>("GET /v1/session");
+    if (list.length === 0 && session.isClusterOpen) {
       deps.warn("No users exist, so all clients that can connect have the same access.");
     }
-    printTable(deps, { users: list }, { json, table: (_, columns) => usersTable(list, columns) });
+    printTable(deps, { users: list }, {
+      json,
+      table: (_, columns) => usersTable(list, { columns, session }),
+    });
   });
 }
 
 /** Returns the table of users, with one row per resource on which a user has ACLs. */
-function usersTable(users: readonly User[], columns?: number): string[] {
+function usersTable(
+  users: readonly User[],
+  { columns, session }: { columns: number | undefined; session: Session },
+): string[] {
   const hasQuotas = users.some(({ quota }) => limitsOf(quota) !== NONE);
   const rows = users.flatMap(({ canLogIn, hasOldPassword, name, quota, acls }) => {
     const login = hasOldPassword
       ? "yes, 2 passwords"
       : canLogIn
       ? "yes"
-      : isExternalPrincipal(name)
-      ? "external"
-      : "no";
+      : otherLoginOf(name, session) ?? (isExternalPrincipal(name) ? "external" : "no");
     const userCells = [name, login, ...hasQuotas ? [limitsOf(quota)] : []];
     const allowed = aclsByResource(acls);
     return (allowed.length === 0 ? [NONE] : allowed).map((
@@ -155,7 +162,12 @@ function addCommand(deps: ShellDeps): Command {
         );
       }
       // ⛔ Advise from the cluster's state. With a cluster password, a grant to `anonymous` would open the cluster.
-      const { isClusterOpen } = await client.http<Session>("GET /v1/session");
+      const { hasClientCa, isClusterOpen } = await client.http<Session>("GET /v1/session");
+      if (hasClientCa && users.some((user) => user.name === name) && !flags.yes) {
+        throw new FailureError(
+          `${name} already has access, and needs no password for a certificate. ${PASSWORD_ENDS_CERTIFICATE} To add one anyway, pass --yes.`,
+        );
+      }
       if (isClusterOpen) {
         const { metadataVersion } = await client.http<Cluster>("GET /v1/cluster");
         deps.warn(firstUserWarning(name, { users, deps, metadataVersion }));
@@ -211,9 +223,10 @@ function deleteCommand(deps: ShellDeps): Command {
   }).argument("<user>", "", principal)
     .clientAction(async (client, name: string) => {
       const users = await listOf(client, "users");
+      const { hasClientCa } = await client.http<Session>("GET /v1/session");
       requireUser(name, users);
       await client.http(`DELETE ${pathOf(name)}`);
-      warnIfLastSuperuser(users.filter((user) => user.name !== name), deps);
+      warnIfLastSuperuser(users.filter((user) => user.name !== name), { ...deps, hasClientCa });
       printOk(deps.output);
     });
 }
@@ -236,7 +249,12 @@ function passwordCommand(deps: ShellDeps): Command {
         "newPasswordFile",
       ]),
     ).clientAction(async (client, name: string, flags: PasswordFlags & RotationFlags) => {
-      requireUser(name, await listOf(client, "users"));
+      const { canLogIn } = requireUser(name, await listOf(client, "users"));
+      if (!canLogIn && (await client.http<Session>("GET /v1/session")).hasClientCa) {
+        throw new FailureError(
+          `${name} has no password. To add one, run: ${deps.prefix}users add ${name}`,
+        );
+      }
       const rotation = `${pathOf(name)}/password-rotation` as const;
       if (flags.discardOld) await client.http(`DELETE ${rotation}`);
       else {
@@ -301,7 +319,7 @@ function aclsCommand(deps: ShellDeps, name: "grant" | "revoke"): Command {
   const isGrant = name === "grant";
   return shellCommand(deps, {
     name,
-    summary: isGrant ? "Add ACLs for a user." : "Remove ACLs from a user.",
+    summary: isGrant ? "Add ACLs for a user, group or certificate." : "Remove ACLs from a user.",
     note: isGrant
       ? `Operations: ${BASIC_OPERATIONS.join(", ")},\n` +
         `${OPERATIONS.slice(BASIC_OPERATIONS.length).join(", ")}.\n` +
@@ -320,17 +338,31 @@ function aclsCommand(deps: ShellDeps, name: "grant" | "revoke"): Command {
       const acls = parseAcls(words);
       return deps.withClient(async (client) => {
         const users = await listOf(client, "users");
+        const session = await client.http<Session>("GET /v1/session");
         if (!isGrant) requireAcls(acls, requireUser(user, users), deps);
-        else if (isUserName(user) && !users.some(({ name }) => name === user)) {
+        else if (
+          isUserName(user) && !session.hasClientCa && !users.some(({ name }) => name === user)
+        ) {
           // Granting ACLs in advance is allowed, but a typo is more likely.
           deps.warn(
             `User ${user} doesn't exist yet.${hintFor(user, users.map(({ name }) => name))}`,
+          );
+        } else if (
+          isExternalPrincipal(user) && session.issuers?.length > 0 &&
+          otherLoginOf(user, session) === null
+        ) {
+          const [issuer] = session.issuers;
+          deps.warn(
+            `No login has the principal ${user}. Tokens have ${issuer}:<user> and group:${issuer}:<name>.`,
           );
         }
         const change = isGrant ? { add: acls } : { remove: acls };
         await client.http(`POST ${pathOf(user)}/acls`, change);
         if (!isGrant && acls.some(isSuperuserAcl)) {
-          warnIfLastSuperuser(users.filter(({ name }) => name !== user), deps);
+          warnIfLastSuperuser(users.filter(({ name }) => name !== user), {
+            ...deps,
+            hasClientCa: session.hasClientCa,
+          });
         }
         printOk(deps.output);
       });
@@ -371,10 +403,13 @@ function parseChoice<Word extends string>(
 }
 
 /** Warns if no superuser remains. The owner token can still create one. @param left The remaining users. */
-function warnIfLastSuperuser(remaining: readonly User[], { warn }: ShellDeps): void {
+function warnIfLastSuperuser(
+  remaining: readonly User[],
+  { hasClientCa, warn }: ShellDeps & { hasClientCa: boolean },
+): void {
   if (
     remaining.some(({ canLogIn, acls, name }) =>
-      (canLogIn || isExternalPrincipal(name)) && acls.some(isSuperuserAcl)
+      (canLogIn || hasClientCa || isExternalPrincipal(name)) && acls.some(isSuperuserAcl)
     )
   ) {
     return;

@@ -31,12 +31,21 @@ export function whoamiCommand(deps: ShellDeps): Command {
 
 /** Never shortens a name, because it is the argument for `grant`. Older nodes omit method, groups and expiry. */
 function sessionLines(session: Session): string[] {
-  const { certificateRefusal, expiresAt, groups = [], method, user } = session;
+  const {
+    certificateRefusal,
+    displayName,
+    expiresAt,
+    groups = [],
+    method,
+    missingGroupsClaim,
+    user,
+  } = session;
   return Object.entries({
     user: [user ?? "not logged in"],
+    name: displayName ? [displayName] : [],
     refused: certificateRefusal ? [certificateRefusal] : [],
     method: method ? [method] : [],
-    groups,
+    groups: missingGroupsClaim ? [`none: the token has no claim ${missingGroupsClaim}`] : groups,
     expires: expiresAt ? [expiresAt] : [],
     access: accessLines(session),
   }).flatMap(([label, values]) =>

@@ -7,7 +7,7 @@
 import { createContext } from "preact";
 import { useContext } from "preact/hooks";
 import { isSuperuserAcl, operationsAllowedBy } from "../../server/common/acls.ts";
-import type { AclBinding } from "../../server/protocols/http/api.ts";
+import type { AclBinding, Session } from "../../server/protocols/http/api.ts";
 
 /** Checks the user's ACLs. Without a name, it checks whether any resource of the type allows the operation. */
 export type May = (
@@ -35,10 +35,10 @@ export function mayWork(may: May, { name, topic }: { name: string; topic: string
   return may("read", "group", name) && may("read", "topic", topic);
 }
 
-/** The ACLs of the current user. */
-export const AclContext = createContext<readonly AclBinding[]>([]);
+/** The current user, or `null` if the node has not responded. */
+export const SessionContext = createContext<Session | null>(null);
 
 /** Returns the check for the current user. */
 export function useMay(): May {
-  return mayOf(useContext(AclContext));
+  return mayOf(useContext(SessionContext)?.acls ?? []);
 }

@@ -6,8 +6,8 @@
 
 import "./shell.css";
 import type { ComponentChildren, JSX } from "preact";
-import { useEffect, useRef } from "preact/hooks";
-import { type Cluster, type Polled, useMay } from "../api/mod.ts";
+import { useContext, useEffect, useRef } from "preact/hooks";
+import { type Cluster, type Polled, SessionContext, useMay } from "../api/mod.ts";
 import { allProblems } from "../cluster/mod.ts";
 import { count, Icon, type IconName, linkTo, Notice, problemText, timeOfDay } from "../ui/mod.ts";
 import { Logo } from "./logo.tsx";
@@ -41,6 +41,7 @@ export function Shell(
   },
 ): JSX.Element {
   const may = useMay();
+  const displayName = useContext(SessionContext)?.displayName;
   const sections = SECTIONS.filter(([, , , needs]) => !needs || may(needs, "cluster"));
   const main = useRef<HTMLElement>(null);
   // The URL fragment holds the route, so the skip link must move the focus without navigating.
@@ -76,8 +77,8 @@ export function Shell(
             </button>
           )}
           {user !== null && (
-            <button type="button" class="plain" title="Log out" onClick={onLogOut}>
-              <span>{user}</span>
+            <button type="button" class="plain" title={`Log out ${user}`} onClick={onLogOut}>
+              <span>{displayName ?? user}</span>
               <Icon name="logout" />
             </button>
           )}

@@ -6,7 +6,8 @@
 
 import "./notices.css";
 import type { ComponentChildren, JSX } from "preact";
-import type { RequestError } from "../api/mod.ts";
+import { useContext } from "preact/hooks";
+import { type RequestError, SessionContext } from "../api/mod.ts";
 import { Icon } from "./icons.tsx";
 
 /** An empty state, with an optional hint. */
@@ -26,7 +27,33 @@ export function NoAccess({ what }: { what: string }): JSX.Element {
   return (
     <Empty title={`You don't have access to any ${what}`}>
       <p>Ask a superuser to grant you access.</p>
+      <Principals />
     </Empty>
+  );
+}
+
+/** Tells a person without rights what a superuser needs to know. */
+function Principals(): JSX.Element | null {
+  const { groups = [], method, missingGroupsClaim, user = null } = useContext(SessionContext) ?? {};
+  if (user === null) return null;
+  return (
+    <>
+      <p>
+        You are <code>{user}</code>.
+      </p>
+      {groups.length > 0 && (
+        <p>
+          Your groups are <code>{groups.join(", ")}</code>.
+        </p>
+      )}
+      {missingGroupsClaim && (
+        <p>
+          You have no groups, because your ID token lacks the claim{" "}
+          <code>{missingGroupsClaim}</code>. The identity provider must add it.
+        </p>
+      )}
+      {method === "sign-on" && <p>After your groups have changed, log out and sign on again.</p>}
+    </>
   );
 }
 

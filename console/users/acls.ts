@@ -10,9 +10,14 @@ import type { AclBinding } from "../api/mod.ts";
 /** The ACL that makes a user a superuser. */
 const SUPERUSER: Readonly<AclBinding> = aclEntryOf("alter", "cluster", "");
 
+/** Common operations on one topic, by label. */
+export const TOPIC_OPERATIONS: Readonly<Record<string, readonly AclBinding["operation"][]>> = {
+  "Read one topic": ["read"],
+  "Read and write one topic": ["read", "write"],
+};
+
 /** Common sets of ACLs, by label. */
 export const COMMON_ACLS: Readonly<Record<string, readonly AclBinding[]>> = {
-  "None": [],
   "Read all topics": [aclEntryOf("read", "topic", "*"), aclEntryOf("read", "group", "*")],
   "Read and write all topics": [
     aclEntryOf("read", "topic", "*"),
@@ -20,6 +25,7 @@ export const COMMON_ACLS: Readonly<Record<string, readonly AclBinding[]>> = {
     aclEntryOf("read", "group", "*"),
   ],
   "Superuser": [SUPERUSER],
+  "None": [],
 };
 
 /** Creates an ACL binding. @param name A resource name, or a prefix followed by `*`. */

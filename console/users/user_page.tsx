@@ -5,9 +5,21 @@
  */
 
 import type { JSX } from "preact";
-import { useState } from "preact/hooks";
-import { OPERATIONS, RESOURCES } from "../../server/common/acls.ts";
-import { type AclBinding, apiPath, request, usePolled, type User } from "../api/mod.ts";
+import { useContext, useState } from "preact/hooks";
+import {
+  isUserName,
+  OPERATIONS,
+  PASSWORD_ENDS_CERTIFICATE,
+  RESOURCES,
+} from "../../server/common/acls.ts";
+import {
+  type AclBinding,
+  apiPath,
+  request,
+  SessionContext,
+  usePolled,
+  type User,
+} from "../api/mod.ts";
 import {
   bytesText,
   count,
@@ -45,7 +57,11 @@ export function UserPage({ name }: { name: string }): JSX.Element {
       actions={
         <>
           <button type="button" onClick={() => setDialog("remove")}>Remove…</button>
-          <button type="button" onClick={() => setDialog("password")}>Change password…</button>
+          {isUserName(name) && (
+            <button type="button" onClick={() => setDialog("password")}>
+              {polled.value?.canLogIn === false ? "Add password…" : "Change password…"}
+            </button>
+          )}
         </>
       }
     >
@@ -55,7 +71,9 @@ export function UserPage({ name }: { name: string }): JSX.Element {
           <AclTable acls={acls} onRemove={(acl) => alterAcls({ remove: [acl] })} />
           <NewAcl acls={acls} onAdd={(acl) => alterAcls({ add: [acl] })} />
           <Quotas quota={quota} />
-          {dialog === "password" && <PasswordDialog name={name} onClose={close} />}
+          {dialog === "password" && (
+            <PasswordDialog isFirst={!canLogIn} name={name} onClose={close} />
+          )}
           {dialog === "remove" && (
             <DeleteDialog
               path={["users", name]}
@@ -156,12 +174,15 @@ function NewAcl(
   );
 }
 
-function PasswordDialog({ name, onClose }: { name: string; onClose: () => void }): JSX.Element {
+function PasswordDialog(
+  { isFirst, name, onClose }: { isFirst: boolean; name: string; onClose: () => void },
+): JSX.Element {
+  const hasClientCa = useContext(SessionContext)?.hasClientCa;
   const [password, setPassword] = useState("");
   return (
     <RequestDialog
       title={`New password for ${name}`}
-      action="Change password"
+      action={isFirst ? "Add password" : "Change password"}
       onClose={onClose}
       method="PUT"
       path={["users", name]}
@@ -177,6 +198,7 @@ function PasswordDialog({ name, onClose }: { name: string; onClose: () => void }
           onText={setPassword}
         />
       </Field>
+      {isFirst && hasClientCa && <Notice isWarning>{PASSWORD_ENDS_CERTIFICATE}</Notice>}
     </RequestDialog>
   );
 }

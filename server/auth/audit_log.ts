@@ -6,6 +6,7 @@
  * | `message` | the action: `create topic`, `grant` … |
  * | `node` | the node that received the request |
  * | `user` | the principal; `anonymous` for an unauthenticated client |
+ * | `displayName` | the readable name in the token. Its owner may have chosen it |
  * | `client` | address and port |
  * | `resource` | name of the topic, partition, user or node |
  * | `details` | the changed values |
@@ -22,7 +23,7 @@ import {
   type LogFields,
   type Logger,
 } from "../../world/mod.ts";
-import { BoundedMap } from "../common/mod.ts";
+import { BoundedMap, type ExternalIdentity } from "../common/mod.ts";
 import { ANONYMOUS } from "../metadata/mod.ts";
 
 /** Maximum number of failed actions that are recorded per user in {@link FAILURE_WINDOW_MS}. */
@@ -56,12 +57,15 @@ export class AuditLog {
   }
 
   /** Records a successful login. Repeats are suppressed, because HTTP clients authenticate on each connection. */
-  recordLogin(user: string, { remote: client }: Pick<Connection, "remote">): void {
+  recordLogin(
+    { displayName, name: user }: Pick<ExternalIdentity, "displayName" | "name">,
+    { remote: client }: Pick<Connection, "remote">,
+  ): void {
     const key = `${user} ${hostOf({ remote: client })}`;
     const nowMs = this.#clock.nowMs();
     if (nowMs - (this.#logins.get(key) ?? -Infinity) < LOGIN_INTERVAL_MS) return;
     this.#logins.renew(key, nowMs);
-    this.record("log in", { user, client, resource: user, result: "success" });
+    this.record("log in", { user, displayName, client, resource: user, result: "success" });
   }
 
   /**

@@ -130,11 +130,11 @@ Deno.test("AuditLog records one login per host and hour, and rate-limits failed 
     log: (_level, message, fields) => void lines.push(`${message} ${fields?.["resource"]}`),
   }, clock);
   for (const remote of ["10.0.0.7:1", "10.0.0.7:2", "10.0.0.8:1"]) {
-    log.recordLogin("bob", { remote });
+    log.recordLogin({ name: "bob" }, { remote });
   }
   assert.deepEqual(lines, ["log in bob", "log in bob"]);
   await clock.runFor(3_600_000);
-  log.recordLogin("bob", { remote: "10.0.0.7:3" });
+  log.recordLogin({ name: "bob" }, { remote: "10.0.0.7:3" });
   assert.equal(lines.length, 3);
   for (let i = 0; i < 3 * FAILURES_MAX; i++) {
     log.recordFailedLogin(`guess${i}`, { remote: "10.0.0.9:1" });

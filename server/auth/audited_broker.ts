@@ -21,6 +21,7 @@ import type { Mirrors } from "../features/mirror/mod.ts";
 export interface AuditedClient {
   readonly log: AuditLog;
   readonly user: string;
+  readonly displayName?: string | undefined;
   /** Address and port. */
   readonly client: string;
 }
@@ -210,11 +211,11 @@ function auditedUsers(users: UserApi, audit: Audit): UserApi {
   };
 }
 
-function auditOf({ client, log, user }: AuditedClient): Audit {
+function auditOf({ client, displayName, log, user }: AuditedClient): Audit {
   return async (call, ...changes) => {
     const record = (result: string, reason?: string) => {
       for (const [action, resource, details] of changes.filter((change) => change !== false)) {
-        const fields = { user, client, resource, details, result, reason };
+        const fields = { user, displayName, client, resource, details, result, reason };
         if (result === "failure") log.recordFailure(action, fields);
         else log.record(action, fields);
       }

@@ -40,7 +40,13 @@ export function namesIn(der: Uint8Array, field: CertificateField): string[] {
     return [subject.map((rdn) => partsOf(rdn).map(attributeText).join("+")).reverse().join()];
   }
   if (field === "cn") {
-    return valuesOf(subject.flatMap(partsOf), COMMON_NAME).map((value) => textOf(value) ?? "");
+    // The last RDN is the most specific, as `svc` in Active Directory's `CN=svc,CN=Users`.
+    const values = subject.map((rdn) =>
+      valuesOf(partsOf(rdn), COMMON_NAME)
+    ).findLast(({ length }) => length > 0) ?? [];
+    return values.map((value) =>
+      textOf(value) ?? ""
+    );
   }
   const extensions = fields.filter(hasTag(EXTENSIONS_TAG)).flatMap(partsOf).flatMap(partsOf);
   return valuesOf(extensions, ALTERNATIVE_NAMES).flatMap((value) =>

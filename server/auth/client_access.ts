@@ -125,7 +125,12 @@ export class ClientAccess {
     if (log === undefined) return view;
     if (this.#cachedView?.view !== view) {
       const { remote } = client;
-      const audited = auditedBroker(view, { client: remote, log, user: this.#caller.name });
+      const audited = auditedBroker(view, {
+        client: remote,
+        log,
+        user: this.#caller.name,
+        displayName: this.identity?.displayName,
+      });
       this.#cachedView = { view, audited };
     }
     return this.#cachedView.audited;
@@ -163,7 +168,7 @@ export class ClientAccess {
       const caller = this.#caller;
       if (caller instanceof ExternalCaller && caller.name === name) caller.renew(identity);
       else this.#setCaller(control.externalCaller(identity));
-      auditLog?.recordLogin(name, client);
+      auditLog?.recordLogin(identity, client);
     } catch (error) {
       control.recordRefusal(client, errorMessage(error));
       throw error;
@@ -181,7 +186,7 @@ export class ClientAccess {
     // the same host would delay the operator.
     if (owner?.name === LOCAL_OWNER) {
       this.#setCaller(owner);
-      return auditLog?.recordLogin(owner.name, client);
+      return auditLog?.recordLogin(owner, client);
     }
     const space = owner === null ? Math.max(0, secret.indexOf(SPACE)) : 0;
     const name = new TextDecoder().decode(secret.subarray(0, space));
@@ -229,6 +234,14 @@ export class ClientAccess {
     throw new UnauthenticatedError(reason);
   }
 
+  /** Logs why the handshake has failed, if the certificate was the cause. Such a client can get no response. */
+  reportFailedHandshake(): void {
+    const { client, connection: { certificate }, control } = this.#deps;
+    if (certificate?.problem) {
+      control.recordRefusal(client, `invalid client certificate: ${certificate.problem}`);
+    }
+  }
+
   /**
    * Logs in as the principal of the connection's certificate, if there is one. As in Kafka, a later login replaces it.
    *
@@ -239,7 +252,7 @@ export class ClientAccess {
     if (!certificate || certificate.problem !== undefined) return;
     try {
       this.#setCaller(control.externalCaller(control.identityOf(certificate)));
-      auditLog?.recordLogin(this.#caller.name, client);
+      auditLog?.recordLogin(this.#caller, client);
     } catch (error) {
       if (!(error instanceof UnauthenticatedError)) throw error;
       this.certificateRefusal = error.message;
@@ -260,7 +273,7 @@ export class ClientAccess {
         flowToken,
         network: networkOf(client),
       });
-      auditLog?.recordLogin(result.name, client);
+      auditLog?.recordLogin(result, client);
       return result;
     } catch (error) {
       control.recordRefusal(client, errorMessage(error));
@@ -328,7 +341,7 @@ export class ClientAccess {
     }
     loginThrottle.recordLoginSuccess(client, name);
     this.#setCaller(caller);
-    auditLog?.recordLogin(caller.name, client);
+    auditLog?.recordLogin(caller, client);
   }
 
   /** Switches the principal. If `onLogIn` throws, restores the previous principal and rethrows. */

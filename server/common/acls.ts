@@ -151,6 +151,23 @@ export function isExternalPrincipal(name: string): boolean {
   return isPrincipal(name) && !isUserName(name) && !RESERVED_PRINCIPALS.includes(name);
 }
 
+/** The warning before a principal gets its first password, in a cluster with client certificates. */
+export const PASSWORD_ENDS_CERTIFICATE =
+  "Once it has a password, a client certificate with this name no longer logs in.";
+
+/** Says how the clients of a principal log in, unless it has a password. Returns `null` if none can. */
+export function otherLoginOf(
+  name: string,
+  { hasClientCa = false, issuers = [] }: { hasClientCa?: boolean; issuers?: readonly string[] },
+): "certificate" | "group" | "token" | null {
+  if (RESERVED_PRINCIPALS.includes(name)) return null;
+  if (name.startsWith(GROUP_PREFIX)) {
+    return issuers.some((issuer) => name.startsWith(`${GROUP_PREFIX}${issuer}:`)) ? "group" : null;
+  }
+  if (issuers.some((issuer) => name.startsWith(`${issuer}:`))) return "token";
+  return hasClientCa ? "certificate" : null;
+}
+
 /** Quotes a principal for a suggested command. */
 export function shellWordOf(name: string): string {
   return /^[\w@:.,=/+-]+$/.test(name) ? name : `'${name.replaceAll("'", `'\\''`)}'`;

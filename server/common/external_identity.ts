@@ -74,6 +74,10 @@ export interface ExternalIdentity {
   readonly method: "certificate" | "sign-on" | "token";
   /** The principal. */
   readonly name: string;
+  /** The name that people know it by. ⛔ Its owner may have chosen it, so no right depends on it. */
+  readonly displayName?: string | undefined;
+  /** The claim that should list its groups, if the token lacks it. */
+  readonly missingGroupsClaim?: string | undefined;
   /** The principals of its groups, sorted. */
   readonly groups: readonly string[];
   /** When the credential expires. */

@@ -126,7 +126,8 @@ test("A required certificate is needed for all but health probes, and has no oth
   assert.match(await http(null, { line: "GET /ready" }), /HTTP.1.1 200/);
   await node.broker.users.put("carol", { password: "secret" });
   assert.match(await http(await issue("/O=Shop/CN=billing")), /"user":"billing"/);
-  for (const name of ["carol", "@cluster", "*", "anonymous", "group:oidc:admins", "a/CN=b"]) {
+  assert.match(await http(await issue("/DC=com/CN=Users/CN=svc")), /"user":"svc"/);
+  for (const name of ["carol", "@cluster", "*", "anonymous", "group:oidc:admins", "a+CN=b"]) {
     assert.match(await http(await issue(`/CN=${name}`), { line }), /401.*is no login/s, name);
   }
 });

@@ -401,11 +401,11 @@ async function useConsole(
   await step("creates a user, and grants and revokes its ACLs", async () => {
     await page.reload();
     await page.getByRole("link", { name: "Users" }).click();
-    await page.getByRole("button", { name: "New user" }).click();
+    await page.getByRole("button", { name: "Grant access" }).click();
     await dialog.getByLabel("Name").fill("billing");
     await dialog.getByLabel("Password").fill("secret");
     await dialog.getByLabel("ACLs").selectOption("Read all topics");
-    await dialog.getByRole("button", { name: "Create" }).click();
+    await dialog.getByRole("button", { name: "Grant" }).click();
     await row("all groups").waitFor();
     await page.getByLabel("Operation").selectOption("write");
     await page.getByLabel("Name").fill("orders");
@@ -426,10 +426,11 @@ async function useConsole(
 
   await step("doesn't overwrite an existing user when creating one with its name", async () => {
     await page.getByRole("link", { name: "Users" }).first().click();
-    await page.getByRole("button", { name: "New user" }).click();
+    await page.getByRole("button", { name: "Grant access" }).click();
     await dialog.getByLabel("Name").fill("billing");
     await dialog.getByLabel("Password").fill("another one");
-    await dialog.getByRole("button", { name: "Create" }).click();
+    await dialog.getByLabel("ACLs").selectOption("None");
+    await dialog.getByRole("button", { name: "Grant" }).click();
     await dialog.getByText("user billing already exists").waitFor();
     await dialog.getByRole("button", { name: "Cancel" }).click();
   });

@@ -28,9 +28,9 @@ async function testMirror(from: RunningCluster, to: RunningCluster): Promise<voi
     const page = await browser.open(`http://${to.cluster.addresses}/#/cluster`);
     await page.getByText(/About .* left/).waitFor();
     await assertUsable(page, "mirror");
-    await new MirrorOperator(from.cluster.addresses).run("topics trim orders 300");
-    await page.locator(".mirror").getByText(/before they were copied.*mirror skip orders/)
-      .waitFor();
+    await new MirrorOperator(from.cluster.addresses).run("topics delete orders");
+    await source.register("orders");
+    await page.locator(".mirror").getByText(/re-created.*mirror recopy orders/).waitFor();
     await assertUsable(page, "mirror-stopped");
     await page.locator(".mirror").getByRole("link", { name: "orders" }).click();
     await page.getByText("This topic is a read-only copy").waitFor();

@@ -160,10 +160,12 @@ async function attack(page: Page, url: string): Promise<void> {
   }
   const [first, second] = [await begin(), await begin()];
   assert.match((await get(first.callback)).text, /began in another browser/);
-  assert.match((await get(first.callback, second.cookie)).text, /unexpected.*state/);
+  assert.match((await get(first.callback, second.cookie)).text, /began in another browser/);
+  const renamed = `${first.cookie.split("=")[0]}=${second.cookie.split("=")[1]}`;
+  assert.match((await get(first.callback, renamed)).text, /unexpected.*state/);
   const stolen = second.callback.replace(/code=[^&]*/, /code=[^&]*/.exec(first.callback)![0]);
   assert.match((await get(stolen, second.cookie)).text, /invalid_grant/);
-  const asSession = first.cookie.replace("sign-on", new URL(url).port);
+  const asSession = first.cookie.replace(/sign-on[^=]*/, new URL(url).port);
   assert.match((await get(`${url}v1/session`, asSession)).text, /"user":null/);
   assert.equal((await get(second.callback, second.cookie)).location, url);
   assert.match((await get(second.callback, second.cookie)).text, /invalid_grant/);

@@ -137,6 +137,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
     "tests/console/consumers_test.ts",
     "tests/console/proxy_test.ts",
     "tests/console/sign_on_test.ts",
+    "tests/console/keycloak_test.ts",
     "tests/console/cluster_test.ts",
     "tests/console/worker_test.ts",
     "tests/console/mirror_test.ts",

@@ -15,9 +15,13 @@ import type { PeerCertificate } from "../network.ts";
 
 /** Maximum number of certificates whose sessions can be resumed. */
 const VERIFIED_MAX = 50_000;
+/** The first bytes of two extensions in DER. They only explain a refusal, and never decide one. */
+const CRITICAL_POLICIES = "0603551d200101ff";
+const NAME_CONSTRAINTS = "0603551d1e";
 
 /** Owns the trusted CAs for clients, and the certificates that were verified with them. `RealNetwork` replaces it. */
 export class ClientAuthorities {
+  readonly #authorities: readonly X509Certificate[];
   readonly #fingerprints: ReadonlySet<string>;
   /** Shared with the previous instance, unless a CA was removed. */
   readonly #verified: { readonly expiriesMs: Map<string, number>; isWithdrawn: boolean };
@@ -27,9 +31,8 @@ export class ClientAuthorities {
 
   /** @param certificates One PEM block each. */
   constructor(certificates: readonly string[], previous: ClientAuthorities | null) {
-    this.#fingerprints = new Set(
-      certificates.map((pem) => new X509Certificate(pem).fingerprint256),
-    );
+    this.#authorities = certificates.map((pem) => new X509Certificate(pem));
+    this.#fingerprints = new Set(this.#authorities.map((each) => each.fingerprint256));
     const isKept = previous !== null && previous.#fingerprints.isSubsetOf(this.#fingerprints);
     if (previous !== null && !isKept) previous.#verified.isWithdrawn = true;
     this.#verified = isKept ? previous.#verified : { expiriesMs: new Map(), isWithdrawn: false };
@@ -81,7 +84,7 @@ export class ClientAuthorities {
     if (this.#fingerprints.has(fingerprint)) {
       throw new Error("it belongs to the CA itself: issue one for the client");
     }
-    if (error !== "" && error !== null) throw new Error(problemOf(leaf));
+    if (error !== "" && error !== null) throw new Error(problemOf(leaf, this.#authorities));
     // A client may also send an expired issuer that the library did not use.
     const issuerMs = Date.parse(issuer.validTo);
     const expiryMs = Math.min(
@@ -95,11 +98,36 @@ export class ClientAuthorities {
 }
 
 /** The library reports the same code for most problems. */
-function problemOf({ subject = "", validFrom, validTo }: X509Certificate): string {
+function problemOf(leaf: X509Certificate, authorities: readonly X509Certificate[]): string {
+  const { subject = "", subjectAltName = "", validFrom, validTo } = leaf;
   const name = JSON.stringify(subject.slice(0, 200).split("\n").reverse().join());
-  return Date.now() < Date.parse(validFrom) || Date.now() > Date.parse(validTo)
-    ? `the validity of ${name} is from ${validFrom} to ${validTo}: renew it`
-    : `no valid chain leads from ${name} to --tls-client-ca. It must also have X.509 version 3, allow clientAuth, and be no CA`;
+  if (Date.now() < Date.parse(validFrom) || Date.now() > Date.parse(validTo)) {
+    return `the validity of ${name} is from ${validFrom} to ${validTo}: renew it`;
+  }
+  const sent = leaf.issuerCertificate ? [leaf, leaf.issuerCertificate] : [leaf];
+  const chain = [
+    ...sent,
+    ...authorities.filter((ca) => sent.some(({ issuer }) => issuer === ca.subject)),
+  ];
+  if (sent.some(({ raw }) => raw.includes(CRITICAL_POLICIES, "hex"))) {
+    return `the CA of ${name} has a critical certificatePolicies extension, which is not supported: add that CA to --tls-client-ca`;
+  }
+  if (
+    subjectAltName.includes("URI:") &&
+    chain.some(({ raw }) => raw.includes(NAME_CONSTRAINTS, "hex"))
+  ) {
+    return `${name} has a URI, and its CA has name constraints. Those for URIs are not supported: use a CA without them`;
+  }
+  return `no valid chain leads from ${name} to --tls-client-ca. It must also have X.509 version 3, allow clientAuth, and be no CA`;
+}
+
+/** Returns the problem if a handshake has failed because of the client's certificate. The library doesn't reveal it. */
+export function refusalIn({ message }: Error): PeerCertificate | null {
+  if (!message.startsWith("unable to verify")) return null;
+  return {
+    problem:
+      "it has a critical extension that is not supported, such as certificatePolicies, or an unsupported key, such as RSA below 2048 bits: issue another",
+  };
 }
 
 /** Returns a copy of the first certificate with an invalid signature, in PEM format. */

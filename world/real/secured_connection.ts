@@ -27,7 +27,7 @@ import {
 } from "./ciphertext_stream.ts";
 import type { HandshakeQueue } from "./handshake_queue.ts";
 import { SocketConnection } from "./socket_connection.ts";
-import type { ClientAuthorities } from "./client_certificates.ts";
+import { type ClientAuthorities, refusalIn } from "./client_certificates.ts";
 
 /** Timeout for the TLS handshake, in milliseconds. */
 const HANDSHAKE_TIMEOUT_MS = 10_000;
@@ -175,6 +175,9 @@ export class SecuredConnection implements Connection {
       });
       // Without a `tls.Server`, only this event reports an invalid record. TLS would buffer all later input.
       tls.once("_tlsError", (error: Error) => tls.destroy(error));
+      tls.once("error", (error: Error) => {
+        if (clients !== undefined && !this.#isSecure) this.certificate = refusalIn(error);
+      });
       avoidOutputCopy(tls);
       this.#tls = tls;
       const options = { remote: this.remote, unreadBytesMax: UNREAD_BYTES_MAX, freeChunk };

@@ -6,7 +6,7 @@
  * | audience | claims | lifetime |
  * | --- | --- | --- |
  * | `flow` | `state`, `nonce`, `verifier`, and the console's `page` | {@link FLOW_MS} |
- * | `session` | the principal's `name` and `groups` | `SignOnConfig.sessionMs` |
+ * | `session` | the fields of {@link Person} | `SignOnConfig.sessionMs` |
  *
  * ⛔ Their key derives from the cluster secret, which no backup contains, and from the cluster password, which no data
  * directory contains. Replacing either one ends all sessions.
@@ -47,6 +47,8 @@ const NETWORK_EXCHANGES_MAX = 8;
 
 type Flow = Record<"nonce" | "page" | "state" | "verifier", string>;
 
+type Person = Pick<ExternalIdentity, "displayName" | "groups" | "missingGroupsClaim" | "name">;
+
 /** A key that signs cookies. */
 interface CookieKey {
   readonly bytes: Uint8Array;
@@ -78,7 +80,7 @@ export class SignOn {
   }
 
   /** Returns the provider's login page, and the token that {@link finish} needs. */
-  async begin(page: string): Promise<{ location: string; flowToken: string }> {
+  async begin(page: string): Promise<{ location: string; flowToken: string; state: string }> {
     const { random } = this.#deps, { clientId, scopes } = this.#config;
     const flow: Flow = {
       page,
@@ -98,31 +100,38 @@ export class SignOn {
       code_challenge_method: "S256",
     };
     for (const [name, value] of Object.entries(parameters)) url.searchParams.set(name, value);
-    return { location: url.href, flowToken: await this.#sign("flow", flow, FLOW_MS) };
+    return {
+      location: url.href,
+      flowToken: await this.#sign("flow", flow, FLOW_MS),
+      state: flow.state,
+    };
   }
 
   /** Handles the provider's callback. Returns the token for {@link resume}, and the page from {@link begin}. */
   async finish(
     query: URLSearchParams,
     { flowToken, network }: { flowToken: string; network: string },
-  ): Promise<{ name: string; page: string; sessionToken: string }> {
+  ): Promise<Person & { page: string; sessionToken: string }> {
     const flow = (await this.#verify<Flow>("flow", flowToken))?.claims;
     if (flow === undefined) {
       throw new UnauthenticatedError(
         "the sign-on has expired, was used, or began in another browser: start again",
       );
     }
-    const { groups, name } = await this.#deps.verifyIdToken(
+    const { displayName, groups, missingGroupsClaim, name } = await this.#deps.verifyIdToken(
       await this.#exchange(query, { flow, network }),
     );
     const { acls } = this.#deps.metadata.state.users;
     for (const kept of [groups, groups.filter((group) => acls.has(group))]) {
+      const person = { displayName, groups: kept, missingGroupsClaim, name };
       const sessionToken = await this.#sign(
         "session",
-        { name, groups: kept },
+        person,
         this.#config.sessionMs,
       );
-      if (sessionToken.length <= SESSION_CHARS_MAX) return { name, page: flow.page, sessionToken };
+      if (sessionToken.length <= SESSION_CHARS_MAX) {
+        return { ...person, page: flow.page, sessionToken };
+      }
     }
     throw new UnauthenticatedError(
       `too many groups of "${name}" have ACLs to fit in a cookie: grant the ACLs to fewer groups`,
@@ -131,18 +140,20 @@ export class SignOn {
 
   /** Returns the identity of a session, or `null` if its token is invalid or expired. */
   async resume(sessionToken: string): Promise<ExternalIdentity | null> {
-    const session = await this.#verify<Pick<ExternalIdentity, "groups" | "name">>(
+    const session = await this.#verify<Person>(
       "session",
       sessionToken,
     );
     if (session === null) return null;
-    const { claims: { exp, groups, name }, isRevoked } = session, endMs = exp! * 1000;
+    const { claims: { displayName, exp, groups, missingGroupsClaim, name }, isRevoked } = session,
+      endMs = exp! * 1000;
     const { clockSkewMs, name: issuer } = this.#deps.keys.provider.config;
     // ⛔ Accept only what `finish()` can issue, so that a leaked key can't pose as a local user.
     const isValid = name.startsWith(`${issuer}:`) &&
       groups.every((group) => group.startsWith(`${GROUP_PREFIX}${issuer}:`)) &&
       endMs <= this.#deps.clock.wallMs() + this.#config.sessionMs + clockSkewMs;
-    return isValid ? { method: "sign-on", name, groups, expiryMs: endMs, endMs, isRevoked } : null;
+    const person = { displayName, groups, missingGroupsClaim, name };
+    return isValid ? { ...person, method: "sign-on", expiryMs: endMs, endMs, isRevoked } : null;
   }
 
   /** Returns the ID token for a code. The provider accepts each code once. */

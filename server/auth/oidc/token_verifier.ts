@@ -4,8 +4,15 @@
  * @module
  */
 
-import { decodeJwt, decodeProtectedHeader, errors, type JWTPayload, jwtVerify } from "jose";
-import { errorMessage, printableJson } from "../../../world/mod.ts";
+import {
+  decodeJwt,
+  decodeProtectedHeader,
+  errors,
+  type JWTPayload,
+  jwtVerify,
+  type JWTVerifyOptions,
+} from "jose";
+import { errorMessage, printableJson, printableText } from "../../../world/mod.ts";
 import {
   type BackgroundJobs,
   type ExternalIdentity,
@@ -25,6 +32,13 @@ import { SignOn, type SignOnDeps } from "./sign_on.ts";
 const ALGORITHM = /^([RPE]S(256|384|512)|EdDSA|Ed25519)$/;
 /** Maximum length of a value that an error quotes from a token, in characters. */
 const QUOTED_CHARS_MAX = 200;
+/** Maximum number of keys that are tried for a token without `kid`. */
+const KEYS_TRIED_MAX = 8;
+/** The claims with a readable name, in order of preference (OpenID Connect Core 1.0, section 5.1). */
+const NAME_CLAIMS = ["preferred_username", "email", "name"] as const;
+const NAME_CHARS_MAX = 100;
+/** The claims whose string is a list, separated by spaces (RFC 8693, section 4.2). Other group names may have spaces. */
+const SCOPE_CLAIMS: readonly string[] = ["scope", "scp"];
 
 /** Dependencies of {@link TokenVerifier}. */
 export interface TokenVerifierDeps
@@ -115,22 +129,58 @@ export class TokenVerifier {
     if (current === null) return null;
     const currentDate = new Date(this.#deps.clock.wallMs());
     try {
-      const { payload } = await jwtVerify(token, current.select, {
+      const payload = await verifiedPayloadOf(token, {
+        keys: current,
         issuer: config.url,
-        audience: [...config.audiences],
         requiredClaims: ["exp"],
         clockTolerance: config.clockSkewMs / 1000,
         currentDate,
       });
+      requireAudience(payload, config);
       return payload;
     } catch (error) {
+      if (error instanceof UnauthenticatedError) throw error;
       if (
         error instanceof errors.JWKSNoMatchingKey ||
         error instanceof errors.JWSSignatureVerificationFailed
       ) return null;
-      throw invalid(reasonOf(error, { ...config, currentDate }));
+      throw invalid(reasonOf(error, currentDate));
     }
   }
+}
+
+/** During a rotation, several keys fit a token without `kid`. */
+async function verifiedPayloadOf(
+  token: string,
+  { keys, ...options }: JWTVerifyOptions & { keys: KeySet },
+): Promise<JWTPayload> {
+  try {
+    return (await jwtVerify(token, keys.select, options)).payload;
+  } catch (error) {
+    if (!(error instanceof errors.JWKSMultipleMatchingKeys)) throw error;
+    let tried = 0;
+    for await (const key of error) {
+      if (tried === KEYS_TRIED_MAX) {
+        throw invalid(`it has no kid, and its issuer has more than ${KEYS_TRIED_MAX} keys`);
+      }
+      tried++;
+      try {
+        return (await jwtVerify(token, key, options)).payload;
+      } catch (cause) {
+        if (!(cause instanceof errors.JWSSignatureVerificationFailed)) throw cause;
+      }
+    }
+    throw new errors.JWSSignatureVerificationFailed();
+  }
+}
+
+/** ⛔ Cognito's access tokens have no `aud`, so their client must be listed instead. It never overrides an `aud`. */
+function requireAudience(claims: JWTPayload, { audiences }: IssuerConfig): void {
+  const isByClient = claims.aud === undefined && claims.token_use === "access";
+  const found = isByClient ? claims.client_id : claims.aud;
+  if (audiences.some((audience) => [found].flat().includes(audience))) return;
+  const subject = isByClient ? "it has no audience, and its client_id" : "its audience";
+  throw invalid(`${subject} is ${quoted(found)}: expected ${audiences.map(quoted).join(" or ")}`);
 }
 
 function unverifiedFieldsOf(token: string): Record<"alg" | "iss" | "kid", unknown> {
@@ -147,15 +197,10 @@ function unverifiedFieldsOf(token: string): Record<"alg" | "iss" | "kid", unknow
 
 function reasonOf(
   error: unknown,
-  { audiences, currentDate }: { audiences: readonly string[]; currentDate: Date },
+  currentDate: Date,
 ): string {
   if (error instanceof errors.JWTExpired || error instanceof errors.JWTClaimValidationFailed) {
     const { claim, payload, reason } = error;
-    if (claim === "aud") {
-      return `its audience is ${quoted(payload.aud)}: expected ${
-        audiences.map(quoted).join(" or ")
-      }`;
-    }
     if (reason === "check_failed" && (claim === "exp" || claim === "nbf")) {
       const time = new Date(payload[claim]! * 1000).toJSON();
       return `it ${
@@ -184,17 +229,27 @@ function identityOf(claims: JWTPayload, config: IssuerConfig): ExternalIdentity 
   }
   const name = `${config.name}:${user}`;
   if (!isPrincipal(name)) throw invalid(`its principal is ${quoted(name)}, but ${PRINCIPAL_RULE}`);
-  const groups = [claimAt(claims, config.groupsClaim)].flat()
-    .filter((group) => typeof group === "string")
+  const listed = claimAt(claims, config.groupsClaim);
+  const groups = [listed].flat().filter((group) => typeof group === "string")
+    .flatMap((group) =>
+      SCOPE_CLAIMS.includes(config.groupsClaim) ? group.match(/[^ ]+/g) ?? [] : group
+    )
     .map((group) => `${GROUP_PREFIX}${config.name}:${group}`).filter(isPrincipal);
   const expiryMs = claims.exp! * 1000;
   return {
     method: "token",
     name,
+    displayName: displayNameOf(claims),
+    missingGroupsClaim: listed === undefined ? config.groupsClaim : undefined,
     groups: [...new Set(groups)].sort(),
     expiryMs,
     endMs: expiryMs + config.clockSkewMs,
   };
+}
+
+function displayNameOf(claims: JWTPayload): string | undefined {
+  const name = NAME_CLAIMS.map((claim) => claims[claim]).find((each) => typeof each === "string");
+  return name ? printableText(name).slice(0, NAME_CHARS_MAX).toWellFormed() : undefined;
 }
 
 /** Resolves a path such as `realm_access.roles`. Names may contain dots, as in `kubernetes.io.namespace`. */

@@ -30,6 +30,8 @@ export interface HttpDeps {
   readonly names: () => NodeNames;
   /** Loads the codec. Absent without a schema registry. */
   readonly schemas?: (() => Promise<SchemaCodec>) | undefined;
+  /** Whether client certificates are logins. Default: false. */
+  readonly hasClientCa?: boolean;
   /** The token issuers. Default: none. */
   readonly issuers?: readonly IssuerConfig[];
 }

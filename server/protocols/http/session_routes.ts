@@ -39,6 +39,10 @@ export const Session = z.object({
     "The name for Basic authentication. Empty for the cluster password",
   ),
   groups: z.array(z.string()).describe("The principals of the groups in the client's token"),
+  displayName: z.string().nullable().describe(
+    "The readable name in the token. No right depends on it",
+  ),
+  missingGroupsClaim: z.string().nullable().describe("The claim for groups, if the token lacks it"),
   expiresAt: z.string().nullable().describe(
     "When the credential expires (RFC 3339). null for a password",
   ),
@@ -53,6 +57,10 @@ export const Session = z.object({
     scopes: z.string(),
     audience: z.string(),
   }).nullable().describe("How a terminal gets a token (RFC 8628)"),
+  issuers: z.array(z.string()).describe(
+    "The prefixes of the principals of tokens. Empty before a login",
+  ),
+  hasClientCa: z.boolean().describe("Whether client certificates are logins"),
   hasSchemaRegistry: z.boolean(),
   isEncrypted: z.boolean().describe("Whether the node uses TLS, regardless of any proxy"),
   mustLogIn: z.boolean().describe("Whether the client must log in before other requests"),
@@ -92,7 +100,7 @@ export const SESSION_ROUTES: readonly Route[] = [
 
 function sessionOf(
   { mustLogIn, isClusterOpen, acls, certificateRefusal, identity, user }: Access,
-  { isEncrypted, issuers = [], schemas }: HttpDeps,
+  { hasClientCa = false, isEncrypted, issuers = [], schemas }: HttpDeps,
 ): Session {
   const isOwner = user === CLUSTER_OWNER || user === LOCAL_OWNER;
   const method = user === null ? null : identity?.method ?? "password";
@@ -104,6 +112,10 @@ function sessionOf(
   );
   return {
     user,
+    displayName: identity?.displayName ?? null,
+    missingGroupsClaim: identity?.missingGroupsClaim ?? null,
+    issuers: user === null ? [] : issuers.map(({ name }) => name),
+    hasClientCa,
     method,
     certificateRefusal,
     signOnUrl,

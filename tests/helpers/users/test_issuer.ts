@@ -4,7 +4,7 @@
  * @module
  */
 
-import { exportJWK, generateKeyPair, type JWK, type JWTHeaderParameters, SignJWT } from "jose";
+import { exportJWK, generateKeyPair, type JWK, SignJWT } from "jose";
 import type { IssuerConfig } from "../../../server/common/mod.ts";
 import { type HttpClient, NetworkError } from "../../../world/mod.ts";
 
@@ -45,7 +45,7 @@ export class TestIssuer {
   /** Returns a token. By default it has the subject `billing`, the audience `walrus`, and lasts an hour. */
   token(
     { lifetimeS = 3600, ...claims }: { lifetimeS?: number; [claim: string]: unknown } = {},
-    header: Partial<JWTHeaderParameters> = {},
+    header: Record<string, unknown> = {},
   ): Promise<string> {
     const { kid, privateKey } = this.#signing!;
     const exp = Math.ceil(this.wallMs() / 1000) + lifetimeS;

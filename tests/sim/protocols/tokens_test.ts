@@ -19,6 +19,7 @@ const SUPERUSER: AclBinding = {
   name: "",
   isPrefix: false,
 };
+const COGNITO = { aud: undefined, token_use: "access", client_id: "walrus" };
 const ENCODER = new TextEncoder();
 
 /** Starts an open cluster with the topic `t`, and restarts the first `configured` nodes with two issuers. */
@@ -99,6 +100,9 @@ Deno.test("An invalid token is refused with its reason, on each protocol and in 
     ],
     [await issuer.token({ aud: ["shop"] }), /audience is \["shop"\]: expected "walrus"/],
     [await issuer.token({ aud: undefined }), /audience is missing/],
+    [await issuer.token({ aud: undefined, client_id: "walrus" }), /audience is missing/],
+    [await issuer.token({ ...COGNITO, client_id: "shop" }), /client_id is "shop"/],
+    [await issuer.token({ ...COGNITO, aud: "shop" }), /audience is "shop"/],
     [await issuer.token({ iss: "https://evil.test" }), /issuer is "https:..evil.test"/],
     [await issuer.token({ lifetimeS: -2 }), /expired at 2026/],
     [await issuer.token({ exp: undefined }), /missing required exp/],
@@ -382,4 +386,19 @@ Deno.test("A line stream that outlives its token gets no 401, which clients woul
   }
   await clock.settle(connection.read(response));
   assert.match(new TextDecoder().decode(response), /^HTTP.1.1 504.*"storedLines":1/s);
+});
+
+Deno.test("Tokens of common providers log in, and their readable name grants nothing", async () => {
+  using cluster = await setUp({ groupsClaim: "scope" });
+  const { ask, grant, issuer } = cluster;
+  const sessionOf = async (...parts: Parameters<typeof issuer.token>) =>
+    JSON.stringify(await ask(await issuer.token(...parts))).replaceAll("\\", "");
+  await grant("oidc:ann", SUPERUSER);
+  assert.match(await sessionOf(COGNITO), /"missingGroupsClaim":"scope"/);
+  assert.match(await sessionOf({ scope: "a  b" }), /"groups":\["group:oidc:a","group:oidc:b"\]/);
+  assert.match(await sessionOf({ preferred_username: "ann" }), /"displayName":"ann".*"acls":\[\]/);
+  await issuer.rotate();
+  assert.equal(issuer.keys.length, 2);
+  assert.match(await sessionOf({}, { kid: undefined }), /"user":"oidc:/);
+  assert.match(await sessionOf({ aud: "shop" }, { kid: undefined }), /audience is/);
 });

@@ -1,0 +1,75 @@
+/**
+ * The dialog that grants access to any principal. A password is optional.
+ *
+ * @module
+ */
+
+import type { JSX } from "preact";
+import { useContext, useRef, useState } from "preact/hooks";
+import { isUserName, PASSWORD_ENDS_CERTIFICATE } from "../../server/common/acls.ts";
+import { apiPath, request, SessionContext } from "../api/mod.ts";
+import { Dialog, Field, go, Input, linkTo, Notice, Select } from "../ui/mod.ts";
+import { aclEntryOf, COMMON_ACLS, TOPIC_OPERATIONS } from "./acls.ts";
+
+const PRESETS = [...Object.keys(TOPIC_OPERATIONS), ...Object.keys(COMMON_ACLS)];
+
+/** Adds ACLs, and opens the principal's page. */
+export function GrantDialog({ onClose }: { onClose: () => void }): JSX.Element {
+  const { hasClientCa = false, issuers = [] } = useContext(SessionContext) ?? {};
+  const [name, setName] = useState("");
+  const [password, setPassword] = useState("");
+  const [preset, setPreset] = useState(PRESETS[0]!);
+  const [topic, setTopic] = useState("");
+  /** The name of the user that was already created, so that a retry only adds the ACLs. */
+  const created = useRef("");
+  const operations = TOPIC_OPERATIONS[preset];
+  const mayHavePassword = name === "" || isUserName(name);
+  const hasPassword = mayHavePassword && password !== "";
+  const grant = async () => {
+    const add = operations?.map((each) => aclEntryOf(each, "topic", topic)) ?? COMMON_ACLS[preset]!;
+    if (add.length === 0 && !hasPassword) throw new Error("Choose some ACLs, or set a password.");
+    if (hasPassword && created.current !== name) {
+      // Without this header, the request would change the password of an existing user with this name.
+      const headers = { "if-none-match": "*" };
+      await request(apiPath(["users", name]), { method: "PUT", headers, body: { password } });
+      created.current = name;
+    }
+    if (add.length > 0) {
+      await request(apiPath(["users", name, "acls"]), { method: "POST", body: { add } });
+    }
+    go(linkTo(["users", name]));
+  };
+  const examples = [
+    "a user (alice)",
+    ...issuers.flatMap((
+      issuer,
+    ) => [`a group (group:${issuer}:devs)`, `a token (${issuer}:billing)`]),
+    ...hasClientCa ? ["a certificate (CN=billing)"] : [],
+  ];
+  return (
+    <Dialog title="Grant access" action="Grant" onClose={onClose} onSubmit={grant}>
+      <Field label="Name" hint={`For ${examples.join(", ")}, or all who log in (*).`}>
+        <Input autofocus required value={name} onText={setName} />
+      </Field>
+      <Field label="ACLs" hint="You can add others on the next page, such as for a consumer group.">
+        <Select options={PRESETS} value={preset} onChange={setPreset} />
+      </Field>
+      {operations && (
+        <Field label="Topic">
+          <Input required placeholder="orders or shop.*" value={topic} onText={setTopic} />
+        </Field>
+      )}
+      {mayHavePassword && (
+        <Field label="Password" hint="Only for a new user that has no other login.">
+          <Input
+            type="password"
+            autocomplete="new-password"
+            value={password}
+            onText={setPassword}
+          />
+        </Field>
+      )}
+      {hasPassword && hasClientCa && <Notice isWarning>{PASSWORD_ENDS_CERTIFICATE}</Notice>}
+    </Dialog>
+  );
+}
