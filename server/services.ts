@@ -427,7 +427,7 @@ export class Services {
         compaction: compaction.report,
         damage: salvage.report,
         mirrors: features.mirror.report,
-        impaired: () => health.impaired,
+        impaired: () => health.confirmed,
         hasRecentReadError: () => health.disk.hasRecentReadError,
         queues: queues.report,
       },

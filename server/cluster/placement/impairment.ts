@@ -29,7 +29,12 @@ export function findImpaired(
   reports: ReadonlyMap<number, HealthReport>,
   blamesTies: boolean,
 ): Map<number, string> {
-  const impaired = blameLinks(reports, blamesTies);
+  return new Map([...blameLinks(reports, blamesTies), ...blameDisks(reports)]);
+}
+
+/** Returns the reason for each node whose disk is impaired. */
+export function blameDisks(reports: ReadonlyMap<number, HealthReport>): Map<number, string> {
+  const impaired = new Map<number, string>();
   for (const [node, { commitMs, hasReadErrors }] of reports) {
     const othersMs = [...reports].flatMap(([id, other]) => id === node ? [] : other.commitMs ?? [])
       .sort((a, b) => a - b);

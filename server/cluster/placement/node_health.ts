@@ -33,7 +33,8 @@ import {
 } from "../../rpc/mod.ts";
 import { DiskHealth } from "./disk_health.ts";
 import { EchoRates } from "./echo_rate.ts";
-import { findImpaired, findSuspects, type HealthReport } from "./impairment.ts";
+import { blameDisks, findImpaired, findSuspects, type HealthReport } from "./impairment.ts";
+import { ReferenceLink } from "./reference_link.ts";
 
 /** Larger than a jumbo frame. */
 const PADDING: Readonly<Uint8Array> = new Uint8Array(16 * 1024);
@@ -59,6 +60,8 @@ const COMPARE_EVERY_TICKS = { completed: 8, failed: 2 };
 const SLOWDOWN = { begins: 10, ends: 4 };
 /** Time after which a slow network counts as healthy, if no comparison has succeeded. */
 const SLOW_TICKS = 45;
+/** Round trips of an echo, including the handshakes and TCP's slow start. */
+const ECHO_ROUND_TRIPS = 8;
 
 const HEALTH_RPC = defineService("health", {
   /** Returns the node's report. The request is only padding. */
@@ -135,7 +138,12 @@ export class NodeHealth {
   readonly disk: DiskHealth;
   /** The reason for each impaired node. It may include this node, and nodes that are down. */
   impaired: ReadonlyMap<number, string> = new Map();
+  /** The verdicts that `check` reports. A node that gets no response yields, but can't know that the fault is its own. */
+  confirmed: ReadonlyMap<number, string> = new Map();
   readonly #deps: NodeHealthDeps;
+  readonly #reference: ReferenceLink;
+  /** Whether a link of this node fails, or any node reports a faulty link. */
+  #hasFailingLink = false;
   readonly #links: Map<number, Link> = new Map();
   #report: HealthReport = { reached: [], faulty: [], commitMs: null, hasReadErrors: false };
   #ticks = 0;
@@ -157,7 +165,13 @@ export class NodeHealth {
     this.#deps = deps;
     this.disk = new DiskHealth(deps);
     this.#rates = new EchoRates(deps);
+    this.#reference = new ReferenceLink({
+      ...deps,
+      peerIds: () => this.#isRunning ? [...this.#links.keys()] : [],
+      isFast: (peer) => this.#isFast(peer),
+    });
     this.endpoints = [
+      this.#reference.endpoints,
       serve(HEALTH_RPC, {
         probe: () => this.#report,
         stalled: () => this.#recordStall(),
@@ -195,6 +209,8 @@ export class NodeHealth {
       this.#judge();
       for (const [peer, link] of this.#links) if (!link.isProbing) this.#probe(peer, link);
       if (!isBusy) this.#maybeCompare();
+      if (this.#hasFailingLink) this.#reference.maybeTest();
+      else this.#reference.reset();
       if (this.impaired.size > 0) onImpaired();
       this.#maybeSchedule();
     });
@@ -234,13 +250,22 @@ export class NodeHealth {
       reports.set(peer, { ...report, faulty });
     }
     this.#suspects = findSuspects(reports);
-    const before = this.impaired;
-    this.impaired = links.length > 0 ? this.#verdictsOf(reports) : new Map();
-    for (const [peer, reason] of this.impaired) {
+    this.#hasFailingLink = reports.values().some(({ faulty }) => faulty.length > 0) ||
+      links.some(([, link]) => link.isProbing || link.failingSince < Infinity);
+    const before = this.confirmed;
+    this.#setVerdicts(links.length > 0 ? reports : new Map());
+    for (const [peer, reason] of this.confirmed) {
       if (!before.has(peer) && reports.has(peer)) {
         logger.log("warn", "a node is impaired", { peer, reason });
       }
     }
+  }
+
+  #setVerdicts(reports: ReadonlyMap<number, HealthReport>): void {
+    const { speed } = this.#reference;
+    const verdicts = this.#verdictsOf(reports);
+    this.confirmed = speed === "fast" ? verdicts : blameDisks(reports);
+    this.impaired = speed === "slow" ? this.confirmed : verdicts;
   }
 
   #verdictsOf(reports: ReadonlyMap<number, HealthReport>): Map<number, string> {
@@ -317,10 +342,17 @@ export class NodeHealth {
     this.#slowUntil = slowdown >= limit ? this.#ticks + SLOW_TICKS : 0;
   }
 
+  /** Whether an echo is many times faster than a failed one, apart from the distance. */
+  #isFast(peer: number): Promise<boolean> {
+    const { connectionMs } = this.#deps.timeouts;
+    const distanceMs = ECHO_ROUND_TRIPS * this.#links.get(peer)!.probeMsMin;
+    return this.#echo(peer, Math.min(connectionMs, connectionMs / SLOWDOWN.begins + distanceMs));
+  }
+
   /** ⛔ Tests the link on a new connection. A probe may only have waited behind replication, and overload is no fault. */
-  async #echo(peer: number): Promise<boolean> {
-    const { peers, timeouts: { connectionMs: timeoutMs } } = this.#deps,
-      address = peers.addressOf(peer);
+  async #echo(peer: number, timeoutMs = this.#deps.timeouts.connectionMs): Promise<boolean> {
+    const { peers } = this.#deps;
+    const address = peers.addressOf(peer);
     if (address === undefined || !this.#isRunning) return true;
     return await HEALTH_RPC.echo.callAddress(peers, address, PADDING, { timeoutMs }).then(
       () => true,

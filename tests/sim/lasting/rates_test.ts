@@ -15,9 +15,6 @@ const CRAWLING: RateCase = {
   hasMirror: false,
 };
 
-/** A slower link fails the echo when it is saturated, whatever other links do (docs/internals/impaired-nodes.md). */
-const EQUAL_BYTES_PER_SECOND_MIN = 200_000;
-
 // In seed 239, only the probes of the node's peers stall.
 for (const seed of new Set([239, ...testSeeds(8)])) {
   Deno.test(`A slow node leaves half of the rate, seed ${seed}`, () =>
@@ -43,18 +40,15 @@ Deno.test("check names a node for as long as its link is slow", async () => {
   loaded.finish();
 });
 
-// In seed 9, all disks become slow together.
-for (const seed of new Set([9, ...testSeeds(2)])) {
+// In seed 9, all disks become slow together. In seed 24, only the leader fails its echoes. In seed 37, no call succeeds.
+for (const seed of new Set([9, 24, 37, ...testSeeds(2)])) {
   Deno.test(`No node is accused if all are equally slow, seed ${seed}`, async () => {
     const spec = drawRateCase(seed);
     const loaded = await LoadedCluster.start(spec);
     const { administer, clock, machines } = loaded.cluster;
     // A simulated link has only one bottleneck, so it must be at the same end of all links.
     const slowness = "link" in spec.slowness
-      ? {
-        link: "out" as const,
-        bytesPerSecond: Math.max(spec.slowness.bytesPerSecond, EQUAL_BYTES_PER_SECOND_MIN),
-      }
+      ? { ...spec.slowness, link: "out" as const }
       : spec.slowness;
     for (const machine of machines) loaded.slowDown(machine, slowness);
     for (let second = 1; second <= 40; second++) {
@@ -67,3 +61,15 @@ for (const seed of new Set([9, ...testSeeds(2)])) {
     loaded.finish();
   });
 }
+
+Deno.test("Equally slow links move no leader, and redirect no client", async () => {
+  const loaded = await LoadedCluster.start(drawRateCase(24));
+  const { cluster: { clock, machines }, leader } = loaded;
+  for (const machine of machines) loaded.slowDown(machine, { link: "out", bytesPerSecond: 40_000 });
+  for (let left = 30; left > 0; left--) {
+    await clock.runFor(1000);
+    assert.equal(loaded.leader.nodeId, leader.nodeId);
+    assert.ok(!machines.some(({ node }) => node!.broker.mustRedirect("t")));
+  }
+  loaded.finish();
+});
