@@ -36,6 +36,7 @@ import {
 } from "./apis/produce.ts";
 import { SaslLogin } from "./apis/sasl_login.ts";
 import { FetchSessionSlot } from "./apis/fetch_session.ts";
+import { Redirects } from "./apis/redirects.ts";
 import { StaleFetches } from "./apis/stale_fetches.ts";
 import { type NodeShareSessions, ShareSessions } from "./apis/share_sessions.ts";
 import {
@@ -96,6 +97,7 @@ const VERSION_HINT = " The client may be pinned to an old Kafka version, for exa
 export class KafkaSession implements Session {
   /** Kafka clients don't understand Walrus's `unavailable` error. They switch nodes when the connection is closed. */
   readonly disconnectsByItself = false;
+  readonly #redirects: Redirects;
   readonly #client: AcceptedClient;
   readonly #deps: KafkaDeps;
   readonly #retained: RetainedBuffer;
@@ -153,6 +155,7 @@ export class KafkaSession implements Session {
       isBigEndian: true,
       mayRetain: (bytes) => retained.mayRetain(bytes),
     });
+    this.#redirects = new Redirects(client.clock);
     this.#responses = new ResponseSender(client.connection, client.clock);
     const login = this.#login = new SaslLogin(client.access);
     this.#host = hostOf(client.connection);
@@ -171,6 +174,7 @@ export class KafkaSession implements Session {
       may: (...args) => this.#client.access.may(...args),
       appends: () => this.#orderedAppends(),
       names: new PartitionNames(),
+      redirects: this.#redirects,
       staleFetches: new StaleFetches(),
       fetchSession: () => this.#fetchSession ??= new FetchSessionSlot(client),
       shareSessions: () => this.#shareSessions ??= new ShareSessions(allSessions),
@@ -532,6 +536,7 @@ export class KafkaSession implements Session {
     const batch = this.#reader.bytes.subarray(recordsStart, recordsEnd);
     request.append(batch, {
       appends: this.#orderedAppends(),
+      redirects: this.#redirects,
       broker: this.#client.access.broker(),
     });
   }

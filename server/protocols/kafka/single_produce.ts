@@ -13,6 +13,7 @@ import type { Broker } from "../../broker/mod.ts";
 import type { AppendWaiter } from "../../../storage/mod.ts";
 import { getInt16, getInt32, wrapU32 } from "../../../world/mod.ts";
 import type { OrderedAppends } from "../../partitions/mod.ts";
+import type { Redirects } from "./apis/redirects.ts";
 import type { KafkaDeps } from "./apis/api.ts";
 import type { PartitionNames } from "./apis/names.ts";
 import { errorResult, prepareBatch, PRODUCE } from "./apis/produce.ts";
@@ -244,12 +245,17 @@ export class SingleProduce extends ReservedResponse implements AppendWaiter, Pro
   /** Validates the batch and starts the append. The bytes are copied before this returns. */
   append(
     batch: Uint8Array,
-    { appends, broker }: { appends: OrderedAppends; broker: Pick<Broker, "mustRedirect"> },
+    { appends, broker, redirects }: {
+      appends: OrderedAppends;
+      broker: Pick<Broker, "mustRedirect">;
+      redirects: Redirects;
+    },
   ): void {
     this.#appends = appends;
     try {
       const partition = this.#partition = this.#deps.names.of(this.topic, this.index);
-      prepareBatch(batch, this.#deps, { appends, broker, partition });
+      const isRedirected = redirects.isDue(broker, partition);
+      prepareBatch(batch, this.#deps, { appends, isRedirected, partition });
     } catch (error) {
       return this.reject(error);
     }

@@ -1,5 +1,7 @@
 import assert from "node:assert/strict";
+import { keyedBatch } from "../../helpers/records/mod.ts";
 import { testSeeds } from "../../helpers/world/test_effort.ts";
+import { SimKafkaClient } from "../clients/kafka_client.ts";
 import { checkOf } from "../damage/damaged_cluster.ts";
 import { drawRateCase, LoadedCluster, type RateCase, runRateCase } from "./rates.ts";
 
@@ -22,6 +24,29 @@ for (const seed of new Set([239, ...testSeeds(8)])) {
 }
 
 Deno.test("Kafka clients leave a node with a slow link", () => runRateCase(CRAWLING));
+
+Deno.test("An impaired node serves a Kafka client that doesn't follow its redirect", async () => {
+  const loaded = await LoadedCluster.start({ ...CRAWLING, loadBytesPerSecond: 30_000 });
+  const { cluster, cluster: { clock }, leader } = loaded;
+  loaded.slowDown(leader, CRAWLING.slowness);
+  await clock.runFor(20_000);
+  const batch = keyedBatch([{ key: "k", value: "v" }]);
+  const requests = [
+    async (kafka: SimKafkaClient) => (await kafka.produce("t", batch)).errorCode === 0,
+    async (kafka: SimKafkaClient) =>
+      (await kafka.fetch("t", 0, { waitMs: 500 })).status === "records",
+  ];
+  for (const request of requests) {
+    using kafka = await clock.settle(SimKafkaClient.connect(cluster, "client", leader.host));
+    const successes = [];
+    for (const pauseMs of [0, 1000, 6000, 6000]) {
+      await clock.runFor(pauseMs);
+      successes.push(await clock.settle(request(kafka)));
+    }
+    assert.deepEqual(successes, [false, true, false, true]);
+  }
+  loaded.finish();
+});
 
 Deno.test("The backup doesn't wait for a node with a slow link", () =>
   runRateCase({ ...CRAWLING, slowness: { link: "both", bytesPerSecond: 9000 }, hasBucket: true }));

@@ -15,6 +15,7 @@ import type { Access } from "../../../auth/mod.ts";
 import type { Admission, SessionBudgets } from "../../mod.ts";
 import { type ApiSchema, type Decoded, ELEMENTS_PER_STEP, type Encodable } from "../codec/mod.ts";
 import type { FetchSessionSlot } from "./fetch_session.ts";
+import type { Redirects } from "./redirects.ts";
 import type { StaleFetches } from "./stale_fetches.ts";
 import type { SaslLogin } from "./sasl_login.ts";
 import type { ShareSessions } from "./share_sessions.ts";
@@ -63,6 +64,7 @@ export interface Call {
   /** Returns the connection's append path, which keeps its batches in order. */
   appends(): OrderedAppends;
   readonly names: PartitionNames;
+  readonly redirects: Redirects;
   readonly staleFetches: StaleFetches;
   fetchSession(): FetchSessionSlot;
   shareSessions(): ShareSessions;

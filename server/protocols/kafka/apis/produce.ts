@@ -10,7 +10,6 @@ import {
   UnavailableError,
   wireMessage,
 } from "../../../common/mod.ts";
-import type { Broker } from "../../../broker/mod.ts";
 import { checkProducedBatch, markKafkaProduced, RecordBatchError } from "../../../records/mod.ts";
 import type { BatchWaiter, OrderedAppends } from "../../../partitions/mod.ts";
 import { DisconnectError } from "../../mod.ts";
@@ -191,7 +190,8 @@ class ProducedPartition implements BatchWaiter, PartitionResult {
       }
       const batch = records ?? new Uint8Array(0);
       const appends = call.appends(), partition = call.names.of(this.#topic, this.index);
-      prepareBatch(batch, call.deps, { appends, broker: call.broker, partition });
+      const isRedirected = call.redirects.isDue(call.broker, partition);
+      prepareBatch(batch, call.deps, { appends, isRedirected, partition });
       // Read the log start offset now. When the append completes, the partition's state is no longer in the CPU cache.
       this.logStartOffset = appends.startOffset(partition);
       appends.begin(partition, batch, this, write);
@@ -247,7 +247,7 @@ export function errorResult(index: number, error: unknown): PartitionResult {
 export function prepareBatch(
   batch: Uint8Array,
   deps: KafkaDeps,
-  target: { appends: OrderedAppends; broker: Pick<Broker, "mustRedirect">; partition: string },
+  target: { appends: OrderedAppends; isRedirected: boolean; partition: string },
 ): void {
   validateBatchSize(batch.length, deps);
   try {
@@ -258,7 +258,7 @@ export function prepareBatch(
     if (isRetriable) target.appends.postpone(target.partition)();
     throw error;
   }
-  if (target.broker.mustRedirect(target.partition)) {
+  if (target.isRedirected) {
     target.appends.postpone(target.partition)();
     throw new UnavailableError("this node is impaired: send the batch to the partition's leader");
   }
