@@ -126,9 +126,11 @@ class Link {
     this.reportedAt = now;
   }
 
-  worked(now: number): void {
-    this.failingSince = Infinity;
+  /** A slow link passes an echo whenever its load pauses, so a slow echo doesn't end a recent fault. */
+  worked(now: number, { isSlow }: { isSlow: boolean }): void {
     if (now - this.failedAt >= FLAPPING.ticks) this.outages = 0;
+    else if (isSlow && this.isFaulty) return;
+    this.failingSince = Infinity;
   }
 }
 
@@ -295,7 +297,8 @@ export class NodeHealth {
     const probeMs = clock.nowMs() - startMs;
     if (isReached) link.probeMsMin = Math.min(link.probeMsMin, probeMs);
     if ((isReached && !isSuspect) || await this.#echo(peer)) {
-      link.worked(this.#ticks);
+      const echoMs = clock.nowMs() - startMs - probeMs;
+      link.worked(this.#ticks, { isSlow: echoMs > timeouts.connectionMs / SLOWDOWN.ends });
       if (probeMs > link.probeMsMin + STALL_MS) {
         this.#recordStall();
         if (isReached) HEALTH_RPC.stalled.call(peers, peer, null).catch(() => {});
