@@ -45,6 +45,7 @@ export function testAccess(broker: Partial<Broker>, fields: Partial<Access> = {}
     mustLogIn: false,
     identity: null,
     certificateRefusal: null,
+    reportFailedHandshake: () => {},
     checkCertificate: () => false,
     logInWithCertificate: () => {},
     beginSignOn: () => Promise.reject(new Error("not needed")),
