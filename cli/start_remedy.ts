@@ -28,16 +28,19 @@ export function withSingleNodeRemedy(error: unknown, node: RefusedNode): unknown
   if (unusable === null || clusterId === null || peers.length > 0 || isRejected) return error;
   return new FailureWithStepsError(
     `${unusable.problem} This is the only node, so rebuild it as follows.`,
-    stepsOf(node),
+    stepsOf(node, unusable),
     { cause: error },
   );
 }
 
-function stepsOf({ bucketUrl, dataDir, identity, wallMs }: RefusedNode): string[] {
+function stepsOf(
+  { bucketUrl, dataDir, identity, wallMs }: RefusedNode,
+  { isRestorable }: UnusableDirectoryError,
+): string[] {
   // The slash makes `find` follow a symbolic link to the directory.
   const directory = shellWord(`${resolve(dataDir)}/`);
   const fromDirectory = `walrus restore --from-dir ${directory}`;
-  if (bucketUrl === null || identity.oldFilesDirectory !== undefined) {
+  if ((bucketUrl === null && isRestorable) || identity.oldFilesDirectory !== undefined) {
     return [
       "1. Stop automatic restarts of the node, and restore all that is intact. The old files are kept. Omit --yes to review the loss first:",
       `     ${fromDirectory} --yes`,
@@ -46,15 +49,30 @@ function stepsOf({ bucketUrl, dataDir, identity, wallMs }: RefusedNode): string[
     ];
   }
   const old = shellWord(resolve(dataDir, oldFilesDirectoryAt(wallMs)));
-  const source = `--bucket ${shellWord(bucketUrl)} --cluster ${identity.clusterId}`;
-  return [
+  const moveAside = [
     "1. Stop automatic restarts of the node. Move the files aside, and keep them:",
     `     mkdir ${old}`,
     `     find ${directory} -mindepth 1 -maxdepth 1 ! -type d -exec mv {} ${old} ';'`,
+  ];
+  if (bucketUrl === null) {
+    return [
+      ...moveAside,
+      "2. No command can read these files without a checkpoint. If you have an offline copy of the directory, put it in their place.",
+      "3. Start the node as before. Without a copy it is a new, empty cluster with no users: add them before clients can connect.",
+      "See docs/operating/runbooks/quorum-lost.md.",
+    ];
+  }
+  const source = `--bucket ${shellWord(bucketUrl)} --cluster ${identity.clusterId}`;
+  return [
+    ...moveAside,
     "2. Restore the backup. It lacks the messages after its last restore point:",
     `     walrus restore ${source} --data-dir ${directory} --node-id ${identity.nodeId}`,
     "3. Start the node as before, and restart its clients.",
-    `The disk may have newer data. To review and restore that, replace steps 1 and 2 with: ${fromDirectory}`,
+    ...isRestorable
+      ? [
+        `The disk may have newer data. To review and restore that, replace steps 1 and 2 with: ${fromDirectory}`,
+      ]
+      : [],
     "See docs/operating/restore.md.",
   ];
 }

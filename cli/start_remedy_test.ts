@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
-import { MissingFileError } from "../storage/mod.ts";
+import { MissingFileError, openLogStore } from "../storage/mod.ts";
+import { SeededRandom, SimClock, SimDrive } from "../tests/sim/world/mod.ts";
 import { describeError } from "./common/mod.ts";
 import { type RefusedNode, withSingleNodeRemedy } from "./start_remedy.ts";
 
@@ -29,5 +30,23 @@ Deno.test("withSingleNodeRemedy() doesn't change other errors, or those of a lar
       withSingleNodeRemedy(error, { ...node, identity: { ...identity, ...change } }),
       error,
     );
+  }
+});
+
+Deno.test("A start without a checkpoint has a remedy other than a restore from the directory", async () => {
+  for (const names of [["checkpoint-a", "checkpoint-b"], ["data-00000001"], []]) {
+    const world = { clock: new SimClock(), random: new SeededRandom(1) };
+    const drive = new SimDrive(world);
+    for (const name of names) drive.putFile(name, new Uint8Array(4096));
+    const opening = openLogStore({ ...world, disk: drive.mount() }, { mustExist: true });
+    const refusal = await world.clock.settle(opening).catch((error) => error);
+    assert.doesNotMatch(refusal.message, /--from-dir/);
+    for (const bucketUrl of [null, "s3://b"]) {
+      const text = describeError(withSingleNodeRemedy(refusal, { ...node, bucketUrl }), {
+        withStack: false,
+      });
+      assert.doesNotMatch(text, /--from-dir/);
+      assert.match(text, bucketUrl ? /mkdir.*restore --bucket/s : /mkdir.*no users/s);
+    }
   }
 });

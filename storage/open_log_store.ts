@@ -119,7 +119,7 @@ async function openOnce(world: LogStoreWorld, options: LogStoreOptions): Promise
     const { checkpoint, recovered } = await recoverAndWriteBack(files, {
       ...deps,
       newImage: () => {
-        if (options.mustExist) throw new MissingFileError([NO_CHECKPOINT]);
+        if (options.mustExist) throw new MissingFileError([NO_CHECKPOINT], { isRestorable: false });
         return newStoreImage(random, durability);
       },
     });

@@ -31,11 +31,17 @@ const LOST_FILES_ADVICE = "Stop the process, restore the files, and start it aga
  * Returns the operator advice for an unusable data directory. ⛔ Never advise deleting or emptying the directory,
  * because it may be the last copy of the data.
  */
-export function preserveDirectoryAdvice(nodeId?: number): string {
+export function preserveDirectoryAdvice(
+  nodeId?: number,
+  { isRestorable = true }: { isRestorable?: boolean } = {},
+): string {
   const remove = nodeId === undefined ? "nodes remove" : `nodes remove ${nodeId}`;
   return "Move the data directory aside and keep it: it may be the last copy. " +
     `If other nodes have replicas, remove this node (walrus cli ${remove}) and start it with a new directory and ` +
-    "--join to replicate the data again. If no quorum is left, restore a backup, or run walrus restore --from-dir <path>.";
+    "--join to replicate the data again. If no quorum is left, restore a backup, or " +
+    (isRestorable
+      ? "run walrus restore --from-dir <path>."
+      : "use another node's directory: see docs/operating/runbooks/quorum-lost.md.");
 }
 
 /** Returns the error with which a failed store rejects all later appends. */
@@ -136,7 +142,7 @@ export class MissingFileError extends Error {
   /** The error name. Set explicitly, because bundlers may rename classes. */
   override readonly name = "MissingFileError";
   /** @param files One problem description per file, such as "data-00000003 is missing". */
-  constructor(readonly files: readonly string[]) {
+  constructor(readonly files: readonly string[], options: { isRestorable?: boolean } = {}) {
     const listed = files.slice(0, LISTED_FILES_MAX).join(", ");
     const more = files.length > LISTED_FILES_MAX
       ? `, and ${files.length - LISTED_FILES_MAX} more`
@@ -146,6 +152,7 @@ export class MissingFileError extends Error {
       this,
       `Failed to open the data directory: ${listed}${more}. Nothing was changed. Restore the files and start again: ` +
         `check that their disk is mounted and that symbolic links are valid. If they are permanently lost:`,
+      options,
     );
   }
 }
@@ -171,12 +178,19 @@ export class ForeignDirectoryError extends Error {
 
 /** The directory is too damaged for a start. It is thrown, or is the `cause` of a more specific error. */
 export class UnusableDirectoryError extends ForeignDirectoryError {
+  /** False if both checkpoints are lost, which `walrus restore --from-dir` needs. */
+  readonly isRestorable: boolean;
+
   /** @param problem The message without its advice, which depends on whether the cluster has other nodes. */
   constructor(
     readonly problem: string,
-    { nodeId, ...options }: ErrorOptions & { nodeId?: number } = {},
+    { isRestorable = true, nodeId, ...options }: ErrorOptions & {
+      isRestorable?: boolean;
+      nodeId?: number;
+    } = {},
   ) {
-    super(`${problem} ${preserveDirectoryAdvice(nodeId)}`, options);
+    super(`${problem} ${preserveDirectoryAdvice(nodeId, { isRestorable })}`, options);
+    this.isRestorable = isRestorable;
   }
 
   /** Returns the error or its cause, whichever has this class. */
@@ -186,8 +200,12 @@ export class UnusableDirectoryError extends ForeignDirectoryError {
   }
 }
 
-function markUnusable(error: Error, problem: string): void {
-  const cause = new UnusableDirectoryError(problem);
+function markUnusable(
+  error: Error,
+  problem: string,
+  options: { isRestorable?: boolean } = {},
+): void {
+  const cause = new UnusableDirectoryError(problem, options);
   error.message = cause.message;
   error.cause = cause;
 }

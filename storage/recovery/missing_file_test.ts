@@ -210,3 +210,21 @@ for (const [end, run] of Object.entries(ENDS)) {
     }
   });
 }
+
+for (const kind of ["stale", "misplaced"]) {
+  Deno.test(`LogStore writes no footer behind the frames of a ${kind} file`, async () => {
+    const drive = newDrive();
+    const name = dataFileName(1);
+    const store = await open(drive);
+    const log = store.create("a");
+    await fill(log, { entries: 1, value: 1 });
+    const stale = drive.copyFile(name);
+    await fill(log, { entries: 80, value: 2 });
+    await store.close();
+    const bytes = kind === "stale" ? stale : drive.copyFile(dataFileName(2));
+    drive.putFile(name, bytes.fill(0, -FILE_FOOTER_BYTES));
+    const before = drive.copyFiles();
+    await assert.rejects(open(drive), MissingFileError);
+    assert.deepEqual(drive.copyFiles(), before);
+  });
+}

@@ -164,10 +164,11 @@ async function rejectForeign(disk: ReadableDisk, damaged: readonly string[]): Pr
     throw new UnusableDirectoryError(
       `The checkpoint files ${CHECKPOINT_NAMES.join(" and ")} are not valid Walrus checkpoints. ` +
         `Nothing was changed. Check the directory path, or restore either file. If both are lost:`,
+      { isRestorable: false },
     );
   }
   const hasData = (await disk.list()).some(({ name }) => dataFileNumber(name) !== null);
-  if (hasData) throw new MissingFileError([NO_CHECKPOINT]);
+  if (hasData) throw new MissingFileError([NO_CHECKPOINT], { isRestorable: false });
 }
 
 /**
