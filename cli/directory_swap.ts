@@ -95,7 +95,7 @@ export class DirectorySwap {
     { bytes, name }: { name: string; bytes: Uint8Array },
   ): Promise<void> {
     const temporary = join(this.staging, "identity.tmp");
-    await Deno.writeFile(temporary, bytes);
+    await Deno.writeFile(temporary, bytes, { mode: 0o600 });
     using file = await Deno.open(temporary, { write: true });
     await file.sync();
     await this.#rename(temporary, join(directory, name));

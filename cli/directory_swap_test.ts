@@ -48,6 +48,11 @@ Deno.test("DirectorySwap never exposes a mix of files, and continues after a fai
       steps = await clusterIn(directory) === "old" ? Infinity : 1;
     }
     assert.equal(await clusterIn(`${directory}/.old`), "old");
+    assert.equal(
+      (await Deno.stat(`${directory}/.old/node.json`)).mode! & 0o077,
+      0,
+      "the keys are private",
+    );
     await Deno.remove(directory, { recursive: true });
   }
 });

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { join } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import { type Identity, readIdentity } from "../server/cluster/membership/identity.ts";
 import {
   type DirectoryPlan,
@@ -68,6 +68,12 @@ export async function restoreFromDirectory(
   );
   if (!from?.isDirectory) throw new FailureError(`${fromDir} is not a Walrus data directory.`);
   const swap = from.dev === to?.dev && from.ino === to.ino ? new DirectorySwap(dataDir) : null;
+  // ⛔ The operator later deletes the old directory, and would delete the new cluster with it.
+  if (swap === null && await isWithin(dataDir, from)) {
+    throw new FailureError(
+      `${dataDir} is inside ${fromDir}. Choose a directory outside it, or omit --data-dir to restore in place.`,
+    );
+  }
   const disk = await openDisk({ directory: fromDir, isReadOnly: true });
   const run = { ...flags, dataDir, disk, output, swap };
   try {
@@ -89,6 +95,14 @@ export async function restoreFromDirectory(
   } finally {
     await disk.close();
   }
+}
+
+/** Whether a path is the directory or lies below it. The path may not exist yet. */
+async function isWithin(path: string, directory: Deno.FileInfo): Promise<boolean> {
+  const real = await Deno.realPath(path).catch(() => resolve(path));
+  const found = await Deno.stat(real).catch(() => null);
+  if (found?.dev === directory.dev && found.ino === directory.ino) return true;
+  return dirname(real) !== real && await isWithin(dirname(real), directory);
 }
 
 async function planAndRestore(run: Run, identity: Identity | null): Promise<void> {
@@ -160,7 +174,8 @@ async function openRemains(
   if (store !== null) return store;
   throw new FailureError(
     `${fromDir} has no readable index of its logs (checkpoint-a or checkpoint-b). Nothing was changed. ` +
-      "Use another node's directory or a backup. Without either, keep this directory, and start with an empty --data-dir.",
+      "Use another node's directory, an offline copy, or walrus restore --bucket <url>. Without any of them, keep this directory, " +
+      "and start with an empty --data-dir. That cluster has no data and no users.",
   );
 }
 
@@ -192,6 +207,8 @@ async function finish(
   { dataDir, fromDir, output, swap }: Run,
   { nodeId, oldFilesDirectory }: Identity,
 ): Promise<void> {
+  // After an interruption, the node must be able to read the mark, which names the remedy.
+  await chownToDirectoryOwner(dataDir);
   await swap?.finish(oldFilesDirectory!).catch(failInSwap);
   await chownToDirectoryOwner(dataDir);
   output.out(

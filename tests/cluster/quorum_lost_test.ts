@@ -24,6 +24,9 @@ Deno.test("The runbook for a lost quorum makes three nodes from one survivor", (
     )
       .map(([, words]) => words!.replace("/var/lib/walrus", dataDir));
     const identity = await Deno.readTextFile(`${dataDir}/node.json`);
+    const inside = startCommand(`${restore} --data-dir ${dataDir}/new/node --yes`, {});
+    assert.equal(await inside.code, 1, inside.text);
+    assert.match(inside.text, /is inside/);
     for (const [words, code] of [[review!, 0], [restore!, 1], [`${restore} --yes`, 0]] as const) {
       assert.equal(await Deno.readTextFile(`${dataDir}/node.json`), identity);
       const run = startCommand(words, {});
