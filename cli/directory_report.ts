@@ -6,7 +6,7 @@
 
 import { type DirectoryPlan, LOCK_USER } from "../server/features/backup/restore/mod.ts";
 import { offsetsText } from "../server/features/salvage/loss_text.ts";
-import { isInternal, logStartOffsetOf } from "../server/metadata/mod.ts";
+import { hasLogins, isCompacted, isInternal, logStartOffsetOf } from "../server/metadata/mod.ts";
 import type { StoreRemains } from "../storage/mod.ts";
 import { bytesText, counted } from "../world/units.ts";
 
@@ -55,15 +55,19 @@ function keptOf(
   return lines;
 }
 
-function lossesOf({ guessedTopics, isLocked, sources, withoutEnd }: DirectoryPlan): string[] {
+function lossesOf(
+  { guessedTopics, isLocked, sources, state, withoutEnd }: DirectoryPlan,
+): string[] {
   const lines: string[] = [];
   for (const [name, { hidden, isStateLost, lost }] of sources) {
     const effect = isInternal(name)
       ? ". Groups may resume from older offsets or have none, and deleted groups may return"
+      : isCompacted(state.partitions.get(name)!.topic)
+      ? ". Keys may have older values, and deleted keys may return"
       : "";
     for (const hole of lost) lines.push(`${name}: ${offsetsText(hole)}${effect}`);
     for (const hole of hidden) {
-      lines.push(`${name}: the outcome of a transaction at ${offsetsText(hole)}. It stays hidden`);
+      lines.push(`${name}: the outcome of transactions at ${offsetsText(hole)}. They stay hidden`);
     }
     if (isStateLost) {
       lines.push(`${name}: some producer, queue or cursor state. Messages may be delivered again`);
@@ -97,6 +101,21 @@ function doubtsOf(
         `${name}: its last offsets. More messages may be lost, and their offsets may be reused`,
       );
     }
+  }
+  const hasBackup = state.partitions.values().some(({ segments }) =>
+    segments.some(({ stored }) => stored !== null)
+  );
+  if (hasBackup && sources.values().some(({ hidden, lost }) => hidden.length + lost.length > 0)) {
+    lines.push(
+      "whether the backup has the lost data. This command doesn't read the bucket: compare with walrus restore --bucket <url> --dry-run",
+    );
+  }
+  // `node.json` records the first user only after the Raft log, so both may lack it.
+  if ((nodeCount > 1 || isDamaged) && !hasLogins({ nodes: new Map(), users: state.users })) {
+    lines.push(
+      "whether the cluster had users. This directory shows none, so without a cluster password the new cluster is OPEN to all clients. " +
+        "If it had users, start it with --client-host 127.0.0.1, and add them with walrus cli users add <name>",
+    );
   }
   if (nodeCount > 1) {
     lines.push(

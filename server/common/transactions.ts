@@ -125,5 +125,8 @@ export interface TransactionPartitions {
 /** The number of a transaction whose begin record was lost. No coordinator assigns it. */
 export const UNKNOWN_TRANSACTION: TransactionNumber = 0n;
 
-/** The producer of a marker that ends a gap instead of a transaction. No client has this id. */
+/**
+ * The producer of a marker that ends a gap instead of a transaction. No client has this id. An aborted range with this
+ * id hides the transactions of all producers.
+ */
 export const GAP_PRODUCER_ID = 0n;

@@ -82,11 +82,13 @@ class QueueChain {
 /**
  * Reads all copies of a segment, and passes the new log to `write`. Without `write`, it only determines the loss.
  *
+ * @param sealed.unread The offsets in omitted earlier segments whose transactions may be aborted in this one, or open.
+ * ⛔ Without a producer snapshot their producers are unknown, so all transactions in that range are hidden.
  * @throws {Error} if a replica or the bucket doesn't respond.
  */
 export async function rebuildSegment(
   deps: RebuildDeps,
-  sealed: Sealed,
+  sealed: Sealed & { unread?: Omit<AbortedRange, "producerId"> | null },
   write?: Write,
 ): Promise<Rebuilt> {
   const { partition, segment } = sealed, seal = sealedTransactionsOf(sealed);
@@ -95,13 +97,22 @@ export async function rebuildSegment(
       seal.committedBefore < segment.baseOffset,
     queuesAt: partition.queuesSegment === segment.number,
   };
-  const { isObjectDamaged, last, log, queues, transactions } = await replay(deps, sealed, {
-    needs,
-    write,
-  });
+  const { isObjectDamaged, isStartUnknown, last, log, queues, transactions } = await replay(
+    deps,
+    sealed,
+    {
+      needs,
+      write,
+    },
+  );
   const mayLackHidden = segment.generation > 0 && log.lostControlCount > 0;
   const { aborted, hidden } = transactions.finish(seal, { mayLackHidden }),
     { table } = transactions;
+  if (sealed.unread && isStartUnknown && log.lostControlCount > 0) {
+    const range = { ...sealed.unread, producerId: GAP_PRODUCER_ID };
+    aborted.unshift(range);
+    hidden.unshift(range);
+  }
   let control = { ...NO_CONTROL, cursor: last.cursor, extraBytes: last.extraBytes },
     length = segment.length!;
   const add = (record: Uint8Array) => {
@@ -174,6 +185,8 @@ interface Replayed extends Pick<Rebuilt, "isObjectDamaged" | "log"> {
   readonly queues: QueueChain;
   /** The state in the last intact control record. */
   readonly last: Control;
+  /** Whether no snapshot shows the transactions that were open at the start of the segment. */
+  readonly isStartUnknown: boolean;
 }
 
 /** @param options.needs The kinds of state to take from earlier segments if this one has no intact snapshot. */
@@ -186,11 +199,16 @@ async function replay(
     log = new PatchedLog(sealed.segment, { ...deps, copies });
   const transactions = new TransactionReplay(),
     at = { position: 0, offset: sealed.segment.baseOffset };
-  let queues = new QueueChain(), last = NO_CONTROL, needsTable = needs.tableAt;
+  let queues = new QueueChain(), last = NO_CONTROL, needsTable = needs.tableAt === true;
+  let isStartUnknown = false;
   const maybeInherit = async () => {
     const earlier = needsTable && !transactions.hasSnapshot &&
       await replayEarlier(deps, sealed, "tableAt");
     if (earlier) transactions.inherit(earlier.transactions, sealedTransactionsOf(sealed));
+    if (earlier !== false) {
+      isStartUnknown = earlier === null ||
+        (earlier.isStartUnknown && !earlier.transactions.hasSnapshot);
+    }
     needsTable = false;
   };
   for await (const chunk of log.chunks()) {
@@ -211,7 +229,14 @@ async function replay(
   if (needs.queuesAt && queues.parts.length === 0) {
     queues = (await replayEarlier(deps, sealed, "queuesAt"))?.queues ?? queues;
   }
-  return { log, transactions, queues, last, isObjectDamaged: backup?.isObjectDamaged ?? false };
+  return {
+    log,
+    transactions,
+    queues,
+    last,
+    isStartUnknown,
+    isObjectDamaged: backup?.isObjectDamaged ?? false,
+  };
 }
 
 /** Replays the newest earlier segment with this kind of state. Returns `null` if that segment no longer exists. */

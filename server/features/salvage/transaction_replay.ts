@@ -44,8 +44,8 @@ export class TransactionReplay {
   table = new ProducerTable();
   /** Whether {@link table} descends from a snapshot. */
   hasSnapshot = false;
-  /** By first offset, which identifies a transaction. */
-  readonly #aborted: Map<number, AbortedRange> = new Map();
+  /** By producer and first offset. A range of all producers may begin where a transaction does. */
+  readonly #aborted: Map<string, AbortedRange> = new Map();
   #doubts: Doubt[] = [];
   /** The position of the first placeholder since the last intact control record. */
   #lostFrom = Infinity;
@@ -134,10 +134,14 @@ export class TransactionReplay {
       if (doubt.abort === "unchecked") doubt.abort = isAbortLost ? "possible" : "none";
     }
     this.#lostFrom = Infinity;
-    for (const range of ranges) this.#aborted.set(range.first, range);
+    for (const range of ranges) this.#addAborted(range);
     if (step !== null) this.#addStep(step, offset);
     if (tableAt === position) this.#addSnapshot(payload);
     if (tableAt !== null) this.#learnFirstUnstable(transactions.firstUnstableOffset);
+  }
+
+  #addAborted(range: AbortedRange): void {
+    this.#aborted.set(`${range.producerId} ${range.first}`, range);
   }
 
   #addStep(step: TransactionStep, offset: number): void {
@@ -169,7 +173,7 @@ export class TransactionReplay {
     }
     const { producerId } = producer, first = this.#openFromOf(producer);
     if (first === null) return;
-    if (isAbort) this.#aborted.set(first, { producerId, first, last: offset });
+    if (isAbort) this.#addAborted({ producerId, first, last: offset });
     this.#record({ ...producer, transaction: this.table.transactionOf(producerId)!.number }, null);
   }
 

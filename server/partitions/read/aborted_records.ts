@@ -7,7 +7,7 @@
  */
 
 import { RecordReader } from "../../../storage/mod.ts";
-import { UnavailableError } from "../../common/mod.ts";
+import { GAP_PRODUCER_ID, UnavailableError } from "../../common/mod.ts";
 import { isTransactionalBatch, producerIdOf } from "../../records/mod.ts";
 import {
   type AbortedIn,
@@ -62,13 +62,19 @@ async function filterBatches(
   if (byProducer.size === 0) return;
   // `pop()` removes each producer's oldest range. After data loss, ranges may overlap.
   for (const ranges of byProducer.values()) ranges.sort((a, b) => b.first - a.first);
+  const ofAllProducers = byProducer.get(GAP_PRODUCER_ID) ?? [];
   const reader = new RecordReader(records.bytes);
   for (let offset = offsets.start; reader.next(); offset += reader.offsets) {
     if (!isInTransaction(reader)) continue;
     const ranges = byProducer.get(producerIdOf(reader.bytes, reader.start)) ?? [];
-    while (ranges.length > 0 && ranges.at(-1)!.last < offset) ranges.pop();
-    if (ranges.length > 0 && ranges.at(-1)!.first <= offset) reader.blankMessages();
+    if (advanceTo(ranges, offset) || advanceTo(ofAllProducers, offset)) reader.blankMessages();
   }
+}
+
+/** Removes the ranges that end before the offset, and returns whether the next one contains it. */
+function advanceTo(ranges: AbortedRange[], offset: number): boolean {
+  while (ranges.length > 0 && ranges.at(-1)!.last < offset) ranges.pop();
+  return ranges.length > 0 && ranges.at(-1)!.first <= offset;
 }
 
 /** Returns the segments that may have abort markers for these offsets. A marker can be in any later segment. */

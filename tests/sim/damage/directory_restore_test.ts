@@ -6,34 +6,55 @@
 
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
+import { describeDirectory } from "../../../cli/directory_report.ts";
+import { RAFT_LOG_NAME } from "../../../raft/mod.ts";
 import { readIdentity } from "../../../server/cluster/membership/identity.ts";
 import {
+  Backup,
   LOCK_USER,
   planDirectoryRestore,
+  planRestore,
+  readCommitted,
   restoreDirectory,
+  wantedOf,
 } from "../../../server/features/backup/restore/mod.ts";
+import { openSegmentOf } from "../../../server/metadata/mod.ts";
+import { messagesOf } from "../../../server/records/mod.ts";
+import { parseSegmentLogName } from "../../../server/replication/segment/mod.ts";
 import { crc32cByTables as crc32c, StoreRemains } from "../../../storage/mod.ts";
 import type { Disk } from "../../../world/mod.ts";
 import { damageDirectory } from "../../helpers/storage/disk_damage.ts";
 import { testSeeds } from "../../helpers/world/test_effort.ts";
+import { openTransaction } from "../clients/open_transaction.ts";
 import { Gate, ProcessDisk } from "../process_world.ts";
 import { SeededRandom, SimDrive } from "../world/mod.ts";
-import { type DamagedCluster, damagedCluster } from "./damaged_cluster.ts";
+import { type DamagedCluster, damagedCluster, valueOf } from "./damaged_cluster.ts";
 import { producerOf, type Written } from "./recorded_producer.ts";
 
-async function restoreTo(disk: Disk, { clock, machines, shape }: DamagedCluster) {
+/** Changes what a restore finds, as if the node had lagged or had never held a replica. */
+type Edit = (store: StoreRemains) => void;
+
+const BUCKET = { everyMs: 1000, keepMs: 60_000 };
+
+async function restoreTo(
+  disk: Disk,
+  { clock, machines, shape }: DamagedCluster,
+  { edit }: { edit?: Edit | undefined } = {},
+) {
   const { drive } = machines[0]!;
   drive.kill();
   const source = drive.mount();
   const random = new SeededRandom(`${clock.nowMs()}`);
   const store = (await StoreRemains.open({ disk: source, clock, crc: crc32c }))!;
+  edit?.(store);
   const plan = await planDirectoryRestore({ store, crc32c }, {
     clock,
     random,
     identity: await readIdentity(source),
   });
+  const report = describeDirectory(plan, store);
   await restoreDirectory(plan, { disk, clock, random }, { nodeId: 1, limits: shape.storage });
-  return { ...plan, isJournalDamaged: store.isJournalDamaged };
+  return { ...plan, report, isJournalDamaged: store.isJournalDamaged };
 }
 
 function newDrive({ clock }: DamagedCluster): SimDrive {
@@ -41,10 +62,13 @@ function newDrive({ clock }: DamagedCluster): SimDrive {
 }
 
 /** Restores the disk of the first node, which must be down, and starts that node from the result. */
-async function restore(cluster: DamagedCluster, target = newDrive(cluster)) {
+async function restore(
+  cluster: DamagedCluster,
+  { edit, target = newDrive(cluster) }: { edit?: Edit; target?: SimDrive } = {},
+) {
   const machine = cluster.machines[0]!;
   const before = machine.drive.copyFiles();
-  const plan = await cluster.clock.settle(restoreTo(target.mount(), cluster));
+  const plan = await cluster.clock.settle(restoreTo(target.mount(), cluster, { edit }));
   assert.deepEqual(machine.drive.copyFiles(), before, "the source is only read");
   target.crash("lost");
   machine.drive = target;
@@ -197,7 +221,7 @@ Deno.test("A restore from a directory can be repeated after a power loss at any 
   await assert.rejects(clock.settle(restoreTo(small.mount(), cluster)));
   small.kill();
   small.capacityBytes = Infinity;
-  await restore(cluster, small);
+  await restore(cluster, { target: small });
   cluster.finish();
 });
 
@@ -223,3 +247,202 @@ for (const flips of [1, 8]) {
     cluster.finish();
   });
 }
+
+/** Removes a partition's logs from this segment on. */
+function dropLogs(
+  { logs }: StoreRemains,
+  { from, partition }: { partition: string; from: number },
+): void {
+  for (const name of logs.keys()) {
+    const target = parseSegmentLogName(name);
+    if (target?.partition === partition && target.segment >= from) logs.delete(name);
+  }
+}
+
+/** Returns the offsets that a topic restore reads from the backup of the new cluster. */
+async function committedInBackup({ bucket, clock, machines }: DamagedCluster): Promise<number[]> {
+  const { clusterId } = JSON.parse(
+    new TextDecoder().decode(machines[0]!.drive.copyFile("node.json")),
+  );
+  const backup = await Backup.open({ store: bucket.store("restore"), clock, crc32c }, {
+    clusterId,
+  });
+  const plan = await planRestore(backup, {});
+  const offsets: number[] = [];
+  await readCommitted(plan, { segments: wantedOf(plan.partitions[0]!) }, (records) => {
+    for (const { offset } of messagesOf(records)) offsets.push(offset);
+  });
+  return offsets;
+}
+
+for (const outcome of ["aborted", "open", "committed"]) {
+  Deno.test(`A transaction in the bucket that was ${outcome} in a lost segment is visible only if committed`, async () => {
+    const cluster = await damagedCluster("offloaded", "local.retention.bytes=0", {
+      bucket: BUCKET,
+    });
+    const first = await openTransaction(cluster, "a", { t: [{ key: "k", value: "earlier" }] });
+    await first({ isCommit: true });
+    const end = await openTransaction(cluster, "b", { t: [{ key: "k", value: outcome }] });
+    // This transaction lies in the hidden range, so all readers must omit it.
+    const other = await openTransaction(cluster, "d", { t: [{ key: "k", value: "other" }] });
+    await other({ isCommit: true });
+    await cluster.write(4);
+    await cluster.wait(5000);
+    cluster.bucket.intercept = () => "refused";
+    if (outcome === "open") {
+      await openTransaction(cluster, "c", { t: [{ key: "k", value: outcome }] });
+    } else await end({ isCommit: outcome === "committed" });
+    await cluster.write(6);
+    await cluster.wait(2000);
+    cluster.machines[0]!.kill();
+    cluster.bucket.intercept = () => undefined;
+    const { report } = await restore(cluster, {
+      edit: (store) => dropLogs(store, { partition: "t", from: 0 }),
+    });
+    const { isAtEnd, messages } = await cluster.consume();
+    assert.ok(isAtEnd);
+    assert.deepEqual([0, 2, 5].map((offset) => messages.get(offset)), [
+      "earlier",
+      outcome === "committed" ? outcome : undefined,
+      valueOf(0),
+    ]);
+    assert.equal(
+      /LOST +t: the outcome .* offsets 2 to/.test(report),
+      outcome !== "committed",
+      report,
+    );
+    assert.match(report, /UNKNOWN whether the backup has/);
+    await cluster.wait(30_000);
+    const offsets = await cluster.clock.settle(committedInBackup(cluster));
+    assert.ok(offsets.includes(0));
+    if (outcome !== "committed") assert.deepEqual(offsets, [...messages.keys()]);
+    assert.equal(await cluster.check(), "");
+    cluster.finish();
+  });
+}
+
+for (const offsetsTopic of ["lost", "ahead"]) {
+  for (const isCommit of [true, false]) {
+    Deno.test(`Another partition's marker decides a transaction: offsets topic ${offsetsTopic}, commit ${isCommit}`, async () => {
+      const cluster = await damagedCluster("marker");
+      assert.equal(await cluster.ask("REGISTER u"), "OK");
+      const rows = [{ key: "k", value: "both" }];
+      const end = await openTransaction(cluster, "a", { t: rows, u: rows });
+      await cluster.write(3);
+      await cluster.wait(2000);
+      const { baseOffset, number: from } = openSegmentOf(cluster.partition());
+      assert.equal(baseOffset, 4, "the marker is alone in its segment");
+      await end({ isCommit });
+      const next = await openTransaction(cluster, "a", { u: rows });
+      await next({ isCommit: !isCommit });
+      cluster.machines[0]!.kill();
+      await restore(cluster, {
+        edit(store) {
+          dropLogs(store, { partition: "t", from });
+          if (offsetsTopic === "lost") dropLogs(store, { partition: "$offsets", from: 0 });
+        },
+      });
+      const { messages } = await cluster.consume();
+      assert.deepEqual([messages.get(0), messages.get(3)], [
+        isCommit ? "both" : undefined,
+        valueOf(2),
+      ]);
+      cluster.finish();
+    });
+  }
+}
+
+for (const hasEntry of [true, false]) {
+  Deno.test(`A survivor ${hasEntry ? "applies an uncommitted" : "warns that it may have missed the"} first user`, async () => {
+    const cluster = await damagedCluster("tail", "", { nodes: 3 });
+    const { machines } = cluster;
+    const survivor = machines[0]!;
+    const users = () => [...survivor.node!.inspect().metadata.users.byName.keys()];
+    await cluster.wait(1000);
+    if (hasEntry) {
+      survivor.node!.broker.users.put("administrator", { credentials: [] }).catch(() => {});
+      const log = survivor.node!.inspect().store.get(RAFT_LOG_NAME)!;
+      const { endPosition } = log;
+      await cluster.clock.runUntil(() => log.endPosition > endPosition, { maxMs: 1000 });
+    }
+    for (const machine of machines.slice(1)) machine.kill();
+    await cluster.wait(200);
+    assert.deepEqual(users(), []);
+    survivor.kill();
+    const { report } = await restore(cluster);
+    assert.deepEqual(users(), hasEntry ? ["administrator"] : []);
+    assert.equal(/UNKNOWN whether the cluster had users/.test(report), !hasEntry);
+    cluster.finish();
+  });
+}
+
+for (const isDamaged of [true, false]) {
+  Deno.test(`A single node without users warns of an open cluster only after damage: ${isDamaged}`, async () => {
+    const cluster = await damagedCluster("open");
+    await cluster.write(2);
+    cluster.machines[0]!.kill();
+    const { isLocked, report } = await restore(cluster, {
+      edit: ({ logs }) => isDamaged && logs.delete(RAFT_LOG_NAME),
+    });
+    assert.equal(isLocked, false);
+    assert.equal(/UNKNOWN whether the cluster had users/.test(report), isDamaged);
+    cluster.finish();
+  });
+}
+
+for (const seed of testSeeds(4)) {
+  Deno.test(`The survivor of five nodes announces the segments that it never had, and can be restored twice: seed ${seed}`, async () => {
+    const random = new SeededRandom(seed);
+    const cluster = await damagedCluster(`${seed}`, "", {
+      nodes: 5,
+      replicationFactor: random.pick([2, 3]),
+      maxSegmentEntries: 6,
+      ...random.chance(0.5) && { bucket: BUCKET },
+    });
+    const model = await load(cluster, random);
+    await cluster.wait(5000);
+    for (const machine of cluster.machines) machine.kill();
+    const plan = await restore(cluster, {
+      edit({ logs }) {
+        for (const name of logs.keys()) {
+          const target = parseSegmentLogName(name);
+          if (target?.partition === "t" && target.segment < 5 && random.chance(0.5)) {
+            logs.delete(name);
+          }
+        }
+      },
+    });
+    cluster.machines[0]!.kill();
+    assert.doesNotMatch((await restore(cluster)).report, /LOST/);
+    await compare(cluster, { ...model, plan });
+    for (const machine of cluster.machines.slice(1)) machine.wipe("n1");
+    await cluster.start();
+    await cluster.wait(60_000);
+    assert.equal(await cluster.check(), "");
+    cluster.finish();
+  });
+}
+
+Deno.test("A compacted topic with a lost segment stays readable, and the report warns of older values", async () => {
+  const cluster = await damagedCluster("compacted", "cleanup.policy=compact");
+  for (let key = 0; key < 6; key++) await cluster.write(3, `${key}`);
+  await cluster.wait(60_000);
+  const { generation, number } = cluster.partition().segments[0]!;
+  assert.ok(generation > 0);
+  cluster.machines[0]!.kill();
+  const { report } = await restore(cluster, {
+    edit({ logs }) {
+      for (const name of logs.keys()) {
+        if (parseSegmentLogName(name)?.segment === number) logs.delete(name);
+      }
+    },
+  });
+  await cluster.write(20);
+  await cluster.wait(60_000);
+  const { isAtEnd, messages } = await cluster.consume();
+  assert.ok(isAtEnd);
+  assert.equal(messages.get(17), valueOf(17));
+  assert.equal(await cluster.check(), "");
+  assert.match(report, /LOST +t: offsets 0 to .*deleted keys may return/);
+  cluster.finish();
+});

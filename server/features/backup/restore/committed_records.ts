@@ -8,7 +8,7 @@
  */
 
 import { type RecordBatch, RecordBatchBuilder, RecordReader } from "../../../../storage/mod.ts";
-import type { TransactionNumber } from "../../../common/mod.ts";
+import { GAP_PRODUCER_ID, type TransactionNumber } from "../../../common/mod.ts";
 import { addGap } from "../../compaction/cleaner.ts";
 import {
   type BatchReader,
@@ -124,7 +124,13 @@ class Outcomes {
 
   /** Whether a batch belongs to an aborted transaction. Call it in the second pass. */
   isAborted(batch: RecordReader, offset: number): boolean {
-    const aborted = this.#aborted.get(producerOf(batch) ?? -1n);
+    const producer = producerOf(batch);
+    return producer !== null &&
+      (this.#hides(producer, offset) || this.#hides(GAP_PRODUCER_ID, offset));
+  }
+
+  #hides(producer: bigint, offset: number): boolean {
+    const aborted = this.#aborted.get(producer);
     if (aborted === undefined) return false;
     while ((aborted.ranges[aborted.passed]?.[1] ?? Infinity) <= offset) aborted.passed++;
     return (aborted.ranges[aborted.passed]?.[0] ?? Infinity) <= offset;

@@ -30,9 +30,6 @@ import { TransactionalId } from "../../transactions/transactional_id.ts";
 /** Target size of one append, in bytes. */
 const APPEND_BYTES = 256 * 1024;
 
-/** Maximum number of commits that are learned from markers. Further ones count as aborted where they are open. */
-const LEARNED_COMMITS_MAX = 1_000_000;
-
 /** Dependencies for writing the new offsets topic. */
 export interface RewriteDeps {
   readonly clock: Clock;
@@ -113,11 +110,9 @@ export class CoordinatorState {
     return this.#committed.includes(transaction);
   }
 
-  /** Records that a partition has the transaction's commit marker. */
-  learnCommit({ transaction }: { transaction: TransactionNumber }): void {
-    if (!this.isDecided(transaction) && this.#learned.size < LEARNED_COMMITS_MAX) {
-      this.#learned.add(transaction);
-    }
+  /** Records that a partition has the commit marker of a transaction that is open in another. */
+  learnCommit(transaction: TransactionNumber): void {
+    this.#learned.add(transaction);
   }
 
   /** Yields the records of the new topic. Each batch is valid only until the next iteration. */

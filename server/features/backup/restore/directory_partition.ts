@@ -21,8 +21,10 @@ import type { Hole } from "./folded_ranges.ts";
 import { type PlannedPartition, SKIPPED_SEGMENTS } from "./plan.ts";
 import type { RestoredPartition } from "./restored_partition.ts";
 
-/** Receives each chunk of a partition, and the partition offset at which it starts. */
-export type ChunkVisitor = (chunk: { bytes: Uint8Array; firstOffset: number }) => void;
+/** Receives each chunk of a partition, and the partition offset and log position at which it starts. */
+export type ChunkVisitor = (
+  chunk: { bytes: Uint8Array; firstOffset: number; position: number },
+) => void;
 
 /** Owns the plan of one partition. Call {@link plan} once, and then {@link copyTo}. */
 export class DirectoryPartition {
@@ -96,7 +98,10 @@ export class DirectoryPartition {
   }
 
   /** Reads the records again, and writes them. Returns false if they differ from the plan. */
-  async copyTo(target: RestoredPartition, onBytes: (bytes: number) => void): Promise<boolean> {
+  async copyTo(
+    target: RestoredPartition,
+    onRecords: (records: Uint8Array) => void,
+  ): Promise<boolean> {
     let bytes = 0;
     for (const { segment } of target.wanted) {
       const { control, found } = this.#local.get(segment.number)!;
@@ -106,7 +111,7 @@ export class DirectoryPartition {
         at.firstPosition += count;
         at.firstOffset += entryCount;
         bytes += records.length;
-        onBytes(records.length);
+        onRecords(records);
       };
       if (control === null) await this.#salvage(found, write);
       else {
@@ -179,11 +184,13 @@ export class DirectoryPartition {
   async #scan(found: FoundSegment, visit: ChunkVisitor) {
     const result = { log: this.#open(found), control: NO_CONTROL, bytes: 0 };
     let firstOffset = found.segment.baseOffset;
-    for await (const { bytes, entryCount } of result.log.chunks()) {
+    let position = 0;
+    for await (const { bytes, count, entryCount } of result.log.chunks()) {
       for (const reader = new RecordReader(bytes); reader.next();) {
         if (reader.isControl) result.control = decodeControl(reader.payload());
       }
-      visit({ bytes, firstOffset });
+      visit({ bytes, firstOffset, position });
+      position += count;
       firstOffset += entryCount;
       result.bytes += bytes.length;
     }
@@ -195,6 +202,18 @@ export class DirectoryPartition {
       ...this.#source,
       copies: copiesOf(found, this.#source),
     });
+  }
+
+  /** Returns the offsets up to the last segment in the bucket whose outcome may depend on this later segment. */
+  #unreadRangeOf({ number }: SegmentInfo): { first: number; last: number } | null {
+    const { aborted, firstUnstableOffset, producersSegment } = this.#original;
+    const stored = this.inBucket.findLast((each) => each.number < number);
+    if (stored === undefined) return null;
+    const abortedFrom = aborted.find(({ segment }) => segment === number)?.abortedFrom;
+    const openFrom = number >= (producersSegment ?? 0) ? firstUnstableOffset : null;
+    const first = Math.min(abortedFrom ?? Infinity, openFrom ?? Infinity);
+    const last = stored.baseOffset + stored.count! - 1;
+    return first <= last ? { first, last } : null;
   }
 
   #salvage(
@@ -228,7 +247,7 @@ export class DirectoryPartition {
           mayHaveState: (sealed, kind) => Promise.resolve(localOf(sealed).control?.[kind] !== null),
         },
       },
-      { partition, segment },
+      { partition, segment, unread: this.#unreadRangeOf(segment) },
       write,
     );
   }

@@ -5,22 +5,17 @@
  * @module
  */
 
-import { RecordReader } from "../../../../storage/mod.ts";
 import type { Clock, Random } from "../../../../world/mod.ts";
 import type { Identity } from "../../../cluster/membership/identity.ts";
-import { transactionNumber } from "../../../common/mod.ts";
+import { type TransactionNumber, transactionNumber } from "../../../common/mod.ts";
 import {
   hasLogins,
   newUserSecret,
   openSegmentOf,
   type PartitionInfo,
 } from "../../../metadata/mod.ts";
-import { isAbortMarker, messagesOf } from "../../../records/mod.ts";
-import {
-  decodeStep,
-  parseSegmentLogName,
-  type TransactionStep,
-} from "../../../replication/segment/mod.ts";
+import { messagesOf } from "../../../records/mod.ts";
+import { parseSegmentLogName } from "../../../replication/segment/mod.ts";
 import {
   decodeOffsetRecord,
   INTERNAL_OFFSETS_TOPIC,
@@ -31,6 +26,7 @@ import { CoordinatorState } from "./coordinator_state.ts";
 import { type DirectoryMetadata, readDirectoryMetadata } from "./directory_metadata.ts";
 import { type ChunkVisitor, DirectoryPartition } from "./directory_partition.ts";
 import { type DirectorySource, findSegments } from "./directory_segments.ts";
+import { CommitFinder, OpenTransactions } from "./directory_transactions.ts";
 import type { ClusterPlan, PlannedPartition } from "./plan.ts";
 import { type Restored, type RestoreOptions, type RestoreWorld, writeCluster } from "./restore.ts";
 
@@ -44,6 +40,8 @@ export interface DirectoryPlan extends ClusterPlan, DirectoryMetadata {
   readonly sources: ReadonlyMap<string, DirectoryPartition>;
   /** The partitions whose open segment had no replica on this node. */
   readonly withoutEnd: readonly string[];
+  /** The transactions that lack their marker in a partition. */
+  readonly unfinished: ReadonlySet<TransactionNumber>;
   /** Whether {@link LOCK_USER} was added. */
   readonly isLocked: boolean;
   /** Size of the records to write, in bytes. */
@@ -88,11 +86,13 @@ export async function planDirectoryRestore(
     table,
     transactionNumber(cursors?.first.segment ?? 0, cursors?.first.offset ?? 0),
   );
+  const unfinished = new Set<TransactionNumber>();
   const partitions: PlannedPartition[] = [];
   for (const partition of state.partitions.values()) {
-    if (partition !== offsets) {
-      partitions.push(await planPartition(partition, commitFinder(coordinator)));
-    }
+    if (partition === offsets) continue;
+    const open = new OpenTransactions();
+    partitions.push(await planPartition(partition, (chunk) => open.add(chunk)));
+    for (const transaction of open.numbers()) unfinished.add(transaction);
   }
   const inBucket = sources.values().flatMap((each) => each.inBucket);
   return {
@@ -100,6 +100,7 @@ export async function planDirectoryRestore(
     identity,
     sources,
     withoutEnd,
+    unfinished,
     partitions,
     cursors,
     coordinator,
@@ -118,9 +119,13 @@ export function restoreDirectory(
   world: RestoreWorld,
   options: RestoreOptions,
 ): Promise<Restored> {
+  const commits = new CommitFinder();
   let totalBytes = 0;
-  const onBytes = (bytes: number) => {
-    totalBytes += bytes;
+  const onRecords = (records: Uint8Array) => {
+    for (const transaction of plan.unfinished.size > 0 ? commits.findIn(records) : []) {
+      if (plan.unfinished.has(transaction)) plan.coordinator.learnCommit(transaction);
+    }
+    totalBytes += records.length;
     options.onProgress?.(totalBytes);
   };
   return writeCluster(plan, world, {
@@ -134,27 +139,13 @@ export function restoreDirectory(
     storedLogs: () => null,
     async fill(partitions) {
       for (const [index, { info: { name } }] of plan.partitions.entries()) {
-        if (await plan.sources.get(name)!.copyTo(partitions[index]!, onBytes)) continue;
+        if (await plan.sources.get(name)!.copyTo(partitions[index]!, onRecords)) continue;
         throw new RestoreError(
           `two reads of ${name} returned different data: copy the directory to a healthy disk, and restore from that copy`,
         );
       }
     },
   });
-}
-
-/** A commit marker in one partition decides a transaction in all, even if the local offsets topic lags behind it. */
-function commitFinder(coordinator: CoordinatorState): ChunkVisitor {
-  let step: TransactionStep | null = null;
-  return ({ bytes }) => {
-    for (const reader = new RecordReader(bytes); reader.next();) {
-      const isMarker = reader.isBlank && reader.end > reader.start;
-      if (isMarker && step?.isBegin === false && !isAbortMarker(reader.payload(), 0)) {
-        coordinator.learnCommit(step);
-      }
-      step = reader.isControl ? decodeStep(reader.payload()) : null;
-    }
-  };
 }
 
 /** Estimates when the node stopped, for rule M8 of docs/internals/restore.md. */
