@@ -9,7 +9,15 @@ import { BoundedMap, InvalidSettingError, UnavailableError } from "../common/mod
 import type { CodecRequest, Outcome } from "./formats/types.ts";
 import { Quarantine } from "./quarantine.ts";
 import { type RegistryAccess, RegistryClient } from "./registry_client.ts";
-import { type Content, frame, keyLike, mayBeLong, type Part, unframe } from "./wire_format.ts";
+import {
+  type Content,
+  frame,
+  keyLike,
+  mayBeBinaryKey,
+  mayBeLong,
+  type Part,
+  unframe,
+} from "./wire_format.ts";
 
 export type { Content, Part };
 
@@ -111,6 +119,12 @@ export class SchemaCodec {
             payload: found.payload,
             result: decoded[part] = { schemaId: found.id },
           });
+        } else if (found && hasSubject[part] === null) {
+          decoded[part] = {
+            schemaId: found.id,
+            error:
+              `the schema registry did not say whether it has ${topic}-${part}: retry, or check the registry and its credentials`,
+          };
         }
       }
       return decoded;
@@ -120,12 +134,15 @@ export class SchemaCodec {
       const isDone = (result?: DecodedPart) =>
         !result || (result.json ?? result.error) !== undefined;
       if (isDone(key) && isDone(value)) continue;
-      if (index > 0 && (chars > DECODED_CHARS || signal.aborted)) return results.slice(0, index);
+      if (index > 0 && (chars > DECODED_CHARS || signal.aborted)) {
+        results.length = index;
+        break;
+      }
       for (const result of [key, value]) {
         if (isDone(result)) continue;
         // Binary keys often look like schema ids, so keys have their own limits.
         const scope = result === key
-          ? { topic: `${topic}/key`, mayHaveWindow: hasSubject.key }
+          ? { topic: `${topic}/key`, mayHaveWindow: hasSubject.key === true }
           : { topic };
         chars += await this.#decodeFirst(
           jobs.get(`${result === key ? "key" : "value"} ${result!.schemaId}`)!,
@@ -133,6 +150,12 @@ export class SchemaCodec {
         );
       }
       if (this.#clock.scheduler.isTimeUp) await this.#clock.scheduler.next("request");
+    }
+    // A key that only resembles a schema id is no failure.
+    for (const [index, result] of results.entries()) {
+      if (hasSubject.key === false && result.key?.error && mayBeBinaryKey(batch[index]!)) {
+        delete result.key;
+      }
     }
     return results;
   }
@@ -212,21 +235,21 @@ export class SchemaCodec {
       operation: "encode",
       schema: await this.registry.byId(scope.id, scope.topic),
       like: found.payload.subarray(0, INDEXES_BYTES).toBase64(),
-      mayHaveWindow: hasSubject,
+      mayHaveWindow: hasSubject !== false,
     });
     if (typeof outcome !== "string") throw new InvalidSettingError(outcome!.error);
     return keyLike(like, Uint8Array.fromBase64(outcome));
   }
 
-  /** While the registry is unavailable, the last answer stays. */
-  async #hasSubject(subject: string): Promise<boolean> {
+  /** While the registry is unavailable, the last answer stays. Without one, it returns `null`. */
+  async #hasSubject(subject: string): Promise<boolean | null> {
     const cached = this.#subjects.get(subject);
     if (cached && this.#clock.nowMs() < cached.endMs) return cached.exists;
     let exists = true;
     try {
       await this.registry.byVersion({ subject, version: "latest" }, `${subject}/subject`);
     } catch (error) {
-      if (error instanceof UnavailableError) return cached?.exists ?? false;
+      if (error instanceof UnavailableError) return cached?.exists ?? null;
       exists = false;
     }
     this.#subjects.renew(subject, { exists, endMs: this.#clock.nowMs() + SUBJECT_MS });

@@ -107,3 +107,22 @@ Deno.test("SchemaCodec rejects requests under overload, instead of leaving messa
   );
   assert.deepEqual(new Set(results), new Set(["10", "UnavailableError"]));
 });
+
+Deno.test("SchemaCodec leaves windowed numbers and UUIDs alone", async () => {
+  const { codec, crashes } = setUp({ "/schemas/ids/1": SCHEMA });
+  const messages = [
+    "0000000001d0c77e000001a000000007",
+    "00000007000001a000000007",
+    "00f7e78f28c5481280e3fb493e7ab7b0",
+  ]
+    .map((hex) => ({ key: Uint8Array.fromHex(hex), value: null, headers: [] }));
+  const { signal } = new AbortController();
+  assert.deepEqual(await codec.decode(messages, { signal, topic: "t" }), [{}, {}, {}]);
+  assert.equal(crashes.count, 0);
+});
+
+Deno.test("SchemaCodec reports eight bytes as undecoded while their subject is unknown", async () => {
+  const { decode } = setUp({ "/subjects/t-value/versions/latest": { invalid: true } });
+  const value = Uint8Array.of(...VALID.value, 0, 0);
+  assert.match((await decode("t", { value })).error!, /whether it has t-value/);
+});

@@ -15,6 +15,11 @@ import { concatBytes, putInt32 } from "../../world/mod.ts";
 
 const NUMBER_END = 5;
 const GUID_END = 17;
+/** The lengths of windowed numbers, UUIDs and hashes, in bytes. */
+const BINARY_KEY_LENGTHS = [12, 16, 20, 24, 32];
+/** The position of the first time in a windowed 64-bit number, and the lengths of such keys. */
+const LONG_BYTES = 8;
+const WINDOWED_LONG_LENGTHS = [16, 20, 24];
 const HEADERS = { key: "__key_schema_id", value: "__value_schema_id" } as const;
 
 /** The two parts of a message that can have a schema. */
@@ -46,9 +51,24 @@ export function unframe(message: Content, part: Part): { id: string; payload: Ui
   };
 }
 
-/** Whether the part may be a plain 64-bit number. From 2^24 on, those begin like a schema id. */
+/** Whether a header has the part's schema id. */
+function hasIdHeader(message: Content, part: Part): boolean {
+  return message.headers.some(({ name }) => name === HEADERS[part]);
+}
+
+/** Whether the part may be a plain 64-bit number, or one with a window. From 2^24 on, those begin like a schema id. */
 export function mayBeLong(message: Content, part: Part): boolean {
-  return message[part]?.length === 8 && !message.headers.some(({ name }) => name === HEADERS[part]);
+  const bytes = message[part];
+  if (bytes === null || hasIdHeader(message, part)) return false;
+  if (bytes.length === LONG_BYTES) return true;
+  // The times from 2004 to 2074 begin with these bytes.
+  return part === "key" && WINDOWED_LONG_LENGTHS.includes(bytes.length) &&
+    /^00000[12]/.test(bytes.subarray(LONG_BYTES).toHex());
+}
+
+/** Whether the key has the length of a common key without a schema. */
+export function mayBeBinaryKey(message: Content): boolean {
+  return BINARY_KEY_LENGTHS.includes(message.key?.length ?? 0) && !hasIdHeader(message, "key");
 }
 
 /** Returns a key with another payload, in the form of the message's key. That must have a schema id. */

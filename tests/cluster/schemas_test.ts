@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { WalrusClient } from "../../client/mod.ts";
-import type { KeyPage, MessagePage } from "../../server/protocols/http/api.ts";
+import type { KeyPage, Message, MessagePage } from "../../server/protocols/http/api.ts";
 import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { avroRecord, TestRegistry } from "../helpers/test_registry.ts";
 import { inFolder } from "../helpers/world/mod.ts";
@@ -126,6 +126,71 @@ Deno.test("A node with a schema registry", ({ step }) =>
         }
         assert.equal(await cli('lookup items {"id":1}'), "v0\n");
         assert.match(await cli('lookup items {"id":9}'), /has no value/);
+      });
+
+      await step("finds a key whose JSON has another encoding", async () => {
+        await client.http("POST /v1/topics", {
+          name: "mixed",
+          settings: { "cleanup.policy": "compact" },
+        });
+        const union = registry.add("mixed-key", avroRecord("K", { u: ["int", "long"] }));
+        const proto = registry.add(
+          "mixed-key",
+          'syntax = "proto3"; message A { int32 a = 1; } message B { int32 b = 1; }',
+          "PROTOBUF",
+        );
+        const old = registry.add("mixed-key", avroRecord("K", { id: "int" }));
+        const json = registry.add("mixed-key", { required: ["name"] }, "JSON");
+        const latest = registry.add("mixed-key", {
+          type: "record",
+          name: "K",
+          fields: [{ name: "id", type: "int" }, { name: "region", type: "int", default: 0 }],
+        });
+        const keys = Object.entries({
+          '{"u":1}': union(2, 2),
+          '{"a":1}': proto(0, 8, 1),
+          '{"b":1}': proto(2, 2, 8, 1),
+          '{"id":1}': old(2),
+          '{ "id": 1, "region": 0 }': latest(2, 0),
+          '{"id":2}': latest(4, 0),
+          "{}": json(0x7b, 0x7d),
+        });
+        await client.produce("mixed", keys.map(([value, key]) => ({ key, value })));
+        for (const [shown] of keys) {
+          const { value } = await client.http<Message>(
+            `GET /v1/topics/mixed/keys/${encodeURIComponent(shown)}?decode=true`,
+          );
+          assert.equal(value, shown);
+        }
+      });
+
+      await step("reports a missing key among numbers that resemble schema ids", async () => {
+        await client.http("POST /v1/topics", {
+          name: "times",
+          settings: { "cleanup.policy": "compact" },
+        });
+        await client.produce(
+          "times",
+          numbers.slice(0, 20).map((i) => ({
+            key: Uint8Array.of(0, 0, 1, 160, i, 0, 0, 0),
+            value: "v",
+          })),
+        );
+        const before = registry.requests.length;
+        await assert.rejects(
+          client.http("GET /v1/topics/times/keys/5?decode=true"),
+          /has no value/,
+        );
+        assert.equal(
+          registry.requests.slice(before).filter(({ path }) => path.includes("/ids/")).length,
+          2,
+        );
+        const named = registry.add("shop.Name", '"string"');
+        await client.produce("times", [{ key: named(4, 97, 98), value: "eight bytes" }, {
+          key: named(6, 97, 98, 99),
+          value: "found",
+        }]);
+        assert.equal(await cli('lookup times "abc"'), "found\n");
       });
 
       await step("answers hostile schemas and payloads with errors, and goes on", async () => {

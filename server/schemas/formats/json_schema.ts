@@ -24,7 +24,9 @@ export function jsonSchemaCodec(source: SchemaSource): Codec {
       JSON.parse(json);
       return json;
     },
-    encode: (json) => {
+    encode: (json, message) => {
+      // A lookup passes a stored key. Producers need not validate, so it must also find an invalid one.
+      if (message instanceof Uint8Array) return new TextEncoder().encode(json);
       const { errors, valid } = (validator ??= validatorOf(source))(JSON.parse(json));
       if (valid) return new TextEncoder().encode(json);
       // The deepest error names the field.
