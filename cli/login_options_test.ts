@@ -30,3 +30,22 @@ Deno.test("issuersOf() rejects settings that would let strangers in", () => {
   ];
   for (const [values, error] of cases) assert.throws(() => issuersOf(values), error);
 });
+
+Deno.test("issuersOf() accepts an http issuer only if nothing is fetched from it", () => {
+  const url = "http://adfs.test/adfs/services/trust";
+  const values = {
+    "oidc.issuer": url,
+    "oidc.audience": "a",
+    "oidc.keys": "https://adfs.test/keys",
+  };
+  assert.equal(issuersOf(values)[0]!.url, url);
+  const changes: Record<string, string>[] = [
+    { "oidc.keys": "http://adfs.test/keys" },
+    { "oidc.issuer": "http://user:secret@adfs.test" },
+    { "oidc.cli.client.id": "cli" },
+    { "oidc.client.id": "console", "oidc.console.url": "https://walrus.test/" },
+  ];
+  for (const change of changes) {
+    assert.throws(() => issuersOf({ ...values, ...change }), /only on loopback/);
+  }
+});

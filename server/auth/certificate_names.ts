@@ -32,6 +32,8 @@ const KEYWORDS: Readonly<Record<string, string>> = {
   "0.9.2342.19200300.100.1.1": "UID",
   "0.9.2342.19200300.100.1.25": "DC",
 };
+/** The attributes that are less specific than a CN. */
+const CONTAINERS = ["C", "DC", "O", "OU"];
 
 /** Returns all values of the field. The subject has the form of Java's `X500Principal.getName()`, as in Kafka. */
 export function namesIn(der: Uint8Array, field: CertificateField): string[] {
@@ -39,20 +41,25 @@ export function namesIn(der: Uint8Array, field: CertificateField): string[] {
   if (field === "subject") {
     return [subject.map((rdn) => partsOf(rdn).map(attributeText).join("+")).reverse().join()];
   }
-  if (field === "cn") {
-    // The last RDN is the most specific, as `svc` in Active Directory's `CN=svc,CN=Users`.
-    const values = subject.map((rdn) =>
-      valuesOf(partsOf(rdn), COMMON_NAME)
-    ).findLast(({ length }) => length > 0) ?? [];
-    return values.map((value) =>
-      textOf(value) ?? ""
-    );
-  }
+  if (field === "cn") return commonNamesOf(subject).map((value) => textOf(value) ?? "");
   const extensions = fields.filter(hasTag(EXTENSIONS_TAG)).flatMap(partsOf).flatMap(partsOf);
   return valuesOf(extensions, ALTERNATIVE_NAMES).flatMap((value) =>
     partsOf(fromBER(contentOf(value)).result)
   )
     .filter(hasTag(URI_TAG)).map((uri) => String.fromCharCode(...contentOf(uri)));
+}
+
+/**
+ * The last RDN is the most specific, as `svc` in Active Directory's `CN=svc,CN=Users`. ⛔ Some CAs reverse the order.
+ * Then all CNs are returned, because otherwise all their clients would be `Users`.
+ */
+function commonNamesOf(subject: readonly AsnType[]): AsnType[] {
+  const names = subject.map((rdn) => valuesOf(partsOf(rdn), COMMON_NAME));
+  const last = names.findLastIndex(({ length }) => length > 0);
+  const isReversed = subject.slice(last + 1).flatMap(partsOf).some((attribute) =>
+    CONTAINERS.includes(KEYWORDS[oidOf(attribute)] ?? "")
+  );
+  return isReversed ? names.flat() : names[last] ?? [];
 }
 
 function attributeText(attribute: AsnType): string {

@@ -3,6 +3,7 @@ import { TLSSocket } from "node:tls";
 import { namesIn } from "../../server/auth/certificate_names.ts";
 import { X509Certificate } from "node:crypto";
 import { type ClientCertificateConfig, Passwords } from "../../server/common/mod.ts";
+import type { Logger } from "../../world/mod.ts";
 import { RealNetwork } from "../../world/real/mod.ts";
 import { startTestNode } from "../helpers/test_node.ts";
 import { testThatNeeds } from "../helpers/world/mod.ts";
@@ -12,6 +13,7 @@ import {
   makeClientCertificate,
   makeSelfSigned,
 } from "./certificates.ts";
+import { startCommand } from "./command.ts";
 import { until } from "./load.ts";
 
 type Client = Omit<Certificates, "authority">;
@@ -35,11 +37,18 @@ async function setUp(config: Partial<ClientCertificateConfig> = {}) {
     clientAuthorities: folders.map((each) => read(`${each}/ca.crt`)),
   });
   const network = new RealNetwork(settingsOf(folder));
+  const warnings: string[] = [];
+  const logger: Logger = {
+    child: () => logger,
+    log: (_level, _message, fields) => {
+      warnings.push(`${fields?.reason}`);
+    },
+  };
   const { address, node } = stack.use(
     await startTestNode({
       clientCertificates: { field: "subject", isRequired: false, ...config },
       passwords: new Passwords(["sesame"]),
-    }, { network }),
+    }, { dataDir: folder, logger, network }),
   );
   /** Returns OpenSSL's output until the node closes the connection. */
   const open = (client: Client | null, input: string, flags: string[] = []) => {
@@ -66,7 +75,17 @@ async function setUp(config: Partial<ClientCertificateConfig> = {}) {
   const issue = (subject: string, options = {}) =>
     makeClientCertificate(`${folder}/ca`, { subject, ...options });
   const trust = (...folders: string[]) => network.replaceTls(settingsOf(...folders));
-  return Object.assign(stack.move(), { folder, twin, node, network, open, http, issue, trust });
+  return Object.assign(stack.move(), {
+    folder,
+    twin,
+    node,
+    network,
+    open,
+    http,
+    issue,
+    trust,
+    warnings,
+  });
 }
 
 test("Only a valid certificate logs in, also on a resumed session", async () => {
@@ -127,7 +146,17 @@ test("A required certificate is needed for all but health probes, and has no oth
   await node.broker.users.put("carol", { password: "secret" });
   assert.match(await http(await issue("/O=Shop/CN=billing")), /"user":"billing"/);
   assert.match(await http(await issue("/DC=com/CN=Users/CN=svc")), /"user":"svc"/);
-  for (const name of ["carol", "@cluster", "*", "anonymous", "group:oidc:admins", "a+CN=b"]) {
+  for (
+    const name of [
+      "carol",
+      "@cluster",
+      "*",
+      "anonymous",
+      "group:oidc:admins",
+      "a+CN=b",
+      "svc/CN=Users/DC=com",
+    ]
+  ) {
     assert.match(await http(await issue(`/CN=${name}`), { line }), /401.*is no login/s, name);
   }
 });
@@ -200,4 +229,56 @@ test("Until the upgrade is finalized, a client with a certificate can use its pa
   // The invalid frame ends the connection.
   assert.match(await site.open(client, "\x0b\0\0\0AUTH sesame~~~~"), /\0OK/);
   assert.match(await site.http(client, { line: "GET /v1/topics" }), /401.*upgrade finalize/s);
+});
+
+test("An unsupported certificate is refused with its reason, and the advice works", async () => {
+  await using site = await setUp();
+  const { folder, http, issue, trust, twin, warnings } = site;
+  const policies = "certificatePolicies=critical,1.2.3.4";
+  const uri = "subjectAltName=URI:spiffe://a.shop.test/billing";
+  await http(await issue("/CN=billing", { extension: policies }));
+  await until("the reason is logged", () => /critical extension/.test(warnings.join()));
+  /** Replaces the CA in `twin` with an intermediate one. Returns a function that logs its client in. */
+  const below = async (ofAuthority: string, extension: string) => {
+    const ca = await issue("/CN=Intermediate", {
+      extension: `basicConstraints=CA:TRUE\n${ofAuthority}`,
+    });
+    await Deno.copyFile(ca.certificate, `${twin}/ca.crt`);
+    await Deno.copyFile(ca.key, `${twin}/ca.key`);
+    const client = await makeClientCertificate(`${twin}/ca`, { subject: "/CN=billing", extension });
+    return () => http(client, { flags: ["-cert_chain", ca.certificate] });
+  };
+  for (
+    const [kind, extension, expected] of [
+      ["URI", uri, /name constraints/],
+      ["DNS", uri, /"user":"CN=billing"/],
+      ["DNS", `${uri}\nextendedKeyUsage=serverAuth`, /allow clientAuth/],
+    ] as const
+  ) {
+    const logIn = await below(`nameConstraints=critical,permitted;${kind}:.shop.test`, extension);
+    assert.match(await logIn(), expected);
+  }
+  const logIn = await below(policies, "");
+  assert.match(await logIn(), /add that CA to --tls-client-ca/);
+  trust(folder, twin);
+  assert.match(await logIn(), /"user":"CN=billing"/);
+});
+
+test("users add locks a certificate out only with --yes", async () => {
+  await using site = await setUp({ field: "cn" });
+  const { folder, http, issue } = site;
+  const cli = async (words: string) => {
+    const run = startCommand(`cli --data-dir ${folder} ${words}`, {});
+    run.child.stdin.end();
+    await run.code;
+    return run.text;
+  };
+  const client = await issue("/CN=billing");
+  await Deno.writeTextFile(`${folder}/password`, "a long enough password");
+  const add = `users add billing --new-password-file ${folder}/password`;
+  assert.doesNotMatch(await cli("grant billing read topic t"), /doesn't exist/);
+  assert.match(await cli(add), /no longer logs in.*--yes/s);
+  assert.match(await http(client), /"user":"billing"/);
+  await cli(`${add} --yes`);
+  assert.match(await http(client), /is no login/);
 });

@@ -25,10 +25,11 @@ import { SeededRandom, SimDrive } from "../sim/world/mod.ts";
  */
 export async function startTestNode(
   changes: Partial<NodeConfig> = {},
-  { dataDir, network = new RealNetwork(), objectStore, openSchemas }:
+  { dataDir, logger = silentLogger, network = new RealNetwork(), objectStore, openSchemas }:
     & Pick<NodeWorld, "openSchemas">
     & {
       dataDir?: string;
+      logger?: NodeWorld["logger"];
       network?: RealNetwork;
       objectStore?: ObjectStore;
     } = {},
@@ -60,7 +61,7 @@ export async function startTestNode(
     random: new RealRandom(),
     network,
     disk: new SimDrive({ clock, random: new SeededRandom("disk") }).mount(),
-    logger: silentLogger,
+    logger,
     http: sendHttpRequest,
     openSchemas,
     readConfigFile,

@@ -114,11 +114,20 @@ function problemOf(leaf: X509Certificate, authorities: readonly X509Certificate[
   }
   if (
     subjectAltName.includes("URI:") &&
-    chain.some(({ raw }) => raw.includes(NAME_CONSTRAINTS, "hex"))
+    chain.some(hasUriConstraints)
   ) {
     return `${name} has a URI, and its CA has name constraints. Those for URIs are not supported: use a CA without them`;
   }
   return `no valid chain leads from ${name} to --tls-client-ca. It must also have X.509 version 3, allow clientAuth, and be no CA`;
+}
+
+/** Such a constraint is a sequence (0x30) that has only a URI (0x86). */
+function hasUriConstraints({ raw }: X509Certificate): boolean {
+  const start = raw.indexOf(NAME_CONSTRAINTS, 0, "hex");
+  return start >= 0 &&
+    raw.some((tag, at) =>
+      at > start && tag === 0x30 && raw[at + 2] === 0x86 && raw[at + 1] === raw[at + 3]! + 2
+    );
 }
 
 /** Returns the problem if a handshake has failed because of the client's certificate. The library doesn't reveal it. */

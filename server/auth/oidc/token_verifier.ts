@@ -248,7 +248,9 @@ function identityOf(claims: JWTPayload, config: IssuerConfig): ExternalIdentity 
 }
 
 function displayNameOf(claims: JWTPayload): string | undefined {
-  const name = NAME_CLAIMS.map((claim) => claims[claim]).find((each) => typeof each === "string");
+  const name = NAME_CLAIMS.map((claim) => claims[claim]).filter(Boolean).find((each) =>
+    typeof each === "string"
+  );
   return name ? printableText(name).slice(0, NAME_CHARS_MAX).toWellFormed() : undefined;
 }
 

@@ -397,6 +397,7 @@ Deno.test("Tokens of common providers log in, and their readable name grants not
   assert.match(await sessionOf(COGNITO), /"missingGroupsClaim":"scope"/);
   assert.match(await sessionOf({ scope: "a  b" }), /"groups":\["group:oidc:a","group:oidc:b"\]/);
   assert.match(await sessionOf({ preferred_username: "ann" }), /"displayName":"ann".*"acls":\[\]/);
+  assert.match(await sessionOf({ preferred_username: "", email: "a@b" }), /"displayName":"a@b"/);
   await issuer.rotate();
   assert.equal(issuer.keys.length, 2);
   assert.match(await sessionOf({}, { kid: undefined }), /"user":"oidc:/);
