@@ -1,5 +1,5 @@
 /**
- * A simulation in which one node is slow for ever. The seed draws the speed and the load from wide ranges. Each partition
+ * A simulation in which one node stays slow. The seed draws the speed and the load from wide ranges. Each partition
  * must reach half of the rate that it has after that node is switched off.
  *
  * @module
