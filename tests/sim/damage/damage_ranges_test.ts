@@ -100,7 +100,7 @@ Deno.test("A single node reports each loss from damage of any size, after any ki
     victim.start();
     await cluster.wait(SETTLE_MS);
     if (victim.state === "refused") {
-      assert.match(victim.refusal, /corrupt|missing|too short|is empty/);
+      assert.match(victim.refusal, /corrupt|missing|too short|is zeroed/);
       cluster.finish();
       return "refused";
     }
