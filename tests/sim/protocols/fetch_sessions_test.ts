@@ -218,6 +218,8 @@ for (const seed of testSeeds(4)) {
       for (const { values } of typeof all === "string" ? [] : all) {
         values.forEach((value) => unread.delete(value));
       }
+      // After repeated outages, the node is impaired, and sends clients away. They back off.
+      if (JSON.stringify(all).includes("NOT_LEADER_OR_FOLLOWER")) await clock.runFor(300);
     };
     const outage = async (begin: () => void, end: () => void) => {
       begin();

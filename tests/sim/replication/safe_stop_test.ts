@@ -103,6 +103,8 @@ for (const seed of testSeeds(4)) {
     clients.valueBytes = 100;
     network.healAll();
     limit(between(200_000, 3_000_000));
+    // Otherwise `check` may rightly name the slow node without end.
+    clock.after(60_000, () => limit(1e9));
     behind.resume();
     behind.start();
     for (const untilMs = clock.nowMs() + 300_000;; await clock.runFor(200)) {
