@@ -254,7 +254,7 @@ export class Sweeper {
     const { prefix, keepMs, cycleMsMax, metadata, store } = this.#context;
     // ⛔ Stale metadata may lack a longer backup retention. Applying that change cancels this sweep.
     await metadata.refresh();
-    this.#throwIfCancelled();
+    await this.#throwIfCancelled();
     const restorePoints = await listRestorePoints(store, prefix);
     // ⛔ M5. Any cycle that can still write a restore point started after this limit. The last use of that cycle's
     // snapshot was also after the limit.
