@@ -12,6 +12,8 @@ const SYSTEMS: Readonly<Record<string, { libc: string; sigusr1: number }>> = {
 const SIG_IGN = 1n;
 /** Lower bound of the time at which Deno starts to listen for the signal. Its timer is 500 ms. */
 const LISTENING_AFTER_MS = 400;
+/** Without FFI: the interval at which a process that has received the signal closes the debugger. */
+const CLOSE_INTERVAL_MS = 100;
 /** The signal always opens this address. */
 const DEBUGGER_ADDRESS = "ws://127.0.0.1:9229/";
 
@@ -21,7 +23,13 @@ export async function ignoreDebuggerSignal(): Promise<void> {
   if (system === undefined) return;
   // ⛔ Deno installs a signal's handler once, for the first listener. Trigger that now. Otherwise the debugger's
   // listener would be the first, and its handler would replace SIG_IGN.
-  const listener = () => void closeDebugger();
+  let timer: ReturnType<typeof setInterval> | undefined;
+  const listener = () => {
+    // The runtime may open the debugger before or after it calls this listener.
+    timer ??= setInterval(closeDebugger, CLOSE_INTERVAL_MS);
+    Deno.unrefTimer(timer);
+    void closeDebugger();
+  };
   Deno.addSignalListener("SIGUSR1", listener);
   try {
     const libc = Deno.dlopen(system.libc, {
