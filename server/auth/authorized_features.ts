@@ -24,7 +24,10 @@ export function authorizedGroups(check: Authorizer): GroupApi {
   return {
     // Members look up the coordinator first. All groups have the same coordinator.
     coordinator: async () => await loggedIn().groups.coordinator(),
-    join: async (id, request) => await member(id).join(id, request, caller.name),
+    async join(id, request) {
+      const filtered = { ...request, isVisible: caller.canDescribeTopic };
+      return await member(id).join(id, filtered, caller.name);
+    },
     sync: async (id, request) => await member(id).sync(id, request),
     heartbeat: async (id, request) => await member(id).heartbeat(id, request),
     leave: async (id, members) => await member(id).leave(id, members),

@@ -7,6 +7,11 @@
  * @module
  */
 
+import {
+  assignedPartitions,
+  encodeAssignment,
+  encodeSubscription,
+} from "../../server/features/groups/mod.ts";
 import { ERROR_CODES, type ErrorName } from "../../server/protocols/kafka/codec/mod.ts";
 import type { KafkaConnection } from "../../server/protocols/kafka/client/mod.ts";
 import { type Clock, sleep } from "../../world/mod.ts";
@@ -26,6 +31,8 @@ const MESSAGES_MAX = 5;
 /** Range of the commit timeout. After a timeout the member rediscovers the coordinator. */
 const COMMIT_TIMEOUT_MS = { min: 300, max: 2000 };
 const PAUSE_MS_MAX = 9000;
+/** Probability that a member of a mixed group is classic. It is high, so that the group is often downgraded. */
+const CLASSIC_CHANCE = 0.7;
 
 /** A connection to a node. */
 export type MemberClient = Pick<KafkaConnection, "ask" | "close">;
@@ -38,8 +45,8 @@ export interface GroupMembersDeps {
   readonly partitions: number;
   /** If true, no member leaves, crashes or pauses, so the group never waits for a session timeout. */
   readonly isSteady: boolean;
-  /** The group protocol. `consumer` is KIP-848. */
-  readonly protocol: "classic" | "consumer";
+  /** The group protocol. `consumer` is KIP-848. With `mixed`, each new member draws one. */
+  readonly protocol: "classic" | "consumer" | "mixed";
   /** Maximum delay between two commits, in milliseconds. */
   readonly thinkMsMax: number;
   readonly clock: Clock;
@@ -169,6 +176,7 @@ class Member {
   readonly #name: string;
   readonly #deps: GroupMembersDeps;
   readonly #group: GroupMembers;
+  readonly #isClassic: boolean;
   #coordinator: (MemberClient & { host: string }) | null = null;
   #id = "";
   #generation = -1;
@@ -182,6 +190,9 @@ class Member {
     this.#name = name;
     this.#deps = deps;
     this.#group = group;
+    this.#isClassic = deps.protocol === "mixed"
+      ? deps.random.chance(CLASSIC_CHANCE)
+      : deps.protocol === "classic";
   }
 
   async live(): Promise<void> {
@@ -204,10 +215,6 @@ class Member {
       }
     }
     this.#disconnect();
-  }
-
-  get #isClassic(): boolean {
-    return this.#deps.protocol === "classic";
   }
 
   #disconnect(): void {
@@ -234,14 +241,14 @@ class Member {
   }
 
   async #join(): Promise<void> {
-    const { onResponse, random } = this.#deps;
+    const { onResponse, random, topic } = this.#deps;
     const coordinator = this.#coordinator ??= await this.#find();
     const request = {
       groupId: GROUP,
       protocolType: "consumer",
       sessionTimeoutMs: SESSION_MS,
       rebalanceTimeoutMs: REBALANCE_MS,
-      protocols: [{ name: "any", metadata: new Uint8Array(0) }],
+      protocols: [{ name: "any", metadata: encodeSubscription({ topics: [topic], owned: [] }) }],
     };
     let joined = await coordinator.ask("JoinGroup", 5, { ...request, memberId: this.#id });
     if (joined.errorCode === ERROR_CODES.MEMBER_ID_REQUIRED) {
@@ -259,18 +266,20 @@ class Member {
       ...this.#identity,
       assignments: joined.members.map(({ memberId }, i) => ({
         memberId,
-        assignment: Uint8Array.from(
+        assignment: encodeAssignment([[
+          topic,
           partitions.filter((partition) => (partition + shift) % joined.members.length === i),
-        ),
+        ]]),
       })),
     });
-    onResponse(this.#name, `sync → ${synced.errorCode} ${synced.assignment.join()}`);
+    const assigned = assignedPartitions(synced.assignment).flatMap(([, indexes]) => indexes);
+    onResponse(this.#name, `sync → ${synced.errorCode} ${assigned.join()}`);
     mustSucceed(synced);
-    this.#group.history.assigned(this.#generation, this.#id, synced.assignment);
+    this.#group.history.assigned(this.#generation, this.#id, assigned);
     await this.#commitLate({ ...this.#former, positions: this.#positions });
     this.#positions = new Map();
     this.#former = this.#identity;
-    for (const partition of [...synced.assignment]) await this.#take(partition);
+    for (const partition of assigned) await this.#take(partition);
   }
 
   /** Simulates an application that processes messages in another thread, and commits after losing its partitions. */

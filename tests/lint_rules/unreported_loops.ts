@@ -47,7 +47,7 @@ export const EXEMPT_LOOPS: Readonly<Record<string, string>> = {
   "server/common/memory_pool.ts #grant": CANNOT_FAIL,
   "server/common/login_throttle.ts #armTimer": CANNOT_FAIL,
   "server/common/login_throttle.ts #log": CANNOT_FAIL,
-  "server/features/groups/coordinator.ts #scheduleTick": CANNOT_FAIL,
+  "server/features/groups/coordinator.ts #afterChange": CANNOT_FAIL,
   "server/cluster/membership/availability_announcer.ts #announceAvailable": CONNECTION,
   "server/cluster/membership/availability_announcer.ts announceStalledDisk": CONNECTION,
   "server/cluster/membership/bootstrap_guard.ts waitUntilUnclaimed": AT_START,

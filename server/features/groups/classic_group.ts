@@ -22,8 +22,8 @@ import {
   type MemberInfo,
   type RebalanceResult,
   type SavedClassic,
-  subscribedTopics,
 } from "./described_group.ts";
+import { subscribedTopics } from "./embedded_protocol.ts";
 import {
   type Group,
   GROUP_BYTES_MAX,
@@ -36,8 +36,9 @@ import {
   MEMBERS_MAX,
   mostFrequent,
   type Reply,
+  type TopicFilter,
 } from "./group.ts";
-import { GroupError, toPersistError } from "./group_error.ts";
+import { GroupError, rebalancing, toPersistError } from "./group_error.ts";
 import type { RebalanceReason } from "./rebalance_log.ts";
 
 /** Maximum number of assignment protocols per member. Real clients list only a few. */
@@ -80,6 +81,8 @@ export interface JoinRequest extends MemberIdentity {
   readonly supportsMemberIdRequired: boolean;
   /** Whether the client supports {@link Joined.skipAssignment}. */
   readonly canSkipAssignment: boolean;
+  /** Restricts the topics that the coordinator assigns in a consumer protocol group. Default: all topics. */
+  readonly isVisible?: TopicFilter;
 }
 
 /** A JoinGroup response, sent when the join phase ends. */
@@ -116,7 +119,17 @@ export interface ClassicGroupDeps extends GroupDeps<SavedClassic> {
   readonly initialDelayMs: () => number;
 }
 
+/** A member that moves to or from a consumer protocol group. */
+export interface MigratingMember extends Readonly<MemberInfo> {
+  readonly sessionTimeoutMs: number;
+  readonly generation: number;
+  readonly protocols: readonly Protocol[];
+  readonly assignment: Uint8Array;
+}
+
 interface Member extends MemberInfo {
+  /** The member's epoch before a downgrade. It counts as the member's generation until the join phase ends. */
+  formerEpoch: number | null;
   sessionTimeoutMs: number;
   protocols: readonly Protocol[];
   /** Whether the member was restored without its metadata, and has not rejoined since. */
@@ -178,6 +191,39 @@ export class ClassicGroup implements Group {
     return group;
   }
 
+  /** Creates a group from the members of a consumer protocol group, and starts a rebalance. */
+  static fromMembers(
+    deps: ClassicGroupDeps,
+    { generation, members, nowMs }: {
+      generation: number;
+      members: readonly MigratingMember[];
+      nowMs: number;
+    },
+  ): ClassicGroup {
+    const group = new ClassicGroup(deps, generation);
+    for (const member of members) {
+      group.#members.add({
+        ...memberFrom(member, { id: member.id, nowMs }),
+        assignment: member.assignment,
+        formerEpoch: member.generation,
+      });
+    }
+    group.#current.protocolType = CONSUMER;
+    group.#current.protocol = group.#selectProtocol();
+    group.#state = "stable";
+    group.#rebalance(nowMs);
+    return group;
+  }
+
+  /** Returns the members for an upgrade. @throws {GroupError} until all have sent their metadata to this coordinator. */
+  exportMembers(): MigratingMember[] {
+    const members = [...this.#members.values()];
+    if (members.some(({ lacksMetadata }) => lacksMetadata)) {
+      throw new GroupError("unavailable", `the members of group ${this.id} are rejoining: retry`);
+    }
+    return members.map((member) => ({ ...member, generation: this.#generationOf(member) }));
+  }
+
   get state(): ClassicState {
     return this.#state;
   }
@@ -189,6 +235,11 @@ export class ClassicGroup implements Group {
   /** The member id of the group leader. */
   get leader(): string {
     return this.#current.leader;
+  }
+
+  /** The selected assignment protocol. */
+  get protocol(): string {
+    return this.#current.protocol;
   }
 
   get protocolType(): string {
@@ -250,11 +301,7 @@ export class ClassicGroup implements Group {
   /** Handles JoinGroup from a new or an existing member. Responds when the join phase ends. */
   join(request: JoinRequest, reply: Reply<Joined>, nowMs: number): void {
     const { memberId, instanceId, sessionTimeoutMs } = request;
-    const { min, max } = SESSION_TIMEOUT_MS;
-    if (!(sessionTimeoutMs >= min && sessionTimeoutMs <= max)) {
-      const text = `invalid session timeout ${sessionTimeoutMs} ms: expected ${min} to ${max} ms`;
-      throw new GroupError("invalidSessionTimeout", text);
-    }
+    validateSessionTimeout(request);
     this.#validateProtocols(request);
     request = { ...request, protocols: shareMetadata(request.protocols) };
     const replaced = this.#members.withInstanceId(instanceId);
@@ -469,6 +516,7 @@ export class ClassicGroup implements Group {
       return;
     }
     this.#current.generation++;
+    for (const member of this.#members.values()) member.formerEpoch = null;
     if (joined.length === 0) return this.#becomeEmpty();
     if (!joined.some(({ id }) => id === this.#current.leader)) this.#current.leader = joined[0]!.id;
     this.#current.protocol = this.#selectProtocol();
@@ -547,9 +595,13 @@ export class ClassicGroup implements Group {
     this.#members.remove(member);
   }
 
+  #generationOf({ formerEpoch }: Member): number {
+    return formerEpoch ?? this.#current.generation;
+  }
+
   #requireMember(request: MemberOfGeneration): Member {
     const member = this.#members.mustFind(request);
-    if (request.generation === this.#current.generation) return member;
+    if (request.generation === this.#generationOf(member)) return member;
     const text =
       `illegal generation ${request.generation}: group ${this.id} is at generation ${this.#current.generation}`;
     throw new GroupError("illegalGeneration", text);
@@ -666,6 +718,7 @@ function memberFrom(
     ...infoOf({ ...request, id }),
     sessionTimeoutMs,
     protocols: copyProtocols(request.protocols),
+    formerEpoch: null,
     lacksMetadata: false,
     assignment: EMPTY,
     joining: null,
@@ -686,8 +739,12 @@ function rejectPending(member: Member, reason: Error): void {
   member.joining = member.syncing = null;
 }
 
-function rebalancing(): GroupError {
-  return new GroupError("rebalancing", "the group is rebalancing: rejoin the group");
+/** @throws {GroupError} if the session timeout is out of range. */
+export function validateSessionTimeout({ sessionTimeoutMs }: JoinRequest): void {
+  const { min, max } = SESSION_TIMEOUT_MS;
+  if (sessionTimeoutMs >= min && sessionTimeoutMs <= max) return;
+  const text = `invalid session timeout ${sessionTimeoutMs} ms: expected ${min} to ${max} ms`;
+  throw new GroupError("invalidSessionTimeout", text);
 }
 
 /** Makes consecutive protocols with equal metadata share it. Clients send the same subscription for each assignor. */

@@ -10,13 +10,13 @@
  * A partition has at most one owner, and only the owner commits offsets for it. So a member receives a partition only
  * after the change of ownership is durable, because the next coordinator must enforce it, too.
  *
- * Clients that don't use Kafka's wire protocol follow the same steps.
+ * Clients that don't use Kafka's wire protocol follow the same steps. So do members that use the classic protocol, whose
+ * requests `protocol_migration.ts` translates.
  *
  * @module
  */
 
 import { type SettingValues, valueOf } from "../../common/mod.ts";
-import { parsePartitionName } from "../../metadata/mod.ts";
 import { GROUP_SETTINGS } from "../queues/mod.ts";
 import {
   type Assignor,
@@ -27,10 +27,20 @@ import {
   type SubscribedTopic,
 } from "./assignor.ts";
 import {
+  type ConsumerHeartbeat,
+  type HeartbeatResult,
+  JOIN_EPOCH,
+  LEAVE_EPOCH,
+  STATIC_LEAVE_EPOCH,
+  validateHeartbeat,
+} from "./consumer_heartbeat.ts";
+import {
+  type ClassicDetails,
   CONSUMER,
   type DescribedConsumers,
+  groupByTopic,
   type MemberInfo,
-  type TopicPartitions,
+  type PartitionNamer,
 } from "./described_group.ts";
 import {
   type Group,
@@ -43,8 +53,9 @@ import {
   MEMBERS_MAX,
   mostFrequent,
   type Reply,
+  type TopicFilter,
 } from "./group.ts";
-import { GroupError, toPersistError } from "./group_error.ts";
+import { GroupError, rebalancing, toPersistError } from "./group_error.ts";
 import {
   decodeSubscriptions,
   encodeSubscriptions,
@@ -64,43 +75,6 @@ const ASSIGNMENT_DELAY = { fromMembers: 100, msPerMember: 0.5 };
 
 const ALL_TOPICS: TopicFilter = () => true;
 const NO_SUBSCRIPTION: Readonly<Subscription> = new Subscription([], "");
-
-/** The member epoch of a request to join the group. */
-export const JOIN_EPOCH = 0;
-/** The member epoch of a request to leave the group. */
-export const LEAVE_EPOCH = -1;
-/** The member epoch with which a static member leaves temporarily. It keeps its partitions. */
-export const STATIC_LEAVE_EPOCH = -2;
-
-/** A ConsumerGroupHeartbeat request. A `null` field is unchanged since the previous heartbeat. */
-export interface ConsumerHeartbeat extends MemberIdentity {
-  readonly clientId: string;
-  readonly clientHost: string;
-  readonly epoch: number;
-  /** Maximum time that the member may take to revoke partitions. */
-  readonly rebalanceTimeoutMs: number | null;
-  readonly topics: readonly string[] | null;
-  /** A regular expression for topic names, or "" for none. */
-  readonly pattern: string | null;
-  readonly assignor: string | null;
-  /** The partitions that the member currently owns. */
-  readonly owned: readonly PartitionId[] | null;
-  /** Restricts the regular expression to topics that the member's user is authorized for. Default: all topics. */
-  readonly isVisible?: TopicFilter;
-}
-
-/** Returns whether a user may describe a topic. Filters are compared by identity: changed ACLs need a new filter. */
-export type TopicFilter = (topic: string) => boolean;
-
-/** A ConsumerGroupHeartbeat response. */
-export interface HeartbeatResult {
-  readonly memberId: string;
-  readonly epoch: number;
-  /** Interval until the member's next heartbeat. */
-  readonly heartbeatMs: number;
-  /** The member's assignment, or `null` if it is unchanged. */
-  readonly partitions: readonly PartitionId[] | null;
-}
 
 /** A group's view of the cluster's topics. */
 export interface GroupTopics {
@@ -127,6 +101,8 @@ export interface SavedConsumer extends Readonly<MemberInfo>, SavedSubscription {
   readonly epoch: number;
   /** The member's partitions, each with the epoch in which it was assigned. */
   readonly partitions: readonly (readonly [id: PartitionId, since: number])[];
+  /** Set if the member uses the classic protocol. Since metadata version 3. */
+  readonly classic?: ClassicDetails;
 }
 
 /** Dependencies of a {@link ConsumerGroup}. */
@@ -139,6 +115,8 @@ export interface ConsumerGroupDeps extends GroupDeps<SavedConsumers> {
 }
 
 interface Member extends MemberInfo {
+  /** `null` if the member uses the consumer protocol. */
+  classic: ClassicDetails | null;
   /** Members with equal subscriptions share the object. */
   subscription: Subscription;
   /** See {@link ConsumerHeartbeat}. `null` until the member sends a heartbeat to this coordinator. */
@@ -154,10 +132,12 @@ interface Member extends MemberInfo {
   target: ReadonlySet<PartitionId>;
   /** Whether other members still own partitions of the target assignment. */
   isWaiting: boolean;
+  /** Whether the member's last request still claimed partitions that it must revoke. */
+  isRevoking: boolean;
   /** The assignment in the last response, or `null` if unknown. */
   lastSent: ReadonlySet<PartitionId> | null;
   expiresMs: number;
-  /** Deadline for revoking partitions. A member that misses it is removed. */
+  /** Deadline for revoking partitions, or for a classic member to rejoin or sync. A member that misses it is removed. */
   revokeByMs: number;
 }
 
@@ -198,20 +178,21 @@ export class ConsumerGroup implements Group {
     const group = new ConsumerGroup(deps, record.epoch - 1);
     const subscriptions = decodeSubscriptions(record.members);
     for (const [index, saved] of record.members.entries()) {
-      const { assignor, epoch, partitions, pattern } = saved;
-      group.#addMember({
+      const { assignor, classic = null, epoch, partitions, pattern } = saved;
+      const member = {
         ...newMember(saved),
         assignor,
+        classic,
         epoch,
         subscription: subscriptions[index]!,
         partitions: new Map(partitions),
         target: new Set(partitions.map(([id]) => id)),
-        expiresMs: nowMs + group.#sessionMs,
-      });
+      };
+      group.#addMember(member);
+      group.#renewSession(member, nowMs);
       if (pattern !== "") group.#patterns.add(pattern);
     }
     group.#wasUsed = true;
-    group.#deadlineMs = nowMs + group.#sessionMs;
     return group;
   }
 
@@ -261,6 +242,16 @@ export class ConsumerGroup implements Group {
     ]);
   }
 
+  /** The details of each member that uses the classic protocol. */
+  get classicMembers(): ClassicDetails[] {
+    return [...this.#members.values()].flatMap(({ classic }) => classic ?? []);
+  }
+
+  /** Whether the group has members, and all of them use the classic protocol. */
+  get isAllClassic(): boolean {
+    return !this.isUnused && this.#members.values().every(({ classic }) => classic !== null);
+  }
+
   /** The assignor that most members prefer. */
   get assignor(): Assignor {
     const names = this.#members.values().map(({ assignor }) => assignor);
@@ -280,16 +271,12 @@ export class ConsumerGroup implements Group {
         assignor: member.assignor,
         epoch: member.epoch,
         partitions: [...member.partitions],
+        ...member.classic !== null && { classic: member.classic },
       })),
     };
   }
 
-  describe(nameOf: (partition: PartitionId) => string | null): DescribedConsumers {
-    const byTopic = (partitions: Iterable<PartitionId>): TopicPartitions => {
-      const names = Array.from(partitions, nameOf).filter((name) => name !== null);
-      const topics = Map.groupBy(names.map(parsePartitionName), ({ topic }) => topic);
-      return Array.from(topics, ([topic, each]) => [topic, each.map(({ index }) => index)]);
-    };
+  describe(nameOf: PartitionNamer): DescribedConsumers {
     return {
       kind: "consumer",
       state: this.state,
@@ -301,16 +288,17 @@ export class ConsumerGroup implements Group {
         topics: member.subscription.topics,
         pattern: member.subscription.pattern,
         epoch: member.epoch,
-        partitions: byTopic(member.partitions.keys()),
-        target: byTopic(member.target),
+        partitions: groupByTopic(member.partitions.keys(), nameOf),
+        target: groupByTopic(member.target, nameOf),
+        ...member.classic !== null && { classic: member.classic },
       })),
     };
   }
 
   /** Handles a heartbeat, which may also join or leave the group. Responds once the resulting state is durable. */
   heartbeat(request: ConsumerHeartbeat, reply: Reply<HeartbeatResult>, nowMs: number): void {
-    validateHeartbeat(request);
-    const { epoch } = request;
+    const { classic = null, epoch } = request;
+    if (classic === null) validateHeartbeat(request);
     if (epoch < JOIN_EPOCH) {
       const member = this.#members.mustFind(request);
       if (epoch === LEAVE_EPOCH) this.#removeAll((each) => each === member, nowMs);
@@ -320,14 +308,70 @@ export class ConsumerGroup implements Group {
     }
     const member = epoch === JOIN_EPOCH ? this.#join(request) : this.#members.mustFind(request);
     const isCurrent = epoch === JOIN_EPOCH || this.#validateEpoch(member, request);
-    member.expiresMs = nowMs + this.#sessionMs;
-    this.#deadlineMs = Math.min(this.#deadlineMs, member.expiresMs);
+    // ⛔ Each JoinGroup is persisted, because the next coordinator accepts only a classic member's exact epoch.
+    if (classic !== null || member.classic !== null) {
+      member.classic = classic;
+      member.revokeByMs = Infinity;
+      this.#isUnsaved = true;
+    }
+    this.#renewSession(member, nowMs);
     this.#update(member, request);
     if (this.#isOutdated) this.#maybeUpdateTarget(nowMs);
     const owned = request.owned === null ? null : new Set(request.owned);
     if (isCurrent) this.#reconcile(member, { owned, nowMs });
+    if (classic !== null) this.#startRebalanceTimeout(member, nowMs);
     const response = this.#responseTo(member, owned);
     this.#whenSaved((error) => reply(error ?? response));
+  }
+
+  /** Renews a classic member's session. @throws {GroupError} `rebalancing` if it must rejoin to make progress. */
+  heartbeatClassic(request: MemberOfGeneration, nowMs: number): void {
+    const member = this.#renewClassic(request, nowMs);
+    // An eager member stops consuming whenever it rejoins, so it waits until all its new partitions are free.
+    const isFree = (partition: PartitionId) => (this.#owners.get(partition) ?? member) === member;
+    const canAdvance = member.isWaiting && member.target.values().every(isFree);
+    if (member.epoch === this.#epoch && !canAdvance) return;
+    this.#startRebalanceTimeout(member, nowMs);
+    throw rebalancing();
+  }
+
+  /** Responds with a classic member's assignment once it is durable. @throws {GroupError} */
+  syncClassic(
+    request: MemberOfGeneration,
+    reply: Reply<readonly PartitionId[]>,
+    nowMs: number,
+  ): void {
+    const member = this.#renewClassic(request, nowMs);
+    member.revokeByMs = Infinity;
+    // A cooperative member stays in its epoch, and learns from the assignment which partitions to revoke.
+    if (member.epoch < this.#epoch && !member.isRevoking) {
+      this.#startRebalanceTimeout(member, nowMs);
+      throw rebalancing();
+    }
+    const partitions = assignmentOf(member);
+    this.#whenSaved((error) => reply(error ?? partitions));
+  }
+
+  /** @throws {GroupError} unless the sender is a classic member, and its generation is its current epoch. */
+  requireClassicDetails(request: MemberOfGeneration): ClassicDetails {
+    const { classic, epoch, id } = this.#members.mustFind(request);
+    const name = `member ${id} of group ${this.id}`;
+    if (classic === null) {
+      throw new GroupError("unknownMember", `${name} doesn't use the classic protocol`);
+    }
+    if (request.generation === epoch) return classic;
+    const text = `illegal generation ${request.generation}: ${name} is at generation ${epoch}`;
+    throw new GroupError("illegalGeneration", text);
+  }
+
+  /** @throws {GroupError} if the member is unknown or fenced. */
+  mustContain(identity: MemberIdentity): void {
+    this.#members.mustFind(identity);
+  }
+
+  /** Reserves memory for a new member. @throws {GroupError} if the group would exceed a limit. */
+  requireCapacityFor(joining: ConsumerHeartbeat): void {
+    this.#requireCapacity(this.#requestedSubscription(joining, NO_SUBSCRIPTION));
   }
 
   leave(identity: MemberIdentity, nowMs: number): void {
@@ -338,10 +382,11 @@ export class ConsumerGroup implements Group {
   validateCommit({ generation, ...identity }: MemberOfGeneration, nowMs: number): void {
     if (generation < 0 && this.isUnused) return;
     const member = this.#members.mustFind(identity);
+    if (member.classic !== null) this.requireClassicDetails({ generation, ...identity });
     if (generation < 0 || generation > this.#epoch || member.epoch === STATIC_LEAVE_EPOCH) {
       throw this.#stale(member, generation);
     }
-    member.expiresMs = Math.max(member.expiresMs, nowMs + this.#sessionMs);
+    member.expiresMs = Math.max(member.expiresMs, nowMs + this.#sessionMsOf(member));
   }
 
   /**
@@ -353,6 +398,7 @@ export class ConsumerGroup implements Group {
   validateOwnership({ generation, memberId }: MemberOfGeneration, partition: PartitionId): void {
     const member = this.#members.get(memberId);
     if (member === undefined) return; // the group is empty
+    if (member.classic !== null) return; // it can commit only with its current epoch
     const since = member.partitions.get(partition) ?? member.epoch;
     if (generation < since) throw this.#stale(member, generation);
   }
@@ -386,13 +432,19 @@ export class ConsumerGroup implements Group {
     const id = request.memberId || this.#deps.newId();
     const info = { ...request, id, rebalanceTimeoutMs: request.rebalanceTimeoutMs ?? 0 };
     const replaced = this.#members.withInstanceId(instanceId);
-    if (replaced !== undefined && replaced.id !== id) return this.#replace(replaced, info);
+    if (replaced !== undefined && replaced.id !== id) {
+      // In the classic protocol, a static member doesn't leave when it stops. Its next instance fences it (KIP-345).
+      const mayFence = replaced.classic !== null || request.classic !== undefined;
+      if (mayFence || replaced.epoch === STATIC_LEAVE_EPOCH) return this.#replace(replaced, info);
+      const text = `instance id ${instanceId} is in use by another member of group ${this.id}`;
+      throw new GroupError("unreleasedInstance", text);
+    }
     const existing = this.#members.get(id);
     if (existing !== undefined) {
       existing.lastSent = null;
       return existing;
     }
-    this.#requireCapacity(this.#requestedSubscription(request, NO_SUBSCRIPTION));
+    this.requireCapacityFor(request);
     const member = newMember(info);
     this.#addMember(member);
     this.#deps.onRebalance("joined", member);
@@ -400,12 +452,8 @@ export class ConsumerGroup implements Group {
     return member;
   }
 
-  /** Replaces a static member that has left temporarily with its new instance. */
+  /** Replaces a static member with its new instance. */
   #replace(old: Member, info: MemberInfo): Member {
-    if (old.epoch !== STATIC_LEAVE_EPOCH) {
-      const text = `instance id ${old.instanceId} is in use by another member of group ${this.id}`;
-      throw new GroupError("unreleasedInstance", text);
-    }
     const member = { ...newMember(info), target: old.target };
     this.#members.remove(old);
     this.#addMember(member);
@@ -551,12 +599,8 @@ export class ConsumerGroup implements Group {
   ): void {
     if (member.epoch === this.#epoch && !member.isWaiting) return;
     const toRevoke = [...member.partitions.keys()].filter((each) => !member.target.has(each));
-    const isRevoking = toRevoke.some((partition) => owned === null || owned.has(partition));
-    if (isRevoking) {
-      member.revokeByMs = Math.min(member.revokeByMs, nowMs + member.rebalanceTimeoutMs);
-      this.#deadlineMs = Math.min(this.#deadlineMs, member.revokeByMs);
-      return;
-    }
+    member.isRevoking = toRevoke.some((partition) => owned === null || owned.has(partition));
+    if (member.isRevoking) return this.#startRebalanceTimeout(member, nowMs);
     member.revokeByMs = Infinity;
     for (const partition of toRevoke) this.#releasePartition(member, partition);
     member.epoch = this.#epoch;
@@ -566,6 +610,31 @@ export class ConsumerGroup implements Group {
       if (owner === undefined) this.#assignPartition(member, partition);
       else if (owner !== member) member.isWaiting = true;
     }
+  }
+
+  /** Has no effect if the timeout is already running. */
+  #startRebalanceTimeout(member: Member, nowMs: number): void {
+    member.revokeByMs = Math.min(member.revokeByMs, nowMs + member.rebalanceTimeoutMs);
+    this.#deadlineMs = Math.min(this.#deadlineMs, member.revokeByMs);
+  }
+
+  #renewSession(member: Member, nowMs: number): void {
+    member.expiresMs = nowMs + this.#sessionMsOf(member);
+    this.#deadlineMs = Math.min(this.#deadlineMs, member.expiresMs);
+  }
+
+  /** Validates a classic member's request, renews its session, and brings the target assignment up to date. */
+  #renewClassic(request: MemberOfGeneration, nowMs: number): Member {
+    this.requireClassicDetails(request);
+    const member = this.#members.mustFind(request);
+    this.#renewSession(member, nowMs);
+    if (this.#topicsVersion !== this.#deps.topics.version) this.#isOutdated = true;
+    if (this.#isOutdated) this.#maybeUpdateTarget(nowMs);
+    return member;
+  }
+
+  #sessionMsOf({ classic }: Member): number {
+    return classic?.sessionTimeoutMs ?? this.#sessionMs;
   }
 
   /** The session timeout. A member that sends no heartbeat within it is removed. */
@@ -580,9 +649,7 @@ export class ConsumerGroup implements Group {
       valueOf(GROUP_SETTINGS.consumerHeartbeatMs, this.#deps.settings?.() ?? {}),
       Math.floor(this.#sessionMs / 2),
     );
-    const partitions = new Set(
-      [...member.partitions.keys()].filter((partition) => member.target.has(partition)),
-    );
+    const partitions = new Set(assignmentOf(member));
     // A member that reports different partitions has missed a response.
     const hasMissed = owned !== null && !areSame(partitions, owned);
     const mustSend = hasMissed || member.lastSent === null || !areSame(partitions, member.lastSent);
@@ -681,9 +748,15 @@ export class ConsumerGroup implements Group {
   }
 }
 
+/** Returns the partitions that the member owns and may keep. */
+function assignmentOf({ partitions, target }: Member): PartitionId[] {
+  return [...partitions.keys()].filter((partition) => target.has(partition));
+}
+
 function newMember(info: MemberInfo): Member {
   return {
     ...infoOf(info),
+    classic: null,
     subscription: NO_SUBSCRIPTION,
     isVisible: null,
     topics: [],
@@ -692,33 +765,11 @@ function newMember(info: MemberInfo): Member {
     partitions: new Map(),
     target: new Set(),
     isWaiting: false,
+    isRevoking: false,
     lastSent: null,
     expiresMs: Infinity,
     revokeByMs: Infinity,
   };
-}
-
-/** Validates a heartbeat by the same rules as Kafka. @throws {GroupError} */
-export function validateHeartbeat(request: ConsumerHeartbeat): void {
-  const { assignor, epoch, instanceId, memberId, owned, pattern, rebalanceTimeoutMs, topics } =
-    request;
-  const problem = epoch < STATIC_LEAVE_EPOCH
-    ? `invalid member epoch ${epoch}`
-    : epoch !== JOIN_EPOCH && memberId === ""
-    ? "a member id is required"
-    : epoch === STATIC_LEAVE_EPOCH && instanceId === null
-    ? "an instance id is required to leave the group temporarily"
-    : epoch === JOIN_EPOCH && rebalanceTimeoutMs === null
-    ? "a rebalance timeout is required to join the group"
-    : epoch === JOIN_EPOCH && (owned === null || owned.length > 0)
-    ? "the list of owned partitions must be empty when joining the group"
-    : epoch === JOIN_EPOCH && topics === null && pattern === null
-    ? "topic names or a topic pattern are required to join the group"
-    : null;
-  if (problem !== null) throw new GroupError("invalidRequest", problem);
-  if (assignor === null || ASSIGNORS.some((name) => name === assignor)) return;
-  const text = `unsupported assignor ${assignor}: expected one of ${ASSIGNORS.join(", ")}`;
-  throw new GroupError("unsupportedAssignor", text);
 }
 
 function areSame<T>(a: ReadonlySet<T>, b: ReadonlySet<T>): boolean {

@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { partitionId, type SubscribedTopic } from "./assignor.ts";
+import { ConsumerGroup } from "./consumer_group.ts";
 import {
-  ConsumerGroup,
   type ConsumerHeartbeat,
   type HeartbeatResult,
   JOIN_EPOCH,
   LEAVE_EPOCH,
   STATIC_LEAVE_EPOCH,
-} from "./consumer_group.ts";
+} from "./consumer_heartbeat.ts";
 import { GroupError } from "./group_error.ts";
 
 const SESSION_MS = 45_000;

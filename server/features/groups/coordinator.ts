@@ -5,7 +5,7 @@
  * @module
  */
 
-import type { Clock, Timer } from "../../../world/mod.ts";
+import type { Clock } from "../../../world/mod.ts";
 import { SegmentOwner } from "./coordination/mod.ts";
 import {
   APPEND_BATCH_MESSAGES,
@@ -35,14 +35,13 @@ import {
   type Synced,
   type SyncRequest,
 } from "./classic_group.ts";
+import { ConsumerGroup, type SavedConsumers } from "./consumer_group.ts";
 import {
-  ConsumerGroup,
   type ConsumerHeartbeat,
   type HeartbeatResult,
   JOIN_EPOCH,
-  type SavedConsumers,
   validateHeartbeat,
-} from "./consumer_group.ts";
+} from "./consumer_heartbeat.ts";
 import {
   describeClassic,
   type DescribedGroup,
@@ -59,9 +58,16 @@ import {
   type Reply,
   type SaveCallback,
 } from "./group.ts";
-import { errorOf, GroupError, groupNotFound } from "./group_error.ts";
+import { errorOf, GroupError, groupNotFound, unknownMember } from "./group_error.ts";
 import { validateNames } from "./group_names.ts";
-import { type GroupCharge, GroupQuotas } from "./group_quotas.ts";
+import { GroupQuotas } from "./group_quotas.ts";
+import {
+  type AnyGroup,
+  convertedEntryOf,
+  entryOf,
+  type LoadedGroup,
+  requireKind,
+} from "./loaded_group.ts";
 import {
   type MembersReport,
   membersReport,
@@ -69,6 +75,12 @@ import {
   truncateReport,
 } from "./member_report.ts";
 import { commitOf, DELETED, type OffsetToCommit } from "./offset_commits.ts";
+import {
+  ClassicAdapter,
+  type ClassicProtocol,
+  downgradeGroup,
+  upgradeGroup,
+} from "./protocol_migration.ts";
 import { RebalanceLog } from "./rebalance_log.ts";
 import { ShareGroup, type ShareHeartbeat, type ShareHeartbeatResult } from "./share_group.ts";
 import { SkippedRecords } from "./skipped_records.ts";
@@ -109,21 +121,6 @@ export interface GroupCoordinatorDeps
   readonly forwardCommits: (group: string, commits: OffsetCommit[], owner: string) => Promise<void>;
 }
 
-type AnyGroup = ClassicGroup | ConsumerGroup | ShareGroup;
-type GroupOf<Kind extends GroupKind> = Extract<AnyGroup, { readonly kind: Kind }>;
-
-interface LoadedGroup extends GroupCharge {
-  readonly group: AnyGroup;
-  /** The user whose storage quota pays for the group's state records: the sender of its last request. */
-  quotaOwner: string;
-  /** Wall-clock time at which the group was created or last persisted. */
-  savedMs: number;
-  /** Number of state records in flight. */
-  saveCount: number;
-  timer: Timer | null;
-  timerMs: number;
-}
-
 /**
  * Owns all groups while this node is the coordinator. The broker and `GroupCalls` call it. Calls fail with
  * {@link NotLeaderError} on other nodes. A `segment` parameter restricts a call to that segment of the offsets topic;
@@ -162,11 +159,8 @@ export class GroupCoordinator implements GroupApi {
       writer: this.writer,
       emptySinceMs: (name) => {
         const loaded = this.#groups.get(name);
-        return loaded === undefined
-          ? 0
-          : loaded.group.isUnused && loaded.saveCount === 0
-          ? loaded.savedMs
-          : Infinity;
+        if (loaded === undefined) return 0;
+        return loaded.group.isUnused && loaded.saveCount === 0 ? loaded.savedMs : Infinity;
       },
       onExpired: (name) => this.#removeGroup(name),
     });
@@ -201,9 +195,9 @@ export class GroupCoordinator implements GroupApi {
     const { clientId, instanceId, memberId, protocols, protocolType } = request;
     const names = protocols.map(({ name }) => name);
     validateNames(groupId, [clientId, instanceId ?? "", protocolType, ...names]);
-    return this.#dispatch<"classic", Joined>(
+    return this.#dispatch<Joined>(
       { groupId, kind: "classic", caller, mayCreate: memberId === "", held: request.held },
-      (group, reply, nowMs) => group.join(request, reply, nowMs),
+      (group, reply, nowMs) => this.#classicProtocolOf(group).join(request, reply, nowMs),
     );
   }
 
@@ -218,9 +212,12 @@ export class GroupCoordinator implements GroupApi {
     const loaded = this.#groups.get(groupId)?.group;
     const patterns = loaded?.kind === "consumer" ? loaded.patterns : [];
     await this.#topics.prepare(pattern ? [...patterns, pattern] : patterns, caller);
-    return await this.#dispatch<"consumer", HeartbeatResult>(
+    return await this.#dispatch<HeartbeatResult>(
       { groupId, kind: "consumer", caller, mayCreate: epoch === JOIN_EPOCH },
-      (group, reply, nowMs) => group.heartbeat(request, reply, nowMs),
+      (group, reply, nowMs) => {
+        if (group.kind === "classic") group = this.#upgrade(group, request);
+        requireKind("consumer", group).heartbeat(request, reply, nowMs);
+      },
     );
   }
 
@@ -232,9 +229,9 @@ export class GroupCoordinator implements GroupApi {
     validateNames(groupId, [beat.memberId, beat.clientId, ...beat.topics ?? []]);
     const { queues } = this.#deps.metadata.state;
     const hasQueue = beat.topics?.some((topic) => queues.of(topic).has(groupId)) ?? false;
-    return this.#dispatch<"share", ShareHeartbeatResult>(
+    return this.#dispatch<ShareHeartbeatResult>(
       { groupId, kind: "share", caller, hasQueue, mayCreate: beat.epoch === JOIN_EPOCH },
-      (group, reply, nowMs) => reply(group.heartbeat(beat, nowMs)),
+      (group, reply, nowMs) => reply(requireKind("share", group).heartbeat(beat, nowMs)),
     );
   }
 
@@ -244,16 +241,39 @@ export class GroupCoordinator implements GroupApi {
     const isLeader = loaded?.kind === "classic" && loaded.leader === request.memberId;
     const held = isLeader ? undefined : request.held &&
       { ...request.held, bytes: request.held.bytes + request.assignments.length * ELEMENT_BYTES };
-    return this.#dispatch<"classic", Synced>(
+    return this.#dispatch<Synced>(
       { groupId, kind: "classic", held },
-      (group, reply, nowMs) => group.sync(request, reply, nowMs),
+      (group, reply, nowMs) => this.#classicProtocolOf(group).sync(request, reply, nowMs),
     );
   }
 
   heartbeat(groupId: string, request: MemberOfGeneration): Promise<void> {
-    return this.log.serve((nowMs) =>
-      requireKind("classic", this.#mustFind(groupId).group).heartbeat(request, nowMs)
-    );
+    return this.log.serve((nowMs) => {
+      const entry = this.#mustFind(groupId);
+      try {
+        this.#classicProtocolOf(entry.group).heartbeat(request, nowMs);
+      } finally {
+        // In a consumer protocol group, the heartbeat may start a rebalance timeout.
+        if (entry.group.kind === "consumer") this.#afterChange(entry);
+      }
+    });
+  }
+
+  #classicProtocolOf(group: AnyGroup): ClassicProtocol {
+    if (group.kind === "consumer") return new ClassicAdapter(group, this.#groupDepsOf(group.id));
+    return requireKind("classic", group);
+  }
+
+  /** Converts a classic group for a joining member of the consumer protocol. @throws {GroupError} */
+  #upgrade(group: ClassicGroup, joining: ConsumerHeartbeat): ConsumerGroup {
+    // The member's removal may have downgraded the group. This error makes it rejoin.
+    if (joining.epoch !== JOIN_EPOCH) {
+      throw unknownMember(group.id, joining.memberId);
+    }
+    const deps = this.#groupDepsOf(group.id);
+    const upgraded = upgradeGroup(group, { deps, joining, nowMs: this.#deps.clock.nowMs() });
+    this.#addGroup(convertedEntryOf(upgraded, this.#mustFind(group.id)));
+    return upgraded;
   }
 
   leave(groupId: string, members: readonly MemberIdentity[]): Promise<(unknown | null)[]> {
@@ -264,7 +284,7 @@ export class GroupCoordinator implements GroupApi {
         return Array(members.length).fill(errorOf(() => this.#mustFind(groupId)));
       }
       const results = members.map((member) => errorOf(() => entry.group.leave(member, nowMs)));
-      this.#scheduleTick(entry);
+      this.#afterChange(entry);
       return results;
     });
   }
@@ -581,16 +601,16 @@ export class GroupCoordinator implements GroupApi {
   }
 
   /** Passes a request to its group and resolves with the response. `mayCreate` allows creating a missing group. */
-  #dispatch<Kind extends GroupKind, T>(
+  #dispatch<T>(
     { caller = "", groupId, hasQueue = false, held, kind, mayCreate = false }: {
       groupId: string;
-      kind: Kind;
+      kind: GroupKind;
       caller?: string;
       hasQueue?: boolean;
       mayCreate?: boolean;
       held?: HeldRequest | undefined;
     },
-    request: (group: GroupOf<Kind>, reply: Reply<T>, nowMs: number) => void,
+    request: (group: AnyGroup, reply: Reply<T>, nowMs: number) => void,
   ): Promise<T> {
     return this.#serveGroup(
       groupId,
@@ -609,9 +629,10 @@ export class GroupCoordinator implements GroupApi {
           const response = new Promise<T>((resolve, reject) => {
             const reply = (result: T | Error) =>
               result instanceof Error ? reject(result) : resolve(result);
-            request(requireKind(kind, entry.group), reply, nowMs);
+            request(entry.group, reply, nowMs);
           });
-          this.#scheduleTick(entry);
+          // An upgrade replaces the entry.
+          this.#afterChange(this.#groups.get(groupId) ?? entry);
           return response;
         }),
     );
@@ -693,6 +714,7 @@ export class GroupCoordinator implements GroupApi {
       initialDelayMs,
       settings: () => metadata.state.queues.settings.get(groupId)?.settings,
       topics: this.#topics,
+      nameOf: this.#nameOf,
       format: () => metadata.state.format,
       newId: () => random.uuid(),
       onRebalance: this.rebalances.listenerOf(groupId),
@@ -713,10 +735,10 @@ export class GroupCoordinator implements GroupApi {
     done(this.#deps.clock.nowMs(), error);
     if (entry === undefined) return;
     entry.saveCount--;
-    this.#scheduleTick(entry);
+    this.#afterChange(entry);
   }
 
-  /** Writes only if the group is still the instance that this coordinator loaded or created. */
+  /** Writes only if the group is still the instance that this coordinator loaded, created or converted. */
   async #saveNow(entry: LoadedGroup | undefined, state: string): Promise<void> {
     if (entry === undefined) throw this.log.notOwnerError();
     const { group, group: { id: groupId }, quotaOwner } = entry;
@@ -738,8 +760,8 @@ export class GroupCoordinator implements GroupApi {
     return Math.max(0, Math.round(this.#deps.clock.wallMs()));
   }
 
-  /** Schedules the group's next tick. Heartbeats only postpone deadlines, so they don't need to call this. */
-  #scheduleTick(entry: LoadedGroup): void {
+  /** Unloads an unused group, downgrades one that has only classic members, and schedules the next tick. */
+  #afterChange(entry: LoadedGroup): void {
     const { clock } = this.#deps;
     const { group } = entry;
     if (this.#groups.get(group.id) !== entry) return;
@@ -747,6 +769,10 @@ export class GroupCoordinator implements GroupApi {
     if (group.isNew || (group.isUnused && isPersisted)) return this.#removeGroup(group.id);
     if (group.isUnused) this.#resize(group.id, 0);
     const nowMs = clock.nowMs();
+    if (group.kind === "consumer" && entry.saveCount === 0 && group.isAllClassic) {
+      const downgraded = downgradeGroup(group, { deps: this.#groupDepsOf(group.id), nowMs });
+      return this.#afterChange(this.#addGroup(convertedEntryOf(downgraded, entry)));
+    }
     const dueMs = Math.min(
       group.deadlineMs,
       group.hasPendingRequests ? nowMs + CHECK_MS : Infinity,
@@ -759,40 +785,14 @@ export class GroupCoordinator implements GroupApi {
       this.log.check();
       if (this.#groups.get(group.id) !== entry) return;
       group.tick(clock.nowMs());
-      this.#scheduleTick(entry);
+      this.#afterChange(entry);
     });
   }
 
   async #load(): Promise<void> {
     await this.#deps.committedOffsets.refresh();
     for (const groupId of this.#stored.withMembers) {
-      this.#scheduleTick(this.#addGroup(this.#restore(groupId)!));
+      this.#afterChange(this.#addGroup(this.#restore(groupId)!));
     }
   }
-}
-
-function entryOf(group: AnyGroup, charge: GroupCharge & { savedMs: number }): LoadedGroup {
-  return {
-    group,
-    ...charge,
-    quotaOwner: charge.owner,
-    saveCount: 0,
-    timer: null,
-    timerMs: Infinity,
-  };
-}
-
-/** Returns the group if it is of the requested kind. @throws {GroupError} */
-function requireKind<Kind extends GroupKind>(kind: Kind, group: AnyGroup): GroupOf<Kind> {
-  if (group.kind === kind) return group as GroupOf<Kind>;
-  if (kind === "share" || group.kind === "share") {
-    const text = `${group.id} is a ${group.kind} group: use a different id for a ${kind} group`;
-    throw new GroupError(kind === "classic" ? "inconsistentProtocol" : "unknownGroup", text);
-  }
-  const theirs = group.kind === "classic" ? "classic protocol" : "consumer protocol (KIP-848)";
-  const hint = `all members must leave before a client can join with group.protocol=${kind}`;
-  throw new GroupError(
-    kind === "classic" ? "inconsistentProtocol" : "unknownGroup",
-    `group ${group.id} uses the ${theirs}: ${hint}`,
-  );
 }

@@ -4,16 +4,15 @@
  * @module
  */
 
-import type { Assignor } from "./assignor.ts";
+import { parsePartitionName } from "../../metadata/mod.ts";
+import type { Assignor, PartitionId } from "./assignor.ts";
+import { assignedPartitions, type TopicPartitions } from "./embedded_protocol.ts";
 
 /** The group type: classic protocol, consumer protocol (KIP-848), or share group (KIP-932). */
 export type GroupKind = "classic" | "consumer" | "share";
 
 /** A group's state. `reconciling` means that members of a `consumer` group are converging to the target assignment. */
 export type GroupState = ClassicState | "reconciling";
-
-/** Partition indexes grouped by topic. Full partition names would make an RPC ten times as large. */
-export type TopicPartitions = readonly (readonly [topic: string, partitions: readonly number[]])[];
 
 /** A member with its assignment. */
 export interface GroupMember extends Readonly<MemberInfo> {
@@ -34,6 +33,15 @@ export interface ConsumerMember extends GroupMember {
   readonly pattern: string;
   /** The member's target assignment. */
   readonly target: TopicPartitions;
+  /** Set if the member uses the classic protocol. */
+  readonly classic?: ClassicDetails;
+}
+
+/** The additional attributes of a classic member in a consumer protocol group. */
+export interface ClassicDetails {
+  /** The names of the member's assignors, in order of preference. */
+  readonly protocols: readonly string[];
+  readonly sessionTimeoutMs: number;
 }
 
 /** A consumer protocol group (KIP-848). */
@@ -51,7 +59,7 @@ export interface DescribedShare {
   readonly kind: "share";
   readonly state: "empty" | "stable";
   readonly epoch: number;
-  readonly members: readonly Omit<ConsumerMember, "pattern" | "target">[];
+  readonly members: readonly Omit<ConsumerMember, "classic" | "pattern" | "target">[];
 }
 
 /** The description of a group of any kind, including its members. */
@@ -59,7 +67,6 @@ export type DescribedGroup = DescribedClassic | DescribedConsumers | DescribedSh
 
 /** The protocol type of classic consumer groups. Groups of other types assign resources other than partitions. */
 export const CONSUMER = "consumer";
-const DECODER = new TextDecoder();
 
 /** The member attributes that all group protocols share. */
 export interface MemberInfo {
@@ -110,53 +117,15 @@ export function describeClassic(record: SavedClassic, state: ClassicState): Desc
   return { ...record, state, members };
 }
 
-/**
- * Decodes an assignment in Kafka's `ConsumerProtocolAssignment` format, whose layout is the same in all versions.
- *
- * | bytes | field |
- * | ----- | ----- |
- * | 2 | version |
- * | 4 | number of topics. For each: |
- * | 2, n | name |
- * | 4, 4n | number of partitions, and each index |
- * | remainder | user data |
- *
- * Returns no partitions for malformed input, because the coordinator relays assignments without validating them.
- */
-export function assignedPartitions(assignment: Uint8Array): TopicPartitions {
-  return readTopics(assignment, (topic, int32) => {
-    const partitions: number[] = [];
-    for (let left = int32(); left > 0; left--) partitions.push(int32());
-    return [topic, partitions] as const;
-  });
-}
+/** Returns a partition's name, or `null` if its topic was deleted. */
+export type PartitionNamer = (partition: PartitionId) => string | null;
 
-/** Decodes the topics of a subscription. The format is that of an assignment, without the partitions. */
-export function subscribedTopics(subscription: Uint8Array): string[] {
-  return readTopics(subscription, (topic) => topic);
-}
-
-function readTopics<T>(
-  bytes: Uint8Array,
-  read: (topic: string, int32: () => number) => T,
-): T[] {
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  const found: T[] = [];
-  let at = 2;
-  const int32 = () => view.getInt32((at += 4) - 4);
-  try {
-    for (let topics = int32(); topics > 0; topics--) {
-      const nameBytes = view.getInt16(at);
-      // The input is untrusted. A negative length would move the position backwards and block the node for hours.
-      if (nameBytes <= 0) return [];
-      const end = at + 2 + nameBytes;
-      const topic = DECODER.decode(bytes.subarray(at + 2, end));
-      at = end;
-      found.push(read(topic, int32));
-    }
-    return found;
-  } catch (error) {
-    if (error instanceof RangeError) return [];
-    throw error;
-  }
+/** Groups partitions by topic name, and omits those of deleted topics. */
+export function groupByTopic(
+  partitions: Iterable<PartitionId>,
+  nameOf: PartitionNamer,
+): TopicPartitions {
+  const names = Array.from(partitions, nameOf).filter((name) => name !== null);
+  const topics = Map.groupBy(names.map(parsePartitionName), ({ topic }) => topic);
+  return Array.from(topics, ([topic, each]) => [topic, each.map(({ index }) => index)]);
 }

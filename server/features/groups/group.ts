@@ -6,8 +6,14 @@
 
 import { highestUse, type Limit } from "../../metrics/mod.ts";
 import type { PartitionId } from "./assignor.ts";
-import type { DescribedGroup, GroupKind, GroupState, MemberInfo } from "./described_group.ts";
-import { GroupError } from "./group_error.ts";
+import type {
+  DescribedGroup,
+  GroupKind,
+  GroupState,
+  MemberInfo,
+  PartitionNamer,
+} from "./described_group.ts";
+import { GroupError, unknownMember } from "./group_error.ts";
 import type { RebalanceListener } from "./rebalance_log.ts";
 
 /** Maximum number of members in a group. */
@@ -36,6 +42,9 @@ export function infoOf(
 ): MemberInfo {
   return { id, instanceId, clientId, clientHost, rebalanceTimeoutMs };
 }
+
+/** Returns whether a user may describe a topic. Filters are compared by identity: changed ACLs need a new filter. */
+export type TopicFilter = (topic: string) => boolean;
 
 /** A response callback. It is called once, possibly after a long delay. */
 export type Reply<T> = (result: T | Error) => void;
@@ -89,8 +98,8 @@ export interface Group {
   tick(nowMs: number): void;
   /** Fails all pending requests, because the group moves to another coordinator. */
   close(reason: Error): void;
-  /** Describes the group and its members. `nameOf` returns a partition's name, or `null` if its topic was deleted. */
-  describe(nameOf: (partition: PartitionId) => string | null): DescribedGroup;
+  /** Describes the group and its members. */
+  describe(nameOf: PartitionNamer): DescribedGroup;
 }
 
 /** Declares the limit {@link MEMBERS_MAX}. Its usage is the size of the largest group. */
@@ -147,7 +156,7 @@ export class GroupMembers<
     }
     const member = this.get(memberId);
     if (member !== undefined && (instanceId === null || instance !== undefined)) return member;
-    throw new GroupError("unknownMember", `member ${memberId} is not in group ${this.#groupId}`);
+    throw unknownMember(this.#groupId, memberId);
   }
 
   /** Like {@link mustFind}, for LeaveGroup, in which a static member may send only its instance id. */

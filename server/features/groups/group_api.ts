@@ -5,7 +5,7 @@
  */
 
 import type { Joined, JoinRequest, Synced, SyncRequest } from "./classic_group.ts";
-import type { ConsumerHeartbeat, HeartbeatResult } from "./consumer_group.ts";
+import type { ConsumerHeartbeat, HeartbeatResult } from "./consumer_heartbeat.ts";
 import type { Group, MemberIdentity, MemberOfGeneration } from "./group.ts";
 import type { OffsetToCommit } from "./offset_commits.ts";
 import type { CommittedGroupOffset } from "./offsets/mod.ts";

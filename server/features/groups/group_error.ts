@@ -58,6 +58,16 @@ export function groupNotFound(groupId: string): GroupError {
   return new GroupError("unknownGroup", `group ${groupId} not found`);
 }
 
+/** Returns the error for a member that isn't in the group. */
+export function unknownMember(groupId: string, memberId: string): GroupError {
+  return new GroupError("unknownMember", `member ${memberId} is not in group ${groupId}`);
+}
+
+/** Returns the error that makes a classic member rejoin. */
+export function rebalancing(): GroupError {
+  return new GroupError("rebalancing", "the group is rebalancing: rejoin the group");
+}
+
 /** Converts a failure to persist a group into the error for its members. */
 export function toPersistError(error: unknown): Error {
   if (error instanceof GroupError || error instanceof NotLeaderError) return error;

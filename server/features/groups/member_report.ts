@@ -6,7 +6,8 @@
  */
 
 import type { GroupReport } from "../../common/mod.ts";
-import type { DescribedGroup, TopicPartitions } from "./described_group.ts";
+import type { DescribedGroup } from "./described_group.ts";
+import type { TopicPartitions } from "./embedded_protocol.ts";
 
 /**
  * Maximum size of one group's members in a report, in characters of JSON. The UTF-8 encoding is at most three times

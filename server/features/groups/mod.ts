@@ -2,7 +2,8 @@
  * Consumer groups. `classic_group.ts` implements Kafka's classic protocol, `consumer_group.ts` the consumer protocol
  * (KIP-848), and `share_group.ts` the membership of share groups (KIP-932). `coordinator.ts` serves all groups on the
  * leader of the offsets topic, and `group_calls.ts` calls it from any node. `offsets/` stores committed offsets, and
- * `coordination/` elects the coordinator. Uses `metadata`, `partitions`, `quotas`, `records`, `replication` and `rpc`.
+ * `coordination/` elects the coordinator. `protocol_migration.ts` lets a group have classic and KIP-848 members.
+ * Uses `metadata`, `partitions`, `quotas`, `records`, `replication` and `rpc`.
  *
  * @module
  */
@@ -10,9 +11,11 @@
 export * from "./classic_group.ts";
 export * from "./assignor.ts";
 export * from "./consumer_group.ts";
+export * from "./consumer_heartbeat.ts";
 export * from "./coordinator.ts";
 export * from "./coordinator_calls.ts";
 export * from "./described_group.ts";
+export * from "./embedded_protocol.ts";
 export { isNonMember, type MemberOfGeneration, NON_MEMBER, type Reply } from "./group.ts";
 export * from "./group_error.ts";
 export * from "./member_report.ts";

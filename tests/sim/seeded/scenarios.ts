@@ -389,6 +389,8 @@ export const SCENARIOS = {
   groups: { ...GROUP_LOAD, groupMembers: 4, groupProtocol: "classic" },
   /** The same scenario with the KIP-848 group protocol. */
   consumerGroups: { ...GROUP_LOAD, groupMembers: 4, groupProtocol: "consumer" },
+  /** The same scenario with members of both protocols, so the group is upgraded and downgraded. */
+  mixedGroups: { ...GROUP_LOAD, groupMembers: 4, groupProtocol: "mixed" },
   /**
    * A topic with few keys is compacted continuously (compaction_load.ts). No clock skew, because tombstones expire by time.
    */
@@ -538,6 +540,7 @@ export const ON_DEMAND: ReadonlySet<string> = new Set([
   "compaction",
   "fullDisks",
   "lastRelease",
+  "mixedGroups",
   "lateAppends",
   "nextBuild",
   "queues",

@@ -11,8 +11,8 @@ import type { Encodable } from "../codec/mod.ts";
 import { api, KafkaError, OPERATIONS_UNKNOWN } from "./api.ts";
 import { describeEachGroup, GROUP_STATES } from "./describe_groups.ts";
 
-/** The `memberType` of a member that uses the consumer protocol. */
-const CONSUMER_MEMBER = 1;
+/** The `memberType` of each protocol (KIP-1099). */
+const MEMBER_TYPES = { classic: 0, consumer: 1 };
 
 /** A member's assigned partitions. */
 export const ASSIGNMENT = {
@@ -72,7 +72,7 @@ export const ConsumerGroupDescribe = api({
         subscribedTopicRegex: member.pattern,
         assignment: await assignmentOf(member.partitions, call.broker),
         targetAssignment: await assignmentOf(member.target, call.broker),
-        memberType: CONSUMER_MEMBER,
+        memberType: member.classic === undefined ? MEMBER_TYPES.consumer : MEMBER_TYPES.classic,
       }))),
     };
   }));

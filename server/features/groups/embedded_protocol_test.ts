@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { assignedPartitions } from "./described_group.ts";
+import { assignedPartitions } from "./embedded_protocol.ts";
 
 Deno.test("assignedPartitions() decodes a Java consumer's assignment, and ignores malformed input", () => {
   // logs: partitions 0 and 3, followed by empty user data

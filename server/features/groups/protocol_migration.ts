@@ -1,0 +1,288 @@
+/**
+ * Online migration between the classic protocol and the consumer protocol (KIP-848). Pure.
+ *
+ * A group is a {@link ConsumerGroup} while at least one member uses the consumer protocol. {@link upgradeGroup} and
+ * {@link downgradeGroup} convert it. In between, {@link ClassicAdapter} translates the requests of classic members:
+ *
+ * | request | meaning in the consumer protocol |
+ * | ------- | -------------------------------- |
+ * | JoinGroup | a heartbeat with the subscription and the owned partitions. The generation is the member epoch |
+ * | SyncGroup | fetches the assignment. No member is the group leader |
+ * | Heartbeat | renews the session. REBALANCE_IN_PROGRESS asks for the next JoinGroup |
+ *
+ * @module
+ */
+
+import { type PartitionId, partitionId } from "./assignor.ts";
+import {
+  ClassicGroup,
+  type ClassicGroupDeps,
+  type Joined,
+  type JoinRequest,
+  type MigratingMember,
+  type Protocol,
+  type Synced,
+  type SyncRequest,
+  validateSessionTimeout,
+} from "./classic_group.ts";
+import {
+  ConsumerGroup,
+  type ConsumerGroupDeps,
+  type GroupTopics,
+  type SavedConsumer,
+} from "./consumer_group.ts";
+import { type ConsumerHeartbeat, JOIN_EPOCH } from "./consumer_heartbeat.ts";
+import {
+  type ClassicDetails,
+  CONSUMER,
+  groupByTopic,
+  type PartitionNamer,
+} from "./described_group.ts";
+import {
+  decodeAssignment,
+  decodeSubscription,
+  type EmbeddedSubscription,
+  encodeAssignment,
+  encodeSubscription,
+  type TopicPartitions,
+} from "./embedded_protocol.ts";
+import { GROUP_BYTES_MAX, infoOf, type MemberOfGeneration, type Reply } from "./group.ts";
+import { GroupError, rebalancing, unknownMember } from "./group_error.ts";
+import { NAME_CHARS_MAX } from "./group_names.ts";
+
+/** The first metadata version in which a consumer protocol group's record may have classic members. */
+const MIGRATION_FORMAT = 3;
+const FINALIZE_HINT = "members of both protocols can share a group after " +
+  "walrus cli upgrade finalize. Until then, stop all members first";
+
+/** Maximum total length of a member's assignor names. The group's record contains them for each member. */
+const PROTOCOL_NAMES_CHARS_MAX = 200;
+
+/** Maximum length of an issued member id: a client id, a UUID and an epoch. */
+const MEMBER_ID_CHARS_MAX = NAME_CHARS_MAX + 50;
+
+/** Assignors that need no user data in assignments. librdkafka copies the subscription's user data there. */
+const STICKY_ASSIGNORS: readonly string[] = ["sticky", "cooperative-sticky"];
+
+/** Dependencies of a group that may change its protocol. */
+export type MigrationDeps = ClassicGroupDeps & ConsumerGroupDeps & {
+  readonly nameOf: PartitionNamer;
+};
+
+/** The requests that only classic members send. */
+export type ClassicProtocol = Pick<ClassicGroup, "heartbeat" | "join" | "sync">;
+
+/**
+ * Converts a classic group, so that the sender of `joining` can join it. Members keep their partitions, and their
+ * generation becomes their epoch. The group epoch is newer, so they all rejoin.
+ *
+ * @throws {GroupError} if the group can't be converted, or has no room for the new member. It is then unchanged.
+ */
+export function upgradeGroup(
+  group: ClassicGroup,
+  { deps, joining, nowMs }: { deps: MigrationDeps; joining: ConsumerHeartbeat; nowMs: number },
+): ConsumerGroup {
+  if (group.memberCount > 0 && group.protocolType !== CONSUMER) {
+    throw notConvertible(group, `its protocol type is ${group.protocolType}. Use another group id`);
+  }
+  if (deps.format() < MIGRATION_FORMAT) throw notConvertible(group, FINALIZE_HINT);
+  const decoded = group.exportMembers().map((member) => decodeMember(group, member));
+
+  // ⛔ A cooperative member consumes a partition until it has revoked it. Meanwhile the partition is in no assignment,
+  // but still in that member's subscription.
+  const owners = new Map<PartitionId, MigratingMember>();
+  for (const { assigned, member } of decoded) {
+    for (const partition of idsOf(assigned, deps.topics)) owners.getOrInsert(partition, member);
+  }
+  for (const { member, owned } of decoded) {
+    for (const partition of idsOf(owned, deps.topics)) owners.getOrInsert(partition, member);
+  }
+  const partitionsByOwner = Map.groupBy(owners.keys(), (partition) => owners.get(partition));
+
+  const members = decoded.map(({ member, topics }): SavedConsumer => ({
+    ...infoOf(member),
+    classic: detailsOf(member),
+    topics,
+    pattern: "",
+    assignor: "",
+    epoch: member.generation,
+    partitions: (partitionsByOwner.get(member) ?? []).map((id) => [id, member.generation]),
+  }));
+  const epoch = group.generation + 1;
+  const upgraded = ConsumerGroup.restore(deps, { kind: "consumer", epoch, members }, nowMs);
+  upgraded.requireCapacityFor(joining);
+  group.close(rebalancing());
+  return upgraded;
+}
+
+/**
+ * Converts a group that has only classic members, and starts a rebalance, which elects a leader. Nothing is persisted
+ * until that rebalance ends. After a failover, the next coordinator repeats the conversion.
+ */
+export function downgradeGroup(
+  group: ConsumerGroup,
+  { deps, nowMs }: { deps: MigrationDeps; nowMs: number },
+): ClassicGroup {
+  const members = group.describe(deps.nameOf).members.map((member): MigratingMember => {
+    const { protocols, sessionTimeoutMs } = member.classic!;
+    const metadata = encodeSubscription({ topics: member.topics, owned: member.partitions });
+    return {
+      ...infoOf(member),
+      sessionTimeoutMs,
+      generation: member.epoch,
+      protocols: protocols.map((name) => ({ name, metadata })),
+      assignment: encodeAssignment(member.partitions),
+    };
+  });
+  return ClassicGroup.fromMembers(deps, { generation: group.generation, members, nowMs });
+}
+
+/** Serves the classic members of a consumer protocol group. It has no state. The coordinator calls it. */
+export class ClassicAdapter implements ClassicProtocol {
+  readonly #group: ConsumerGroup;
+  readonly #deps: MigrationDeps;
+
+  constructor(group: ConsumerGroup, deps: MigrationDeps) {
+    this.#group = group;
+    this.#deps = deps;
+  }
+
+  /** Responds as soon as the member's new state is durable. It waits for no other member. */
+  join(request: JoinRequest, reply: Reply<Joined>, nowMs: number): void {
+    validateSessionTimeout(request);
+    if (this.#group.isUnused) throw unknownMember(this.#group.id, request.memberId);
+    const { owned, topics } = this.#requireSubscription(request);
+    const classic = detailsOf(request);
+    const heartbeat: ConsumerHeartbeat = {
+      memberId: this.#requireMemberId(request, owned),
+      instanceId: request.instanceId,
+      clientId: request.clientId,
+      clientHost: request.clientHost,
+      rebalanceTimeoutMs: request.rebalanceTimeoutMs,
+      epoch: JOIN_EPOCH,
+      // ⛔ An assignment would reveal that a topic exists.
+      topics: topics.filter((topic) => request.isVisible?.(topic) ?? true),
+      pattern: "",
+      assignor: null,
+      owned: idsOf(owned, this.#deps.topics),
+      classic,
+    };
+    this.#group.heartbeat(heartbeat, (result) => {
+      if (result instanceof Error) return reply(result);
+      reply({
+        memberId: result.memberId,
+        generation: result.epoch,
+        protocolType: CONSUMER,
+        protocol: classic.protocols[0]!,
+        leader: "",
+        members: [],
+        skipAssignment: false,
+      });
+    }, nowMs);
+  }
+
+  sync(request: SyncRequest, reply: Reply<Synced>, nowMs: number): void {
+    const { protocols } = this.#group.requireClassicDetails(request);
+    // A member that joined before the conversion names the protocol that the classic group selected.
+    const protocol = request.protocol ?? protocols[0]!;
+    if ((request.protocolType ?? CONSUMER) !== CONSUMER || !protocols.includes(protocol)) {
+      throw this.#inconsistentProtocol(`the member joined with ${protocols.join(", ")}`);
+    }
+    this.#group.syncClassic(request, (result) => {
+      if (result instanceof Error) return reply(result);
+      const assignment = encodeAssignment(groupByTopic(result, this.#deps.nameOf));
+      reply({ protocolType: CONSUMER, protocol, assignment });
+    }, nowMs);
+  }
+
+  heartbeat(request: MemberOfGeneration, nowMs: number): void {
+    this.#group.heartbeatClassic(request, nowMs);
+  }
+
+  #requireSubscription({ protocols, protocolType }: JoinRequest): EmbeddedSubscription {
+    if (this.#deps.format() < MIGRATION_FORMAT) throw this.#inconsistentProtocol(FINALIZE_HINT);
+    const subscription = protocolType === CONSUMER ? subscriptionOf(protocols) : null;
+    if (subscription === null) throw this.#inconsistentProtocol("only consumers can join");
+    // After a downgrade, the members need a common assignor.
+    const members = this.#group.classicMembers;
+    if (!protocols.some(({ name }) => members.every((each) => each.protocols.includes(name)))) {
+      throw this.#inconsistentProtocol("its classic members must have an assignor in common");
+    }
+    return subscription;
+  }
+
+  /**
+   * Returns the id with which the member joins.
+   *
+   * ⛔ A cooperative member must learn that it was removed. Otherwise it could get a partition back, and continue at
+   * its old position. So an unknown member that owns partitions needs an id from the current group epoch.
+   */
+  #requireMemberId(request: JoinRequest, owned: TopicPartitions): string {
+    const { clientId, instanceId, memberId } = request;
+    const epochSuffix = `-${this.#group.generation}`;
+    if (memberId === "") {
+      const id = `${instanceId ?? clientId}-${this.#deps.newId()}${epochSuffix}`;
+      if (instanceId !== null || !request.supportsMemberIdRequired) return id;
+      const text = "a member id is required: rejoin with the assigned id";
+      throw new GroupError("memberIdRequired", text, { memberId: id });
+    }
+    const ownsNothing = owned.every(([, indexes]) => indexes.length === 0);
+    const mayBeNew = instanceId === null && memberId.length <= MEMBER_ID_CHARS_MAX &&
+      (ownsNothing || memberId.endsWith(epochSuffix));
+    if (!mayBeNew) this.#group.mustContain(request);
+    return memberId;
+  }
+
+  #inconsistentProtocol(reason: string): GroupError {
+    const text = `group ${this.#group.id} uses the consumer protocol (KIP-848): ${reason}`;
+    return new GroupError("inconsistentProtocol", text);
+  }
+}
+
+/** @throws {GroupError} if the coordinator can't take over the work of the member's assignor. */
+function decodeMember(group: ClassicGroup, member: MigratingMember) {
+  const subscription = subscriptionOf(member.protocols);
+  const assignment = decodeAssignment(member.assignment);
+  if (subscription === null || assignment === null) {
+    const reason = `member ${member.id} has a malformed subscription or assignment. Stop it first`;
+    throw notConvertible(group, reason);
+  }
+  if (assignment.hasUserData && !STICKY_ASSIGNORS.includes(group.protocol)) {
+    const reason = `it uses the custom assignor ${group.protocol}. Change to a default one first`;
+    throw notConvertible(group, reason);
+  }
+  return { member, ...subscription, assigned: assignment.partitions };
+}
+
+/** Decodes the first protocol's subscription, as Kafka does. Returns `null` if it is missing, malformed or too large. */
+function subscriptionOf([first]: readonly Protocol[]): EmbeddedSubscription | null {
+  if (first === undefined || first.metadata.length > GROUP_BYTES_MAX) return null;
+  return decodeSubscription(first.metadata);
+}
+
+/** @throws {GroupError} if the assignor names are too long to persist. */
+function detailsOf(member: Pick<JoinRequest, "protocols" | "sessionTimeoutMs">): ClassicDetails {
+  const protocols = member.protocols.map(({ name }) => name);
+  if (JSON.stringify(protocols).length > PROTOCOL_NAMES_CHARS_MAX) {
+    const text = `a member's assignor names exceed ${PROTOCOL_NAMES_CHARS_MAX} characters: ` +
+      "configure fewer assignors before you change group.protocol";
+    throw new GroupError("full", text);
+  }
+  return { protocols, sessionTimeoutMs: member.sessionTimeoutMs };
+}
+
+/** Returns the ids of those partitions that exist. */
+function idsOf(partitions: TopicPartitions, topics: GroupTopics): PartitionId[] {
+  return partitions.flatMap(([name, indexes]) => {
+    const topic = topics.find(name);
+    if (topic === undefined) return [];
+    const existing = new Set(indexes.filter((index) => index >= 0 && index < topic.partitions));
+    return Array.from(existing, (index) => partitionId(topic.id, index));
+  });
+}
+
+/** Kafka responds with GROUP_ID_NOT_FOUND in these cases. */
+function notConvertible({ id }: ClassicGroup, reason: string): GroupError {
+  const text = `classic group ${id} can't change to group.protocol=consumer: ${reason}`;
+  return new GroupError("unknownGroup", text);
+}
