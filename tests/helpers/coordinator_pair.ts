@@ -84,7 +84,7 @@ export class Pair {
     const partitionNow = (name: string) => ({
       name,
       index: parsePartitionName(name).index,
-      topic: this.metadata.state.topics.get("t"),
+      topic: this.metadata.state.topics.get("t")!,
       topicEpoch: this.topicEpoch,
       segments: name === INTERNAL_OFFSETS_TOPIC ? this.#segments : [{ baseOffset: 0 }],
       deleteRecordsOffset: 0,

@@ -255,6 +255,11 @@ export class ClassicGroup implements Group {
     return [...this.#members.values()].some(isWaiting);
   }
 
+  /** See {@link GroupMembers.unconfirmedIds}. */
+  get unconfirmedIds(): Set<string> {
+    return this.#members.unconfirmedIds;
+  }
+
   get memberCount(): number {
     return this.#members.size;
   }

@@ -212,6 +212,11 @@ export class ConsumerGroup implements Group {
     return this.#waiting.length > 0;
   }
 
+  /** See {@link GroupMembers.unconfirmedIds}. */
+  get unconfirmedIds(): Set<string> {
+    return this.#members.unconfirmedIds;
+  }
+
   get memberCount(): number {
     return this.#members.size;
   }

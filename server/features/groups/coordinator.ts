@@ -657,6 +657,7 @@ export class GroupCoordinator implements GroupApi {
     const group = state.kind === "consumer"
       ? ConsumerGroup.restore(deps, state, nowMs)
       : ClassicGroup.restore(deps, state, nowMs);
+    for (const { id } of state.members) group.unconfirmedIds.add(id);
     return entryOf(group, {
       owner,
       memberBytes: record.metadata.length,

@@ -3,7 +3,7 @@ import { Pair, TOPIC_ID } from "../../../tests/helpers/coordinator_pair.ts";
 import { fake } from "../../../tests/helpers/fake.ts";
 import { NotLeaderError, OffsetOutOfRangeError } from "../../common/mod.ts";
 import { OFFSET_BYTES } from "./offsets/mod.ts";
-import { type TopicInfo } from "../../metadata/mod.ts";
+import type { TopicInfo } from "../../metadata/mod.ts";
 import type { JoinRequest } from "./classic_group.ts";
 import { NON_MEMBER } from "./group.ts";
 import { NAME_CHARS_MAX } from "./group_names.ts";

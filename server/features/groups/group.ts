@@ -126,6 +126,16 @@ export class GroupMembers<
   /** Static members by instance id. */
   readonly #instances: Map<string, Member> = new Map();
 
+  /**
+   * The ids of restored members that haven't contacted this coordinator yet. They fence no other instance, because
+   * fencing ends a client, and the record may be older than that instance:
+   *
+   * 1. A static member restarts during a classic rebalance, and gets a new member id.
+   * 2. The coordinator fails before the rebalance is persisted.
+   * 3. The next coordinator restores the old id. The member must rejoin.
+   */
+  readonly unconfirmedIds: Set<string> = new Set();
+
   constructor(groupId: string) {
     super();
     this.#groupId = groupId;
@@ -138,6 +148,7 @@ export class GroupMembers<
 
   remove(member: Member): void {
     this.delete(member.id);
+    this.unconfirmedIds.delete(member.id);
     if (member.instanceId !== null) this.#instances.delete(member.instanceId);
   }
 
@@ -150,10 +161,12 @@ export class GroupMembers<
   mustFind({ instanceId, memberId }: MemberIdentity): Member {
     const instance = this.withInstanceId(instanceId);
     if (instance !== undefined && instance.id !== memberId) {
+      if (this.unconfirmedIds.has(instance.id)) throw unknownMember(this.#groupId, memberId);
       const text = `member ${memberId} of group ${this.#groupId} was fenced: ` +
         `instance id ${instanceId} now belongs to another member`;
       throw new GroupError("fencedInstance", text);
     }
+    this.unconfirmedIds.delete(memberId);
     const member = this.get(memberId);
     if (member !== undefined && (instanceId === null || instance !== undefined)) return member;
     throw unknownMember(this.#groupId, memberId);

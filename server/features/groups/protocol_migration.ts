@@ -111,6 +111,7 @@ export function upgradeGroup(
   const epoch = group.generation + 1;
   const upgraded = ConsumerGroup.restore(deps, { kind: "consumer", epoch, members }, nowMs);
   upgraded.requireCapacityFor(joining);
+  for (const id of group.unconfirmedIds) upgraded.unconfirmedIds.add(id);
   group.close(rebalancing());
   return upgraded;
 }
@@ -134,7 +135,10 @@ export function downgradeGroup(
       assignment: encodeAssignment(member.partitions),
     };
   });
-  return ClassicGroup.fromMembers(deps, { generation: group.generation, members, nowMs });
+  const { generation } = group;
+  const downgraded = ClassicGroup.fromMembers(deps, { generation, members, nowMs });
+  for (const id of group.unconfirmedIds) downgraded.unconfirmedIds.add(id);
+  return downgraded;
 }
 
 /** Serves the classic members of a consumer protocol group. It has no state. The coordinator calls it. */
