@@ -77,17 +77,15 @@ export class Fetcher {
     });
     const isActive = ({ copy }: Requested) =>
       !isPaused() && !copy.isStopped && rate.delayMs < WAIT_MS;
-    const isValid = ({ copy, source }: Requested) => copy.validEpoch === source.leaderEpoch;
     let hasBacklog = false;
     try {
       await this.#probe(
         all.filter((each) => !isActive(each) && startMs - each.copy.heardMs >= PROBE_INTERVAL_MS),
       );
-      await this.#validate(all.filter((each) => isActive(each) && !isValid(each)));
-      const ready = all.filter((each) =>
-        isActive(each) && isValid(each) && isCurrent(each) && each.copy.pending < PENDING_MAX &&
-        each.copy.isLoaded && each.copy.segment.writer.isActiveLeader
+      await this.#validate(
+        all.filter((each) => isActive(each) && each.copy.phase === "validatingEpoch"),
       );
+      const ready = all.filter((each) => isActive(each) && isCurrent(each) && canFetch(each.copy));
       if (ready.length > 0) hasBacklog = await this.#fetch(this.#select(ready));
     } catch (error) {
       for (const { copy } of all.filter(isCurrent)) copy.fail((error as Error).message);
@@ -103,12 +101,12 @@ export class Fetcher {
     const suspect = ready.find(({ copy }) => this.#suspects.delete(copy));
     if (suspect !== undefined) return [suspect];
     this.#suspects.clear();
-    const selected = ready.sort((a, b) => a.copy.servedAt - b.copy.servedAt).slice(
+    const selected = ready.sort((a, b) => a.copy.servedMs - b.copy.servedMs).slice(
       0,
       PARTITIONS_MAX,
     );
     if (selected.length < ready.length) {
-      for (const { copy } of selected) copy.servedAt = this.#deps.context.clock.nowMs();
+      for (const { copy } of selected) copy.servedMs = this.#deps.context.clock.nowMs();
     }
     return selected;
   }
@@ -126,7 +124,7 @@ export class Fetcher {
       all.filter(isCurrent),
       (each) => hasEpoch(each) ? "known" : "unknown",
     );
-    for (const { copy, source } of unknown) copy.validEpoch = source.leaderEpoch;
+    for (const { copy } of unknown) copy.skipEpochValidation();
     if (known.length === 0) return;
     const ends = await this.#deps.source.epochEnds(
       known.map(({ copy, source }) => ({ source, epoch: copy.epochToValidate })),
@@ -179,7 +177,7 @@ export class Fetcher {
       for (const [each, fetched] of successes(partitions, results, isOutOfRange)) {
         const request = { offset: each.offset, sentMs, answeredMs, isFirst };
         isFirst &&= fetched.records.length === 0;
-        if (!await each.copy.accepts(fetched, request)) {
+        if (!await each.copy.verifyResponse(fetched, request)) {
           continue;
         }
         if (fetched.records.length > 0) {
@@ -220,7 +218,7 @@ export class Fetcher {
     return this.#append(requested, async (copied) => {
       await copied.add(fetched, { skipsUnreadable: copy.stop?.cause === "unreadable" });
       rate.add({ bytes: fetched.records.length, records: copied.end.offset - offset });
-      if (copied.end.offset > offset) copy.servedAt = clock.nowMs();
+      if (copied.end.offset > offset) copy.servedMs = clock.nowMs();
       if (copied.unreadable !== null) copy.onUnreadable(copied.unreadable);
     });
   }
@@ -296,6 +294,11 @@ function requireWholeBatch(results: readonly OrError<SourceRecords>[]): void {
   if (all.length > 0 && all.every((records) => wholeBatchesIn(records).next().done)) {
     throw new MalformedError("the source's response has only incomplete batches");
   }
+}
+
+function canFetch({ pendingAppends, phase, segment }: PartitionCopy): boolean {
+  const needsRecords = phase === "comparing" || phase === "copying";
+  return needsRecords && pendingAppends < PENDING_MAX && segment.writer.isActiveLeader;
 }
 
 /** Whether a response still applies. The source's leader may have changed, or an append may have failed. */

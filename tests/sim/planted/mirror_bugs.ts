@@ -101,7 +101,7 @@ export const PLANTED_MIRROR_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   mirrorSkipsSilently: foundBy({ file: COPY, filter: "has deleted" }, {
     rule: "MR4: only an operator accepts a loss",
-    file: `${MIRROR}partition_copy.ts`,
+    file: `${MIRROR}copy_stops.ts`,
     from: "stop?.cause === cause",
     to: "true",
   }),
