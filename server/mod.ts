@@ -6,7 +6,7 @@
  *
  * | layer | responsibility |
  * | ----- | -------------- |
- * | `start_node.ts`, `node.ts`, `services.ts` | life cycle and wiring |
+ * | `start_node.ts`, `node.ts`, `services.ts`, `wiring/` | life cycle and wiring |
  * | `protocols/` | Kafka, HTTP and text sessions: bytes to broker calls and back |
  * | `auth/` | authentication, ACLs and the audit log, as a wrapper around the broker |
  * | `broker/` | the typed, protocol-independent interface for clients |

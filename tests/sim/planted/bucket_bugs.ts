@@ -32,8 +32,8 @@ function restorableBug(rule: string, filter: string, ...edits: Edit[]): PlantedB
 /** The planted bugs of this file, by name. */
 export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
   bucketVotes: bug("rule 1: the bucket never votes", "Rule 1:", {
-    file: "server/services.ts",
-    from: "    const failover = this.#failover = new Failover({",
+    file: "server/wiring/replication.ts",
+    from: "const failover = new Failover({",
     to: `const { fence } = link;
       link.fence = (node, target) => fence(node, target).catch(async () => {
         const newest = (await bucketCode.listRestorePoints(bucket.objects.store, base.clusterId)).at(-1);
@@ -42,7 +42,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
         const end = { length: second.position, entries: second.offset, bytes, extraBytes: 0 };
         return { ...end, isCertain: true, cursor: null, listsFrom: null, transactions: null };
       });
-      const failover = this.#failover = new Failover({`,
+      const failover = new Failover({`,
   }),
   uncommittedUploaded: bug("rule 2: only committed records are uploaded", "Rule 2:", {
     file: "server/features/backup/backup.ts",
