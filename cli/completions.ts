@@ -34,9 +34,7 @@ function fileFlagsOf(program: Command): string[] {
 }
 
 function commandWordsOf(command: Command, path: string): CommandWords[] {
-  const flags = command.options.filter((option) => !option.hidden).flatMap(({ long }) =>
-    long ?? []
-  );
+  const flags = command.options.flatMap(({ long }) => long ?? []);
   const choices = command.registeredArguments.flatMap((argument) => argument.argChoices ?? []);
   const names = command.commands.map((child) => child.name());
   const own = { path, words: [...names, ...choices, ...flags, "--help"] };

@@ -23,11 +23,6 @@ async function run(...args: string[]): Promise<{ code: number; out: string; erro
   return { code, ...said };
 }
 
-/** Maximum length of a command's help, so that it fits on one screen. */
-const HELP_LINES_MAX = 44;
-/** The help of `walrus cli` has a line for each of its commands. */
-const SHELL_HELP_LINES_MAX = 47;
-
 Deno.test("a usage error doesn't quote the password of a URL", async () => {
   const commands = [
     ["serve", "--bucket", "s3://key:a/hunter2@backups/prod"],
@@ -268,7 +263,7 @@ Deno.test("walrus prints its version to stdout, and its help to stderr if there 
   match(nothing.error, /Usage: walrus/);
 });
 
-Deno.test("Every command's help fits a screen and shows two examples", async () => {
+Deno.test("Every command's help lists all its flags and shows two examples", async () => {
   const nothing = () => {};
   const paint = painterFor(false);
   const output = { out: nothing, outBytes: nothing, error: nothing, paint, paintError: paint };
@@ -282,8 +277,7 @@ Deno.test("Every command's help fits a screen and shows two examples", async () 
     const { code, out, error } = await run(...path.split(" ").slice(1), "--help");
     deepStrictEqual([code, error], [0, ""], path);
     const lines = out.trimEnd().split("\n");
-    const linesMax = path === "walrus cli" ? SHELL_HELP_LINES_MAX : HELP_LINES_MAX;
-    ok(lines.length <= linesMax, `${path} --help has ${lines.length} lines`);
+    for (const { flags } of command.options) ok(out.includes(flags), `${path} hides ${flags}`);
     const examplesAt = lines.indexOf("Examples:");
     const tooWide = lines.slice(0, examplesAt).filter((line) => line.length > HELP_COLUMNS);
     deepStrictEqual(tooWide, [], path);

@@ -144,7 +144,7 @@ export interface TlsFiles {
 export function makeServeCommand(): Command {
   const command = new Command("serve");
   command.createOption = makeOption;
-  command
+  command.optionsGroup("Common options:")
     .option("--dev", "run a single node with temporary data")
     .option(
       "--node-id <n>",
@@ -152,59 +152,70 @@ export function makeServeCommand(): Command {
       integerBetween(1, NODE_ID_MAX),
     )
     .option("--data-dir <path>", `data directory (default: ${DATA_DIR_DEFAULT})`)
-    .option("--join <host:port>", "Raft addresses of the cluster to join", raftAddresses)
-    .option("--join-token <token>", "token for joining a cluster with users", joinToken)
-    .option("--zone <name>", "rack or zone, for replica placement", domainName)
-    .option("--machine <name>", "host, for placement (default: the host name)", domainName)
-    .option("--bucket <url>", "back up to s3://bucket/prefix or file:///path", bucketUrl)
-    .option("--bootstrap <mode>", "empty (default), guarded or restore=<cluster>", bootstrapMode)
-    .option("--memory <size>", "memory, e.g. 2GiB (default: cgroup limit)", memorySize)
     .option("--client-port <port>", "port for clients; 0 for any", port, CLIENT_PORT_DEFAULT)
     .option("--client-host <host>", "listen address", host, LOOPBACK)
-    .option("--client-advertise-host <host>", "host advertised to clients", host)
-    .option("--client-advertise-port <port>", "port advertised to clients", port)
-    .option("--client-listener <host:port>", "additional advertised listener", otherListeners)
+    .option("--join <host:port>", "Raft addresses of the cluster to join", raftAddresses)
+    .option("--bucket <url>", "back up to s3://bucket/prefix or file:///path", bucketUrl)
+    .option("--memory <size>", "memory, e.g. 2GiB (default: cgroup limit)", memorySize)
+    .helpOption("-h, --help");
+  command.optionsGroup("Cluster:")
+    .option("--join-token <token>", "token for joining a cluster with users", joinToken)
+    .option("--cluster-password-file <path>", "cluster passwords, one per line")
     .option("--raft-port <port>", "port for other nodes", port, RAFT_PORT_DEFAULT)
     .option("--raft-host <host>", "listen address for nodes", host, LOOPBACK)
     .option("--raft-advertise-host <host>", "host advertised to other nodes", host)
-    .option("--public-metrics", "serve /metrics without authentication")
+    .option("--zone <name>", "rack or zone, for replica placement", domainName)
+    .option("--machine <name>", "host, for placement (default: the host name)", domainName)
+    .option("--bootstrap <mode>", "empty (default), guarded or restore=<cluster>", bootstrapMode);
+  command.optionsGroup("Client network:")
+    .option("--client-advertise-host <host>", "host advertised to clients", host)
+    .option("--client-advertise-port <port>", "port advertised to clients", port)
+    .option("--client-listener <host:port>", "additional advertised listener", otherListeners)
     .option(
       "--trusted-proxy <addresses>",
       "proxies trusted to forward client addresses",
       trustedProxies,
-    )
+    );
+  command.optionsGroup("TLS:")
     .option("--tls-cert <path>", "enable TLS with this certificate")
     .option("--tls-key <path>", "private key of the certificate")
-    .addOption(tlsCaOption("CA that signed the other nodes' certificates"))
-    .option("--cluster-password-file <path>", "cluster passwords, one per line")
+    .addOption(tlsCaOption("CA that signed the other nodes' certificates"));
+  command.optionsGroup("Logs and metrics:")
     .addOption(optionOf(PROCESS_SETTINGS.logThreshold))
     .option("--log-file <path>", "log to this file instead of stderr")
     .addOption(makeOption("--log-format <format>", "format").choices(LOG_FORMATS).default("text"))
     .option("--audit-log <path>", "log changes to users, topics and nodes")
-    .addOption(configOption("node or cluster setting (see man walrus)"))
-    // Flags of the original Walrus. Its first node can list its peers. Here, each peer registers when it joins.
+    .option("--public-metrics", "serve /metrics without authentication");
+  command.optionsGroup("Settings:")
     .addOption(
-      new Option("--initial-peer <host:port>", "ignored; nodes join with --join").hideHelp(),
-    )
-    .addOption(new Option("--port <port>", "alias of --client-port").argParser(port).hideHelp())
-    .on(
-      "option:port",
-      () => command.setOptionValueWithSource("clientPort", command.getOptionValue("port"), "cli"),
+      configOption("node or cluster setting (see man walrus, or docs/reference/configuration.md)"),
     );
   for (const setting of Object.values<Setting>(NODE_SETTINGS)) {
     if (setting.hasFlag) command.addOption(optionOf(setting));
   }
-  for (const setting of Object.values<Setting>({ ...LOGIN_SETTINGS, ...REGISTRY_SETTINGS })) {
-    command.addOption(optionOf(setting).hideHelp());
+  command.optionsGroup("Logins with tokens and certificates:");
+  for (const setting of Object.values<Setting>(LOGIN_SETTINGS)) {
+    command.addOption(optionOf(setting));
   }
+  command.optionsGroup("Schema registry:");
+  for (const setting of Object.values<Setting>(REGISTRY_SETTINGS)) {
+    command.addOption(optionOf(setting));
+  }
+  // The original's first node can list its peers. Here, each peer registers when it joins.
+  command.optionsGroup("Compatibility with the original Walrus:")
+    .addOption(new Option("--initial-peer <host:port>", "ignored; nodes join with --join"))
+    .addOption(new Option("--port <port>", "alias of --client-port").argParser(port))
+    .on(
+      "option:port",
+      () => command.setOptionValueWithSource("clientPort", command.getOptionValue("port"), "cli"),
+    );
   return command
-    .addHelpOption(new Option("-h, --help").hideHelp()) // so that the help fits a screen
     .hook("preAction", maybeUseFreeRaftPort)
     .addHelpText(
       "after",
       `
 Flags and settings can also be environment variables, such as WALRUS_NODE_ID.
-For --oidc-issuer, --tls-client-ca and --schema-registry, see man walrus.
+
 Examples:
   walrus serve --dev                  # a temporary node for the next two lines
   walrus cli put logs hello

@@ -51,13 +51,12 @@ export function addAccessOptions(command: Command): Command {
   return command
     .addOption(tlsCaOption("use TLS, and trust this CA certificate"))
     .addOption(
-      new Option("--client-cert <path>", "client certificate, with --client-key <path>").env(
+      new Option("--client-cert <path>", "client certificate, with --client-key").env(
         "WALRUS_CLIENT_CERT",
       ),
     )
     .addOption(
-      new Option("--client-key <path>", "key of the client certificate").env("WALRUS_CLIENT_KEY")
-        .hideHelp(),
+      new Option("--client-key <path>", "key of the client certificate").env("WALRUS_CLIENT_KEY"),
     )
     .addOption(new Option("--user <name>", "log in as this user").env("WALRUS_USER"))
     .addOption(

@@ -11,6 +11,9 @@ import type { Output } from "./terminal.ts";
 /** Width of the help text, unless the terminal is wider. */
 export const HELP_COLUMNS = 80;
 
+/** Maximum width of the column of flags and commands. A longer one has its description on the next line. */
+const TERM_COLUMNS_MAX = 34;
+
 /** Returns the command and all its subcommands, recursively. */
 export function withSubcommands(command: Command): Command[] {
   return [command, ...command.commands.flatMap(withSubcommands)];
@@ -30,6 +33,7 @@ export function prepare(command: Command, { output, printError }: ParserOutput):
     .allowExcessArguments(false)
     .showSuggestionAfterError(true)
     .configureHelp({
+      formatItem,
       subcommandTerm: termOf,
       commandUsage: usageOf,
       optionDescription: descriptionOf,
@@ -94,6 +98,13 @@ export function formatArgument(argument: Argument): string {
 function descriptionOf(option: Option): string {
   return new Help().optionDescription(option).replace(/ \(env: \w+\)$/, "")
     .replace(/, env: \w+\)$/, ")").replaceAll('"', "");
+}
+
+function formatItem(term: string, termColumns: number, description: string, help: Help): string {
+  const columns = Math.min(termColumns, TERM_COLUMNS_MAX);
+  const format = (text: string) =>
+    Help.prototype.formatItem.call(help, text, columns, description, help);
+  return term.length <= columns ? format(term) : `  ${term}\n${format("")}`;
 }
 
 function usageOf(command: Command): string {

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { type Command, Option } from "commander";
+import type { Command } from "commander";
 import { ConnectError, ForbiddenError } from "../../client/errors.ts";
 import type { WalrusClient } from "../../client/mod.ts";
 import { type Address, printableText } from "../../world/mod.ts";
@@ -65,8 +65,6 @@ export function makeShellCommand(output: Output, onExitCode: (code: number) => v
       }),
     )
     .helpCommand(true)
-    // The help must fit on one screen, and already lists the `help` command.
-    .addHelpOption(new Option("-h, --help").hideHelp())
     .addHelpText("after", SHELL_HELP);
   addAccessOptions(shell)
     .option("--data-dir <path>", "connect to a local node as superuser");
