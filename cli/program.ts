@@ -8,7 +8,7 @@
 
 import { Argument, Command, CommanderError } from "commander";
 import type { ConsoleFiles } from "../server/mod.ts";
-import type { DumpFlags } from "./dump.ts";
+import type { DumpFlags } from "./inspect/mod.ts";
 import {
   bucketUrl,
   describeError,
@@ -28,9 +28,9 @@ import {
   type BackupFlags,
   makeRestoreCommand,
   selectsBackup,
-} from "./restore_command.ts";
-import type { ServeFlags } from "./serve_options.ts";
-import { workerInSource, type WorkerSource } from "./workers.ts";
+} from "./restore/mod.ts";
+import type { ServeFlags } from "./serve/mod.ts";
+import { workerInSource, type WorkerSource } from "./workers/mod.ts";
 import { completionsFor, SHELLS } from "./completions.ts";
 import { type BuildInfo, commitOfSource, describeVersion } from "./version.ts";
 
@@ -114,14 +114,14 @@ const LARGE_COMMANDS: readonly LargeCommand[] = [
 async function loadServeCommand(
   { build = null, loadConsole = buildConsole, onExitCode, worker = workerInSource }: ProgramDeps,
 ): Promise<Command> {
-  const { makeServeCommand, planServe } = await import("./serve_options.ts");
+  const { makeServeCommand, planServe } = await import("./serve/mod.ts");
   return makeServeCommand().action(async (flags: ServeFlags) => {
     const plan = planServe({ machine: Deno.hostname(), ...flags }, (name) => Deno.env.get(name));
     // Install the signal handlers first, because a signal may arrive while the server modules load.
-    const { ProcessSignals } = await import("./process_signals.ts");
+    const { ProcessSignals } = await import("./process/process_signals.ts");
     const signals = new ProcessSignals();
     const [{ serve }, commit] = await Promise.all([
-      import("./serve.ts"),
+      import("./serve/serve.ts"),
       build?.commit ?? commitOfSource(),
     ]);
     plan.config.commit = commit;
@@ -182,10 +182,10 @@ function makeVerifyCommand(deps: ProgramDeps): Command {
   return addBackupOptions(command, "check the backup in this bucket")
     .action(async (flags: Partial<BackupFlags> & { dataDir: string; json?: boolean }) => {
       if (selectsBackup(flags, command)) {
-        const { verifyBackup } = await import("./backup_inspection.ts");
+        const { verifyBackup } = await import("./restore/backup_inspection.ts");
         return onExitCode(await verifyBackup(flags, deps));
       }
-      const { runVerify } = await import("./verify.ts");
+      const { runVerify } = await import("./inspect/mod.ts");
       onExitCode(await runVerify({ dataDir: flags.dataDir, json: flags.json ?? false }, output));
     });
 }
@@ -197,7 +197,7 @@ function makeCheckBucketCommand(deps: ProgramDeps): Command {
     .option("--json", "print the report as JSON")
     .addHelpText("after", CHECK_BUCKET_HELP)
     .action(async (url: string, { json = false }: { json?: boolean }) => {
-      const { runCheckBucket } = await import("./check_bucket.ts");
+      const { runCheckBucket } = await import("./inspect/mod.ts");
       deps.onExitCode(await runCheckBucket({ url, json }, deps));
     });
 }
@@ -223,14 +223,14 @@ function makeDumpCommand(deps: ProgramDeps): Command {
       throw new UsageError("Specify either a topic or --list.");
     }
     if (topic === undefined) {
-      const { listTopics } = await import("./dump.ts");
+      const { listTopics } = await import("./inspect/mod.ts");
       return onExitCode(await listTopics(flags.dataDir, output));
     }
     if (selectsBackup(flags, command)) {
-      const { dumpBackup } = await import("./backup_inspection.ts");
+      const { dumpBackup } = await import("./restore/backup_inspection.ts");
       return onExitCode(await dumpBackup(topic, flags, deps));
     }
-    const { runDump } = await import("./dump.ts");
+    const { runDump } = await import("./inspect/mod.ts");
     onExitCode(await runDump(topic, flags, output));
   });
 }
@@ -241,7 +241,7 @@ function makeJoinTokenCommand(output: Output): Command {
     .option("--data-dir <path>", "data directory of a cluster member", "./data")
     .addHelpText("after", JOIN_TOKEN_HELP)
     .action(async ({ dataDir }: { dataDir: string }) => {
-      const { newJoinToken } = await import("./join_token.ts");
+      const { newJoinToken } = await import("./serve/join_token.ts");
       output.out(`${await newJoinToken(dataDir)}\n`);
     });
 }

@@ -6,12 +6,12 @@
  */
 
 import { emptyRootStore } from "../world/real/root_store.ts";
-import { ignoreDebuggerSignal } from "./debugger_signal.ts";
-import { whyUnsupportedDeno, whyUnsupportedSystem } from "./prerequisites.ts";
+import { ignoreDebuggerSignal } from "./process/debugger_signal.ts";
+import { whyUnsupportedDeno, whyUnsupportedSystem } from "./process/prerequisites.ts";
 import type { ProgramOptions } from "./program.ts";
 import { VERSION } from "./version.ts";
-import { maybeRestartWithV8Flags } from "./v8_flags.ts";
-import { SANDBOX_COMMAND, workerInSource } from "./workers.ts";
+import { maybeRestartWithV8Flags } from "./process/v8_flags.ts";
+import { SANDBOX_COMMAND, workerInSource } from "./workers/mod.ts";
 
 /** Runs one command line and returns the exit code. Never throws: an error becomes one line on stderr. */
 export async function start(

@@ -52,7 +52,9 @@ for (
   });
 }
 
-for (const entry of ["mod.ts", "client/mod.ts", "cli/serve.ts", "cli/bucket_worker.ts"]) {
+for (
+  const entry of ["mod.ts", "client/mod.ts", "cli/serve/serve.ts", "cli/workers/bucket_worker.ts"]
+) {
   Deno.test(`${entry} loads neither the S3 client nor AWS' library`, async () => {
     deepStrictEqual((await loadedWith(entry)).filter((name) => /aws|smithy|\/s3\//.test(name)), []);
   });

@@ -16,7 +16,7 @@ Deno.test("renderDocs() links only to pages and sections that it has rendered", 
 
 Deno.test("renderDocs() has the runbook of each cluster problem", () => {
   const pages = renderDocs(`${ROOT}/docs/operating`);
-  const source = ["reports/cluster_problems.ts", "protocols/http/nodes.ts"]
+  const source = ["reports/cluster_problems.ts", "protocols/http/routes/nodes.ts"]
     .map((path) => Deno.readTextFileSync(`${ROOT}/server/${path}`)).join();
   const named = [...source.matchAll(/"([\w/-]+\.md)"/g)].map(([, path]) => path!);
   assert.ok(named.length > 15);

@@ -7,7 +7,7 @@
 import type { ProgramFile } from "./program_bundle.ts";
 import type { Arch } from "./target.ts";
 import { BuildError, DENO_PINNED, DIST, firstLine, run } from "./tools.ts";
-import { V8_FLAGS } from "../cli/v8_flags.ts";
+import { V8_FLAGS } from "../cli/process/v8_flags.ts";
 
 const COMPILE_TIMEOUT_MS = 300_000;
 const PROBE_TIMEOUT_MS = 4_000;

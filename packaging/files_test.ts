@@ -7,7 +7,7 @@ import {
   planServe,
   type ServeFlags,
   type ServePlan,
-} from "../cli/serve_options.ts";
+} from "../cli/serve/serve_options.ts";
 import { VERSION } from "../cli/version.ts";
 import { formatAddress } from "../world/mod.ts";
 import { manPage, programForDocuments } from "./man_page.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { WORKERS } from "../cli/workers.ts";
+import { WORKERS } from "../cli/workers/mod.ts";
 import { BuildError, firstLine, ROOT, run } from "./tools.ts";
 
 const INFO_TIMEOUT_MS = 60_000;

@@ -5,7 +5,7 @@
  */
 
 import type { BuildInfo } from "../cli/version.ts";
-import { type WorkerName, WORKERS } from "../cli/workers.ts";
+import { type WorkerName, WORKERS } from "../cli/workers/mod.ts";
 import { loadConsole } from "../console/mod.ts";
 import { BuildError, DIST, firstLine, run } from "./tools.ts";
 

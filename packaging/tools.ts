@@ -6,7 +6,7 @@
 
 import { fileURLToPath } from "node:url";
 
-export { DENO_PINNED } from "../cli/prerequisites.ts";
+export { DENO_PINNED } from "../cli/process/prerequisites.ts";
 
 /** Path of the repository, with a trailing slash. */
 export const ROOT: string = fileURLToPath(new URL("..", import.meta.url));

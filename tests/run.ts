@@ -17,7 +17,7 @@
 // deno-lint-ignore-file no-console
 
 import { parseArgs } from "node:util";
-import { whyUnsupportedDeno, whyUnsupportedSystem } from "../cli/prerequisites.ts";
+import { whyUnsupportedDeno, whyUnsupportedSystem } from "../cli/process/prerequisites.ts";
 import { SUITES } from "./runner/gate.ts";
 import { PARTS } from "./runner/nightly.ts";
 import type { Phase } from "./runner/phases.ts";

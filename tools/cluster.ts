@@ -5,7 +5,7 @@
  */
 
 import { describeError, EXIT, type Output, processOutput, type Style } from "../cli/common/mod.ts";
-import { ignoreDebuggerSignal } from "../cli/debugger_signal.ts";
+import { ignoreDebuggerSignal } from "../cli/process/debugger_signal.ts";
 import { LocalCluster, type LocalNode, mustBeFree } from "./local/mod.ts";
 
 const RAFT_PORTS = [6001, 6002, 6003];

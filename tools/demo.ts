@@ -24,7 +24,7 @@ import {
   systemReason,
   UsageError,
 } from "../cli/common/mod.ts";
-import { ignoreDebuggerSignal } from "../cli/debugger_signal.ts";
+import { ignoreDebuggerSignal } from "../cli/process/debugger_signal.ts";
 import { findFreePorts, LOCAL_NODES, LocalCluster } from "./local/mod.ts";
 
 const USAGE = `Usage: deno task demo [file…]

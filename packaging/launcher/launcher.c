@@ -24,7 +24,7 @@
 static const char *const FLAGS[] = {
     "run",           "--quiet",       "--allow-all", "--no-config", "--no-lock", "--no-prompt",
     "--cached-only", "--no-remote",   "--no-npm",
-    /* See cli/v8_flags.ts. */
+    /* See cli/process/v8_flags.ts. */
     "--v8-flags=--no-memory-reducer,--initial-old-space-size=128",
 };
 #define FLAG_COUNT (sizeof(FLAGS) / sizeof(FLAGS[0]))
@@ -50,7 +50,7 @@ static char *path_of(const char *folder, const char *name) {
 /*
  * Blocks signals until the node installs its handlers, a few hundred milliseconds later. Otherwise a signal would kill
  * the process, or be ignored if it is PID 1 in a container. Blocked signals stay pending across execv, until
- * cli/process_signals.ts unblocks them.
+ * cli/process/process_signals.ts unblocks them.
  */
 static int hold_signals(void) {
   sigset_t held;
@@ -61,7 +61,7 @@ static int hold_signals(void) {
   return sigprocmask(SIG_BLOCK, &held, NULL) == 0 && setenv("WALRUS_SIGNALS_HELD", "1", 1) == 0;
 }
 
-/* The runtime opens a debugger on SIGUSR1. Blocks that signal until cli/debugger_signal.ts discards it. */
+/* The runtime opens a debugger on SIGUSR1. Blocks that signal until cli/process/debugger_signal.ts discards it. */
 static int block_debugger_signal(void) {
   sigset_t blocked;
   sigemptyset(&blocked);

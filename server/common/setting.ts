@@ -11,7 +11,7 @@
  * | `group`   | `server/features/queues/queue_settings.ts` |
  * | `cluster` | `server/metadata/cluster_settings.ts`      |
  * | `node`    | `server/common/config.ts`                  |
- * | `process` | `cli/process_settings.ts`                  |
+ * | `process` | `cli/serve/process_settings.ts`                  |
  *
  * @module
  */

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { DEFAULT_TIMEOUTS } from "../../server/common/mod.ts";
 import { readOwnerToken } from "../../cli/common/mod.ts";
-import { newJoinToken } from "../../cli/join_token.ts";
+import { newJoinToken } from "../../cli/serve/join_token.ts";
 import { WalrusClient } from "../../client/mod.ts";
 import { DISCOVERY_RPC, JOIN_RPC } from "../../server/cluster/membership/mod.ts";
 import { LONG_TIMEOUT } from "../helpers/client/mod.ts";

@@ -259,7 +259,7 @@ Deno.test("A node with a schema registry", ({ step }) =>
 
 Deno.test("Code in the sandbox can't use files, the network, processes or the environment", async () => {
   const code = `
-    import { serveConversions } from "${import.meta.resolve("../../cli/schema_worker.ts")}";
+    import { serveConversions } from "${import.meta.resolve("../../cli/workers/schema_worker.ts")}";
     await serveConversions();
     for (const attempt of [
       () => Deno.readFile(Deno.execPath()), () => Deno.makeTempFile(), () => Deno.connect({ port: 1 }),

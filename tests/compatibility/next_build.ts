@@ -70,7 +70,7 @@ const NEW_API: readonly Edit[] = [
     text: `labelCluster: async (label) => await cluster("alter").labelCluster(label),
       labelAt: async (node) => await cluster("describe").labelAt(node),`,
   }),
-  insert("server/protocols/http/nodes.ts", {
+  insert("server/protocols/http/routes/nodes.ts", {
     before: 'route("GET /v1/node", {',
     text: `route("PUT /v1/cluster/label", {
         summary: "Set the label", json: z.object({ label: z.string() }), response: noContent("Done"),

@@ -4,12 +4,12 @@
  * @module
  */
 
-import { allSettings } from "../../cli/all_settings.ts";
+import { allSettings } from "../../cli/serve/all_settings.ts";
 import { pathOf, withSubcommands } from "../../cli/common/mod.ts";
 import config from "../../deno.json" with { type: "json" };
 import { EXIT_STATUS, helpOf, programForDocuments } from "../../packaging/man_page.ts";
 import { ERRORS } from "../../server/common/errors.ts";
-import { httpCodeOf, STATUSES } from "../../server/protocols/http/problems.ts";
+import { httpCodeOf, STATUSES } from "../../server/protocols/http/common/problems.ts";
 import { APIS } from "../../server/protocols/kafka/frames.ts";
 import { openApiDocument, type Schema } from "../../tools/reference/http_api.ts";
 import { allMetrics } from "../helpers/all_metrics.ts";

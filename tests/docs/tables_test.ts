@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
-import { allSettings } from "../../cli/all_settings.ts";
-import { makeServeCommand } from "../../cli/serve_options.ts";
+import { allSettings } from "../../cli/serve/all_settings.ts";
+import { makeServeCommand } from "../../cli/serve/serve_options.ts";
 import { MemoryBudget, NODE_SETTINGS } from "../../server/common/mod.ts";
 import { isTestCode, readSourceTree } from "../lint_rules/mod.ts";
 import { SimClock } from "../sim/world/mod.ts";
@@ -88,7 +88,7 @@ const LIMITS: Readonly<Record<string, string | number>> = {
   "Assignment protocols per member": "server/features/groups/classic_group.ts PROTOCOLS_MAX",
   "Partitions, and offsets, per transaction":
     "server/features/transactions/transactional_id.ts TRANSACTION_PARTS_MAX",
-  "Messages per HTTP queue request": "server/protocols/http/queues.ts JOBS_MAX",
+  "Messages per HTTP queue request": "server/protocols/http/routes/queues.ts JOBS_MAX",
   "Waiting messages per queue and partition": "server/features/queues/queue_state.ts WAITING_MAX",
   "Delay lists per queue and partition": "server/features/queues/delay_lists.ts LISTS_MAX",
   "Settings without a queue, per user": "server/metadata/queues.ts UNUSED_SETTINGS_MAX",

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { processMetrics } from "../../cli/process_metrics.ts";
+import { processMetrics } from "../../cli/serve/process_metrics.ts";
 import type { LimitReport, MetricDescription } from "../../server/metrics/mod.ts";
 import { DirectoryStore } from "../../world/real/directory_store.ts";
 import { startTestNode } from "./test_node.ts";

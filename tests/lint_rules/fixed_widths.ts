@@ -26,9 +26,9 @@ const HELPERS: readonly string[] = [
 const REVIEWED: Readonly<Record<string, string>> = {
   "cli/bench/load.ts": "the number of requests in flight",
   "cli/common/terminal.ts": "the array is only used for waiting",
-  "cli/debugger_signal.ts": "constants",
-  "cli/garbage_collector.ts": "constants",
-  "cli/open_file_limit.ts": "a constant",
+  "cli/process/debugger_signal.ts": "constants",
+  "cli/process/garbage_collector.ts": "constants",
+  "cli/process/open_file_limit.ts": "a constant",
   "ffi/held_signals.ts": "a constant",
   "ffi/native_network.ts": "a port",
   "ffi/reactor.ts": "descriptors and slots; callers check lengths",

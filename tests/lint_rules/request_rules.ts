@@ -21,7 +21,7 @@ const SESSION_CODE = /^server\/protocols\/(?!kafka\/client\/)/;
 const ERROR_TRANSLATORS: readonly string[] = [
   "server/protocols/client_listener.ts",
   "server/protocols/detected_session.ts",
-  "server/protocols/http/problems.ts",
+  "server/protocols/http/common/problems.ts",
   "server/protocols/kafka/apis/error_table.ts",
   "server/protocols/kafka/apis/produce.ts",
   "server/protocols/text/error_text.ts",

@@ -26,7 +26,7 @@ Deno.test("unitPhase() runs each unit test file once, and a file that measures m
   const scheduled = steps.flatMap(({ args }) => args.filter((arg) => /_test\.tsx?$/.test(arg)));
   assert.deepEqual(scheduled.sort(), files);
   assert.ok(files.includes("tests/runner/phases_test.ts"));
-  assert.ok(steps.some(({ file }) => file === "cli/garbage_collector_test.ts"));
+  assert.ok(steps.some(({ file }) => file === "cli/process/garbage_collector_test.ts"));
 });
 
 Deno.test("A filtered step reports only the matching tests, and fails if there are none", () =>

@@ -4,8 +4,8 @@
  * @module
  */
 
-import { allSettings } from "../../cli/all_settings.ts";
-import { makeServeCommand } from "../../cli/serve_options.ts";
+import { allSettings } from "../../cli/serve/all_settings.ts";
+import { makeServeCommand } from "../../cli/serve/serve_options.ts";
 import { defaultTextOf, flagOf, LONG_MAX } from "../../server/common/mod.ts";
 import { blocks, code, sentence, table, withCode } from "./markdown.ts";
 

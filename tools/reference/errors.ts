@@ -5,7 +5,7 @@
  */
 
 import { type ErrorCode, ERRORS } from "../../server/common/errors.ts";
-import { httpCodeOf, STATUSES } from "../../server/protocols/http/problems.ts";
+import { httpCodeOf, STATUSES } from "../../server/protocols/http/common/problems.ts";
 import { errorNameOf } from "../../server/protocols/kafka/apis/error_table.ts";
 import { code, table } from "./markdown.ts";
 

@@ -12,7 +12,7 @@ import { promisify } from "node:util";
 
 /** These flags make Deno ignore the configuration of the user's project. */
 const FLAGS = ["--quiet", "--allow-all", "--no-config", "--no-lock", "--no-remote", "--no-npm"];
-/** See cli/v8_flags.ts. */
+/** See cli/process/v8_flags.ts. */
 const V8_FLAGS = "--v8-flags=--no-memory-reducer,--initial-old-space-size=128";
 /** Deno must not read variables that are meant for other programs. See packaging/launcher/launcher.c. */
 const RUNTIME_PREFIXES = ["DENO_", "NODE_", "OTEL_"];

@@ -7,38 +7,51 @@
 import type { Context, HonoRequest } from "hono";
 import type { RouterRoute } from "hono/types";
 import { UnauthenticatedError } from "../../common/mod.ts";
-import { BATCH_ROUTES } from "./batches.ts";
-import { consoleRoutes } from "./console.ts";
-import { GROUP_ROUTES } from "./groups.ts";
-import { healthRoutes } from "./health.ts";
-import { IMPORT_ROUTES } from "./imports.ts";
+import {
+  BATCH_ROUTES,
+  COMMIT_OFFSETS_ROUTE,
+  consoleRoutes,
+  DAMAGE_ROUTES,
+  GROUP_ROUTES,
+  healthRoutes,
+  IMPORT_ROUTES,
+  KEY_ROUTES,
+  LIST_OFFSETS_ROUTE,
+  MESSAGE_ROUTES,
+  metricRoutes,
+  MIRROR_ROUTES,
+  NODE_ROUTES,
+  POLL_ROUTE,
+  QUEUE_OPERATION_ROUTES,
+  QUEUE_ROUTES,
+  REGISTRY_ROUTES,
+  REPLICATION_ROUTES,
+  RESTORE_POINTS_ROUTE,
+  SESSION_ROUTES,
+  sessionBodyLimit,
+  signOnRoutes,
+  TOPIC_ROUTES,
+  TRANSACTION_ROUTES,
+  TRIM_ROUTE,
+  USER_ROUTES,
+} from "./routes/mod.ts";
 import { accessOf, BEARER, loginOriginOf } from "./logins.ts";
 import { rejectionOfJson } from "./json_limit.ts";
-import { KEY_ROUTES } from "./keys.ts";
-import { MESSAGE_ROUTES } from "./messages.ts";
-import { metricRoutes } from "./metrics.ts";
-import { NODE_ROUTES } from "./nodes.ts";
-import { COMMIT_OFFSETS_ROUTE, LIST_OFFSETS_ROUTE } from "./offsets.ts";
 import type { HttpDeps } from "./open_http.ts";
-import { POLL_ROUTE } from "./poll.ts";
-import { HttpError, invalidRequest, problemResponse } from "./problems.ts";
-import { QUEUE_OPERATION_ROUTES } from "./queue_operations.ts";
-import { QUEUE_ROUTES } from "./queues.ts";
-import { LINES_TYPE, mediaTypeOf } from "./request_body.ts";
+import {
+  type App,
+  type AppEnv,
+  HttpError,
+  invalidRequest,
+  LINES_TYPE,
+  mediaTypeOf,
+  newApp,
+  parametersOf,
+  problemResponse,
+  type Route,
+} from "./common/mod.ts";
 import { rejectionOf } from "./request_guard.ts";
 import { admitMemory } from "./request_memory.ts";
-import { type App, type AppEnv, newApp, parametersOf, type Route } from "./routes.ts";
-import { SESSION_ROUTES, sessionBodyLimit } from "./session_routes.ts";
-import { MIRROR_ROUTES } from "./mirrors.ts";
-import { REPLICATION_ROUTES } from "./replication.ts";
-import { RESTORE_POINTS_ROUTE } from "./restore_points.ts";
-import { TOPIC_ROUTES } from "./topics.ts";
-import { TRANSACTION_ROUTES } from "./transactions.ts";
-import { TRIM_ROUTE } from "./trim.ts";
-import { USER_ROUTES } from "./users.ts";
-import { DAMAGE_ROUTES } from "./damage.ts";
-import { signOnRoutes } from "./sign_on_routes.ts";
-import { REGISTRY_ROUTES } from "./registry.ts";
 
 const DESCRIPTION = "The HTTP API for producing, consuming and administering a Walrus cluster. " +
   "Errors use the media type `application/problem+json` and have a stable `code`. " +

@@ -11,7 +11,7 @@ import {
 import { Admission } from "../mod.ts";
 import { RealClock } from "../../../world/real/mod.ts";
 import { makeApp, openApiOf } from "./app.ts";
-import type { AppEnv } from "./routes.ts";
+import type { AppEnv } from "./common/routes.ts";
 
 Deno.test("makeApp() generates the OpenAPI document only once for unauthenticated requests", async () => {
   const parts = {

@@ -9,13 +9,25 @@
 
 import { type IncomingMessage, Server, type ServerResponse, STATUS_CODES } from "node:http";
 import { makeApp } from "./app.ts";
-import { HttpError, invalidRequest, PROBLEM_TYPE, problemOf, problemResponse } from "./problems.ts";
-import { BYTES_TYPE, JSON_TYPE, LINES_TYPE, mediaTypeOf, RequestBody } from "./request_body.ts";
+import {
+  HttpError,
+  invalidRequest,
+  PROBLEM_TYPE,
+  problemOf,
+  problemResponse,
+} from "./common/problems.ts";
+import {
+  BYTES_TYPE,
+  JSON_TYPE,
+  LINES_TYPE,
+  mediaTypeOf,
+  RequestBody,
+} from "./common/request_body.ts";
 import type { ConnectionStream } from "./connection_stream.ts";
 import type { HttpSession, SessionServer } from "./http_session.ts";
 import { LargeValues } from "./large_values.ts";
 import type { HttpDeps } from "./open_http.ts";
-import type { App } from "./routes.ts";
+import type { App } from "./common/routes.ts";
 
 /** Maximum size of the request line and headers, in bytes. */
 const HEAD_BYTES_MAX = 16 * 1024;

@@ -8,7 +8,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Access } from "../../auth/mod.ts";
 import { type AcceptedClient, Admission, type EndOptions, type Session } from "../mod.ts";
 import { ConnectionStream } from "./connection_stream.ts";
-import type { Problem } from "./problems.ts";
+import type { Problem } from "./common/problems.ts";
 
 /**
  * Maximum number of pipelined requests per connection. Above it, the connection is closed, because each request uses

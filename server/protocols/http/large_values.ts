@@ -11,7 +11,7 @@
 import { Buffer, isUtf8 } from "node:buffer";
 import { assertLocal, type Scheduler } from "../../../world/mod.ts";
 import { WRITE_CHUNK_BYTES } from "../mod.ts";
-import { characterStart, controlCharsIn, ESCAPED_FRACTION_MAX } from "./message_json.ts";
+import { characterStart, controlCharsIn, ESCAPED_FRACTION_MAX } from "./common/message_json.ts";
 
 /**
  * Bytes encoded per step. It is a multiple of 3, so that Base64 chunks need no padding. Smaller chunks would let a

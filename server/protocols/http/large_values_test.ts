@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { concatBytes } from "../../../world/mod.ts";
 import { LargeValues } from "./large_values.ts";
-import { messageJson } from "./message_json.ts";
+import { messageJson } from "./common/message_json.ts";
 
 const ENCODER = new TextEncoder();
 const LONG_BYTES = 2_200_000;

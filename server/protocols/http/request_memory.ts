@@ -6,8 +6,8 @@
 
 import type { Context } from "hono";
 import { overlay, PARTITION_STATE_BYTES, REQUEST_CLASSES } from "../mod.ts";
-import { JSON_TYPE, LINES_TYPE, mediaTypeOf } from "./request_body.ts";
-import type { AppEnv } from "./routes.ts";
+import { JSON_TYPE, LINES_TYPE, mediaTypeOf } from "./common/request_body.ts";
+import type { AppEnv } from "./common/routes.ts";
 
 /** Requests under this path touch only their topic's partitions. Others may touch every partition in the cluster. */
 const TOPIC_PATH = /^\/v1\/topics\/([^/]+)/;

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { allSettings } from "../../../cli/all_settings.ts";
+import { allSettings } from "../../../cli/serve/all_settings.ts";
 import { readOwnerToken, readPem } from "../../../cli/common/mod.ts";
 import { findFreePorts, LocalCluster, LocalNode } from "../../../tools/local/mod.ts";
 import { WalrusClient } from "../../../client/mod.ts";

@@ -5,8 +5,8 @@
  */
 
 import assert from "node:assert/strict";
-import { readPartitions } from "../../../cli/backup_inspection.ts";
-import { sendConsumers } from "../../../cli/restored_consumers.ts";
+import { readPartitions } from "../../../cli/restore/backup_inspection.ts";
+import { sendConsumers } from "../../../cli/restore/restored_consumers.ts";
 import { Backup, planRestore } from "../../../server/features/backup/restore/mod.ts";
 import { NON_MEMBER } from "../../../server/features/groups/mod.ts";
 import { leaderEpochOf } from "../../../server/metadata/mod.ts";

@@ -13,7 +13,7 @@ import {
   tieredStorageLines,
   tieredStorageProblems,
 } from "../../../server/reports/mod.ts";
-import { MergedReader } from "../../../server/protocols/http/merged_reader.ts";
+import { MergedReader } from "../../../server/protocols/http/common/merged_reader.ts";
 import { ERROR_CODES } from "../../../server/protocols/kafka/codec/mod.ts";
 import { keyedBatch, producedBatch } from "../../helpers/records/mod.ts";
 import { forgedSegment } from "../../helpers/world/forged_objects.ts";

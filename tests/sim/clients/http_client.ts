@@ -10,7 +10,7 @@ import { concatBytes, type Connection } from "../../../world/mod.ts";
 import type { DirectedCluster } from "../directed_cluster.ts";
 import { CLIENT_PORT } from "../machine.ts";
 import { parsePartitionName } from "../../../server/metadata/mod.ts";
-import type { MessagePage } from "../../../server/protocols/http/messages.ts";
+import type { MessagePage } from "../../../server/protocols/http/routes/messages.ts";
 
 type Cluster = Pick<DirectedCluster, "clock" | "network">;
 

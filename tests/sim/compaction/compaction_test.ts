@@ -8,7 +8,7 @@ import {
   messagesOf,
 } from "../../../server/records/mod.ts";
 import { compactionProblems } from "../../../server/reports/mod.ts";
-import { MergedReader } from "../../../server/protocols/http/merged_reader.ts";
+import { MergedReader } from "../../../server/protocols/http/common/merged_reader.ts";
 import { KeyIndex } from "../../../server/features/compaction/key_lookup/key_index.ts";
 import { keyedBatch } from "../../helpers/records/mod.ts";
 import { startedCluster } from "../directed_cluster.ts";

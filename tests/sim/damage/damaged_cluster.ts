@@ -6,7 +6,7 @@
 
 import assert from "node:assert/strict";
 import { painterFor } from "../../../cli/common/mod.ts";
-import { runDump } from "../../../cli/dump.ts";
+import { runDump } from "../../../cli/inspect/dump.ts";
 import { damageOf, problemLine, problemsOf } from "../../../server/reports/mod.ts";
 import { keyedBatch } from "../../helpers/records/mod.ts";
 import { STEP_MS_MAX } from "../directed_cluster.ts";

@@ -6,7 +6,7 @@
 
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
-import { describeDirectory } from "../../../cli/directory_report.ts";
+import { describeDirectory } from "../../../cli/restore/directory_report.ts";
 import { RAFT_LOG_NAME } from "../../../raft/mod.ts";
 import { readIdentity } from "../../../server/cluster/membership/identity.ts";
 import {

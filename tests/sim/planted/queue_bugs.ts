@@ -130,7 +130,7 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
   returnCostsAttempt: tested("Q19: an unprocessed message loses no attempt", {
     name: "an unprocessed message",
     of: ATTEMPTS_TEST,
-    file: "server/protocols/http/queues.ts",
+    file: "server/protocols/http/routes/queues.ts",
     from: 'started ? "release" : "return"',
     to: '"release"',
   }),
@@ -301,7 +301,7 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
   invalidTimeIsStored: tested("O1: HTTP rejects an invalid due time", {
     name: "HTTP rejects an invalid",
     of: STEERING_TEST,
-    file: "server/protocols/http/appends.ts",
+    file: "server/protocols/http/common/appends.ts",
     from: "problemWithHeaders(headers, dateMs);",
     to: "null;",
   }),

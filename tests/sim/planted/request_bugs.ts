@@ -32,7 +32,7 @@ export const PLANTED_REQUEST_BUGS: Readonly<Record<string, PlantedBug>> = {
     BUGS_TEST,
     "disconnect handler",
   ], {
-    file: "server/protocols/http/live.ts",
+    file: "server/protocols/http/common/live.ts",
     from: "await untilAborted([ended], growth.done);",
     to: `ended.addEventListener("abort", () => growth.cancel()); await growth.done;`,
   }),
@@ -73,7 +73,7 @@ export const PLANTED_REQUEST_BUGS: Readonly<Record<string, PlantedBug>> = {
     TABLES_TEST,
     "is deleted in each partition",
   ], {
-    file: "server/protocols/http/tombstone_copies.ts",
+    file: "server/protocols/http/common/tombstone_copies.ts",
     from: "[...found[at]!, ...own]",
     to: "own",
   }),
@@ -109,7 +109,7 @@ export const PLANTED_REQUEST_BUGS: Readonly<Record<string, PlantedBug>> = {
     "KL7: a search in a large message yields to the event loop",
     [LIMITS_TEST, "yield to the event loop"],
     {
-      file: "server/protocols/http/filter_scan.ts",
+      file: "server/protocols/http/common/filter_scan.ts",
       from: "if (sizeBytes > UNHELD_BYTES_MAX) return this.#inTurns(steps);",
       to: "",
     },

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { partitionName } from "../../../server/metadata/mod.ts";
 import { FREE_CLOSES_MAX } from "../../../server/features/queues/mod.ts";
-import type { Jobs } from "../../../server/protocols/http/queues.ts";
+import type { Jobs } from "../../../server/protocols/http/routes/queues.ts";
 import { ERROR_CODES } from "../../../server/protocols/kafka/codec/mod.ts";
 import { producedBatch } from "../../helpers/records/mod.ts";
 import { STEP_MS_MAX } from "../directed_cluster.ts";

@@ -1,0 +1,156 @@
+/**
+ * Validates the data directory at node startup.
+ *
+ * @module
+ */
+
+import { basename, join, relative, resolve } from "node:path";
+import { IDENTITY_FILES } from "../../server/mod.ts";
+import { LOCK_FILE } from "../../storage/disk/directory_lock.ts";
+import { hasIndex, makeDirectory } from "../../storage/disk/mod.ts";
+import { TEMPORARY_SUFFIX } from "../../storage/disk/small_files.ts";
+import { isStoreFile } from "../../storage/mod.ts";
+import { FailureError } from "../common/mod.ts";
+
+/** The configured and the active mount tables. See fstab(5) and proc_pid_mountinfo(5). */
+const MOUNT_TABLES = { configured: "/etc/fstab", mounted: "/proc/self/mountinfo" };
+
+/**
+ * Validates the data directory, and creates it if it will contain a log file. Rejects a new directory that contains
+ * unrelated files. Also rejects an empty directory whose disk isn't mounted, because the node would start without data.
+ *
+ * @throws {FailureError}
+ */
+export async function prepareDataDirectory(
+  dataDir: string,
+  logFiles: readonly (string | null)[],
+  mountTables: typeof MOUNT_TABLES = MOUNT_TABLES,
+): Promise<void> {
+  const unmountedPath = await isUsed(dataDir)
+    ? undefined
+    : await findUnmounted(dataDir, mountTables);
+  if (unmountedPath !== undefined) {
+    throw new FailureError(
+      `The data directory ${dataDir} is empty and its disk isn't mounted: ${unmountedPath} is listed in ${mountTables.configured}. ` +
+        `Mount the disk, or choose another directory with --data-dir <path>.`,
+    );
+  }
+  const logNames = logFiles.filter((path) => path !== null)
+    .map((path) => relative(resolve(dataDir), resolve(path)));
+  const unexpectedFile = await findUnexpectedFile(dataDir, logNames);
+  if (unexpectedFile !== undefined) {
+    throw new FailureError(
+      `The data directory ${dataDir} contains unrelated files (${unexpectedFile}) and no Walrus data. ` +
+        `Choose an empty or new directory with --data-dir <path>.`,
+    );
+  }
+  // Ignore a failure here. Opening the log store will also fail, and reports the reason.
+  if (logNames.some((name) => !name.startsWith(".."))) await makeDirectory(dataDir).catch(() => {});
+}
+
+/**
+ * Gives the node's files that root has created to the directory's owner, because the node runs as that user.
+ * ⛔ Other files keep their owner. A used directory may also contain root's keys or scripts.
+ */
+export async function chownToDirectoryOwner(dataDir: string): Promise<void> {
+  if (Deno.uid() !== 0) return;
+  const { lchown } = await import("node:fs/promises");
+  const { gid, uid } = await Deno.stat(dataDir);
+  for await (const { isFile, name } of Deno.readDir(dataDir)) {
+    if (!isNodeFile(basename(name, TEMPORARY_SUFFIX))) continue;
+    const path = join(dataDir, name);
+    if (isFile && uid !== 0 && (await Deno.lstat(path)).uid === 0) await lchown(path, uid!, gid!);
+  }
+}
+
+/** Returns whether the name is that of a file that a node creates. */
+function isNodeFile(name: string): boolean {
+  return isStoreFile(name) || IDENTITY_FILES.includes(name) || name === LOCK_FILE;
+}
+
+/**
+ * Returns an unrelated file in a directory that no node has used yet. A used directory may contain other files. Its
+ * lock file may be missing, because some backup tools skip empty files.
+ */
+async function findUnexpectedFile(
+  dataDir: string,
+  logNames: readonly string[],
+): Promise<string | undefined> {
+  let names: string[];
+  try {
+    names = (await Array.fromAsync(Deno.readDir(dataDir))).map((entry) => entry.name);
+  } catch {
+    return undefined; // missing or unreadable; opening the log store reports the reason
+  }
+  const isExpectedFile = (name: string) =>
+    name.startsWith(".") || name === "lost+found" || logNames.includes(name) || isNodeFile(name);
+  const unexpectedFile = names.find((name) => !isExpectedFile(name));
+  return unexpectedFile === undefined || await isUsed(dataDir) ? undefined : unexpectedFile;
+}
+
+/** Returns whether a node has used the directory. */
+async function isUsed(dataDir: string): Promise<boolean> {
+  return await Deno.stat(join(dataDir, LOCK_FILE)).then(() => true, () => hasIndex(dataDir));
+}
+
+/** Returns the configured mount point that contains the directory, if it is not mounted. */
+async function findUnmounted(
+  dataDir: string,
+  tables: typeof MOUNT_TABLES,
+): Promise<string | undefined> {
+  const path = await Deno.realPath(dataDir).catch(() => resolve(dataDir));
+  const mountInfo = await readMountTable(tables.mounted), mounted = mountedDisks(mountInfo);
+  return (await readMountTable(tables.configured))
+    .filter((entry) => !isMountedSubvolume(entry, mountInfo))
+    .flatMap(([source, point]) =>
+      point?.startsWith("/") && point !== source ? [resolve(point)] : []
+    )
+    .find((point) =>
+      point !== "/" && `${path}/`.startsWith(`${point}/`) && !mounted.includes(point)
+    );
+}
+
+/** A nested Btrfs subvolume, such as `@/var` below the root `@`, looks like a directory that is bound onto itself. */
+function isMountedSubvolume(
+  [, point = "", , options = ""]: readonly string[],
+  mountInfo: readonly string[][],
+): boolean {
+  const subvolume = /(?:^|,)subvol=([^,]+)/.exec(options)?.[1];
+  return subvolume !== undefined &&
+    mountInfo.some(([, , , root, at]) => root === resolve("/", subvolume) && at === resolve(point));
+}
+
+/** Omits directories that are bound onto themselves. systemd's sandbox does that with the data directory. */
+function mountedDisks(mountInfo: readonly string[][]): string[] {
+  const mounts = mountInfo.map(([id, parentId, device, root = "", point = ""]) => (
+    { id, parentId, device, root, point }
+  ));
+  const byId = new Map(mounts.map((mount) => [mount.id, mount]));
+  return mounts.filter(({ device, parentId, point, root }) => {
+    const parent = byId.get(parentId);
+    return !parent || parent.device !== device ||
+      join(parent.root, relative(parent.point, point)) !== root;
+  }).map(({ point }) => point);
+}
+
+/** Returns the fields of each line, or no lines if the file doesn't exist. Spaces and tabs are escaped in octal. */
+async function readMountTable(table: string): Promise<string[][]> {
+  const unescape = (field: string) =>
+    field.replace(/\\([0-7]{3})/g, (_, code) => String.fromCharCode(parseInt(code, 8)));
+  const text = await Deno.readTextFile(table).catch(() => "");
+  return text.split("\n").map((line) => line.trim()).filter((line) => /^[^#]/.test(line))
+    .map((line) => line.split(/\s+/).map(unescape));
+}
+
+/** Returns the size and free space of the directory's file system, or `null` if they are unavailable. */
+export async function volumeOf(
+  directory: string,
+): Promise<{ sizeBytes: number; freeBytes: number } | null> {
+  try {
+    const { statfs } = await import("node:fs/promises");
+    const { bavail, blocks, bsize } = await statfs(directory);
+    return { sizeBytes: blocks * bsize, freeBytes: bavail * bsize };
+  } catch {
+    return null; // The directory no longer exists. The log store reports that.
+  }
+}

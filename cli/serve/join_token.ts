@@ -1,0 +1,29 @@
+/**
+ * `walrus join-token`: creates a join token for a new node from the data directory of a cluster member.
+ *
+ * @module
+ */
+
+import { join } from "node:path";
+import { makeJoinToken } from "../../server/cluster/membership/cluster_keys.ts";
+import { type Identity, IDENTITY_FILES } from "../../server/cluster/membership/identity.ts";
+import { FailureError, systemReason } from "../common/mod.ts";
+
+/** Validity period of a token, in milliseconds. */
+const TOKEN_TTL_MS = 30 * 60_000;
+
+/** Creates a join token. The node may be running. @throws {FailureError} */
+export async function newJoinToken(dataDir: string, nowMs: number = Date.now()): Promise<string> {
+  const path = join(dataDir, IDENTITY_FILES.at(-1)!);
+  let identity: Partial<Identity>;
+  try {
+    identity = JSON.parse(await Deno.readTextFile(path));
+  } catch (error) {
+    throw new FailureError(
+      `Can't read ${path}: ${systemReason(error)}. Specify the data directory of a node on this ` +
+        `host, and run this command as root or as the node's OS user.`,
+    );
+  }
+  if (identity.secret) return makeJoinToken(identity.secret, nowMs + TOKEN_TTL_MS);
+  throw new FailureError(`The node in ${dataDir} has not joined a cluster yet.`);
+}

@@ -1,0 +1,26 @@
+/**
+ * The worker threads of a node, and its process for schemas. Each `…_worker.ts` file is an entry point. The file
+ * beside it starts that worker, and calls it.
+ *
+ * @module
+ */
+
+/** Entry module of each worker. The executable embeds them as strings. */
+export const WORKERS = {
+  cleaner: new URL("./cleaner_worker.ts", import.meta.url),
+  bucket: new URL("./bucket_worker.ts", import.meta.url),
+  schemas: new URL("./schema_worker.ts", import.meta.url),
+} as const;
+
+/** The internal command that runs the worker `schemas`, which is a process of its own. */
+export const SANDBOX_COMMAND = "schema-sandbox";
+/** A key of {@link WORKERS}. */
+export type WorkerName = keyof typeof WORKERS;
+
+/** Returns the URL of a worker's code. */
+export type WorkerSource = (name: WorkerName) => Promise<string>;
+
+/** The {@link WorkerSource} for running from source. */
+export function workerInSource(name: WorkerName): Promise<string> {
+  return Promise.resolve(WORKERS[name].href);
+}

@@ -1,0 +1,40 @@
+/**
+ * The process that converts messages with schemas. `schema_sandbox.ts` starts it, and limits its memory.
+ *
+ * @module
+ */
+
+import { createContext, Script } from "node:vm";
+import { Converter } from "../../server/schemas/formats/mod.ts";
+import { readLines } from "../../world/lines.ts";
+import { lowerPriority } from "./worker_priority.ts";
+
+/** Time after which a request ends the process, in milliseconds. It matters only if the node has died meanwhile. */
+const ORPHAN_MS = 30_000;
+
+/** ⛔ Gives up all permissions for good. Call it before the first schema is read. */
+export function revokePermissions(): void {
+  for (const name of ["env", "ffi", "import", "net", "read", "run", "sys", "write"] as const) {
+    if (Deno.permissions.revokeSync({ name }).state === "granted") {
+      throw new Error(`Can't revoke the permission ${name}.`);
+    }
+  }
+}
+
+/** Prints an empty line when it is ready. Then it answers each line of its input, until that ends. */
+export async function serveConversions(): Promise<void> {
+  lowerPriority();
+  // If the host runs out of memory, Linux then kills this process instead of the node.
+  await Deno.writeTextFile("/proc/self/oom_score_adj", "1000").catch(() => {});
+  revokePermissions();
+  const converter = new Converter(() => performance.now()),
+    output = Deno.stdout.writable.getWriter();
+  const context = createContext(), script = new Script("convert()"), encoder = new TextEncoder();
+  await output.write(encoder.encode("\n"));
+  for await (const line of readLines(Deno.stdin.readable)) {
+    context.convert = () => converter.convert(JSON.parse(new TextDecoder().decode(line)));
+    await output.write(
+      encoder.encode(`${JSON.stringify(script.runInContext(context, { timeout: ORPHAN_MS }))}\n`),
+    );
+  }
+}

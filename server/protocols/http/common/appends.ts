@@ -1,0 +1,524 @@
+/**
+ * Appends the messages of HTTP requests as record batches. A request becomes one batch per partition, so the append to
+ * each partition is atomic. A line stream becomes a sequence of batches.
+ *
+ * @module
+ */
+
+import { createHash } from "node:crypto";
+import { partitionOfKey } from "../../../../client/wire/mod.ts";
+import { type Crc32c, TooLargeError } from "../../../../storage/mod.ts";
+import { type Clock, readLines } from "../../../../world/mod.ts";
+import type { Broker } from "../../../broker/mod.ts";
+import { errorCodeOf, explicitValueOf, UnknownTopicError } from "../../../common/mod.ts";
+import {
+  type BatchProducer,
+  BatchWriter,
+  type Message,
+  RecordBatchError,
+  setSequenceHint,
+} from "../../../records/mod.ts";
+import {
+  isCompacted,
+  parsePartitionName,
+  partitionName,
+  TOPIC_SETTINGS,
+} from "../../../metadata/mod.ts";
+import { type OrderedAppends, validateTimestamp } from "../../../partitions/mod.ts";
+import { problemWithHeaders } from "../../../features/queues/mod.ts";
+import { HttpError, invalidRequest, problemOf, withDetail } from "./problems.ts";
+import type { RouteCall } from "./routes.ts";
+import type { LinesPosition, MessagePosition } from "./schemas.ts";
+import { type RoutedMessage, tombstoneCopies, type TombstoneCopy } from "./tombstone_copies.ts";
+
+/** Headroom between the maximum batch size and the frame limit, for the request's other fields, in bytes. */
+const BATCH_HEAD_BYTES = 64 * 1024;
+/** Target size of a batch of lines, in bytes. A smaller batch is sent if no more input is available. */
+const LINES_BATCH_BYTES = 256 * 1024;
+/** Count each line's line feed as released memory, too. Otherwise the accounting of a long stream would leak. */
+const LINE_END_BYTES = 1;
+/** Maximum number of in-flight batches per line stream. */
+const LINES_BATCHES_MAX = 8;
+/** Maximum record overhead per line, in bytes. */
+const LINE_HEAD_BYTES_MAX = 24;
+
+/** Error code for an `Idempotency-Key` that was already used with different messages. */
+const KEY_REUSED = "idempotencyKeyReused";
+
+/** Dependencies of the append functions. */
+export interface AppendDeps {
+  readonly broker: Broker;
+  readonly clock: Clock;
+  readonly crc32c: Crc32c;
+  readonly maxFrameBytes: number;
+  /** A number that identifies the connection. See `PartitionChooser.forConnection`. */
+  readonly connection: number;
+}
+
+/** Returns the dependencies of a request's appends. */
+export function appendDepsOf({ broker, deps, session }: RouteCall): AppendDeps {
+  return { ...deps, broker, clock: session.client.clock, connection: session.number };
+}
+
+/** A message to append. */
+export interface MessageToAppend extends Pick<Message, "headers" | "key" | "value"> {
+  /** Default: chosen by key. */
+  readonly partition?: number | undefined;
+  /** Default: the time of the request. */
+  readonly timestampMs?: number;
+}
+
+/**
+ * Appends messages and returns the partition and offset of each.
+ *
+ * @throws the partition's error if nothing was stored, or {@link HttpError} after a partial write.
+ */
+export async function appendMessages(
+  deps: AppendDeps,
+  topic: string,
+  { idempotencyKey, messages }: {
+    /** Already qualified with the user's `Access.keyScope`. */
+    idempotencyKey: string | undefined;
+    messages: readonly MessageToAppend[];
+  },
+): Promise<MessagePosition[]> {
+  const { broker, clock } = deps;
+  const timestampMs = Math.round(clock.wallMs());
+  const routed: RoutedMessage[] = [];
+  const keyBytes = idempotencyKey === undefined ? null : new TextEncoder().encode(idempotencyKey);
+  for (const [index, { headers, key, partition, value }] of messages.entries()) {
+    validateHeaders(headers, { dateMs: timestampMs, index });
+    // A retry may arrive on another connection and must choose the same partition.
+    const name = await partitionFor(deps, topic, { key: key ?? keyBytes, partition });
+    routed.push({ key, value, partition: name, isPinned: partition !== undefined });
+  }
+  const request = { topic, idempotencyKey, messages, timestampMs };
+  await validateForTopic(broker, request);
+  const routing = await routingOf(deps, request, routed);
+  const copies = await tombstoneCopies(deps, routing.routed);
+  const appends = broker.openAppends();
+  const positions: MessagePosition[] = new Array(messages.length);
+  let stored = 0;
+  const results = await Promise.allSettled(
+    batchesOf(request, routing).map(async ({ indexes, ...batch }) => {
+      const firstOffset = await appendBatch(deps, { appends, ...batch });
+      stored += indexes.length;
+      const { index: partition } = parsePartitionName(batch.partition);
+      indexes.forEach((index, at) => positions[index] = { partition, offset: firstOffset + at });
+    }),
+  );
+  const errors = results.flatMap((result) => result.status === "rejected" ? [result.reason] : []);
+  if (errors.length > 0) throw errorOf(errors, { stored, all: messages.length });
+  if (copies.length > 0) await appendCopies(deps, { appends, copies, timestampMs });
+  return positions;
+}
+
+/** The input of {@link appendMessages}. */
+interface MessagesRequest {
+  readonly topic: string;
+  readonly idempotencyKey: string | undefined;
+  readonly messages: readonly MessageToAppend[];
+  readonly timestampMs: number;
+}
+
+/**
+ * Checks timestamps and keys. Each partition checks them too, but by then the others may have stored their messages.
+ *
+ * @throws {HttpError | RecordBatchError}
+ */
+async function validateForTopic(
+  broker: Broker,
+  { messages, timestampMs: nowMs, topic }: MessagesRequest,
+): Promise<void> {
+  const keyless = messages.findIndex(({ key }) => key === null);
+  const hasMixedKeys = keyless >= 0 && messages.some(({ key }) => key !== null);
+  if (!hasMixedKeys && messages.every(({ timestampMs }) => timestampMs === undefined)) return;
+  const { settings = {} } = await broker.describeTopic(topic) ?? {};
+  if (hasMixedKeys && isCompacted({ settings })) {
+    const text = `message ${
+      keyless + 1
+    } has no key, but the topic is compacted. Nothing was stored`;
+    throw new RecordBatchError("INVALID_RECORD", text);
+  }
+  for (const [index, { timestampMs = nowMs }] of messages.entries()) {
+    try {
+      validateTimestamp(timestampMs, { nowMs, settings });
+    } catch (error) {
+      throw invalidRequest(`message ${index + 1}: ${(error as Error).message}. Nothing was stored`);
+    }
+  }
+}
+
+/** The partitions of a request's messages. */
+interface Routing {
+  readonly routed: readonly RoutedMessage[];
+  /** The partition count that determined the partitions of a request with an idempotency key, or else 0. */
+  readonly count: number;
+}
+
+/**
+ * Routes a retry like its first attempt, even if partitions were added in between. Only the partitions that stored
+ * that attempt know its key, so they are asked first.
+ */
+async function routingOf(
+  deps: AppendDeps,
+  request: MessagesRequest,
+  routed: readonly RoutedMessage[],
+): Promise<Routing> {
+  const { idempotencyKey, topic } = request;
+  if (idempotencyKey === undefined || routed.every(({ isPinned }) => isPinned)) {
+    return { routed, count: 0 };
+  }
+  const keyBytes = new TextEncoder().encode(idempotencyKey);
+  const routingFor = (count: number): Routing => ({
+    count,
+    routed: routed.map((message) =>
+      message.isPinned ? message : {
+        ...message,
+        partition: partitionName(topic, partitionOfKey(message.key ?? keyBytes, count)),
+      }
+    ),
+  });
+  const [current, ...earlier] = await deps.broker.partitions.recentCounts(topic);
+  for (const count of earlier) {
+    const routing = routingFor(count), appends = deps.broker.openAppends();
+    const found = await Promise.all(
+      batchesOf(request, routing).map(async ({ partition, producer, writer }) => {
+        try {
+          const batch = encodeHttpBatch(deps, writer, producer);
+          setSequenceHint(batch, "isLookup");
+          await appends.append(partition, batch);
+          return true;
+        } catch (error) {
+          // With fewer partitions, a batch may be too large. It was then never stored.
+          if (["outOfOrderSequence", "tooLarge"].includes(errorCodeOf(error))) return false;
+          throw error;
+        }
+      }),
+    );
+    if (found.includes(true)) return routing;
+  }
+  return current === undefined ? { routed, count: 0 } : routingFor(current);
+}
+
+/** Returns one batch for each partition. `indexes` are the positions of its messages in the request. */
+function batchesOf(
+  { idempotencyKey, messages, timestampMs }: MessagesRequest,
+  { count, routed }: Routing,
+): {
+  partition: string;
+  indexes: number[];
+  writer: BatchWriter;
+  producer: BatchProducer | undefined;
+}[] {
+  return Array.from(
+    Map.groupBy(routed.keys(), (index) => routed[index]!.partition),
+    ([partition, indexes]) => {
+      const batch = indexes.map((index) => messages[index]!);
+      const writer = new BatchWriter();
+      batch.forEach((message, offset) => writer.add({ timestampMs, ...message, offset }));
+      const producer = idempotencyKey === undefined
+        ? undefined
+        : producerOf(idempotencyKey, { batch, count });
+      return { partition, indexes, writer, producer };
+    },
+  );
+}
+
+/** @throws {HttpError} if a queue control header is invalid. `index` is the message's index in the request. */
+export function validateHeaders(
+  headers: Message["headers"],
+  { dateMs, index }: { dateMs: number; index: number },
+): void {
+  const problem = problemWithHeaders(headers, dateMs);
+  if (problem === null) return;
+  throw invalidRequest(`message ${index + 1}: ${problem}. Nothing was stored`);
+}
+
+/**
+ * Appends tombstone copies. Append them after the original tombstones, which hide the older values in the meantime.
+ * Don't use the `Idempotency-Key`: a retry writes only the missing copies, so its batches would differ.
+ */
+async function appendCopies(
+  deps: AppendDeps,
+  { appends, copies, timestampMs }: {
+    appends: OrderedAppends;
+    copies: readonly TombstoneCopy[];
+    timestampMs: number;
+  },
+): Promise<void> {
+  const batches = Map.groupBy(copies, ({ partition }) => partition);
+  await Promise.all([...batches].map(([partition, batch]) => {
+    const writer = new BatchWriter();
+    for (const [offset, copy] of batch.entries()) writer.add({ ...copy, offset, timestampMs });
+    return appendBatch(deps, { appends, partition, writer });
+  })).catch((cause) => {
+    const detail = "the messages were stored, but a deleted key may still have a value in " +
+      `another partition (${problemOf(cause).detail}): retry the delete`;
+    throw new HttpError(504, "outcomeUnknown", detail, { cause });
+  });
+}
+
+/**
+ * Reports a partial write as `outcomeUnknown`. Any other error code implies that nothing was written, so the client
+ * would retry and create duplicates.
+ */
+function errorOf(
+  errors: readonly unknown[],
+  { all, stored }: { all: number; stored: number },
+): unknown {
+  const unknown = errors.find((error) => errorCodeOf(error) === "outcomeUnknown");
+  if (unknown !== undefined || stored === 0) return unknown ?? errors[0];
+  // The key was already used with different messages, so a retry cannot succeed.
+  const conflict = errors.find((error) => problemOf(error).code === KEY_REUSED);
+  if (conflict !== undefined) {
+    return withDetail(conflict, `stored ${stored} of ${all} messages`);
+  }
+  const { detail } = problemOf(errors[0]);
+  return new HttpError(
+    504,
+    "outcomeUnknown",
+    `stored ${stored} of ${all} messages; other partitions failed (${detail}): ` +
+      "retry only if the request has an Idempotency-Key",
+    { cause: errors[0] },
+  );
+}
+
+/** Appends each line of a stream as a message. @throws {HttpError} with the number of lines that were stored. */
+export async function appendLines(
+  deps: AppendDeps,
+  topic: string,
+  { lines, onStored, partition: index }: {
+    lines: AsyncIterable<Uint8Array>;
+    /** Called with the number of body bytes that have been released. */
+    onStored: (bytes: number) => void;
+    partition: number | undefined;
+  },
+): Promise<LinesPosition> {
+  const partition = await partitionFor(deps, topic, { key: null, partition: index });
+  const { settings = {} } = await deps.broker.describeTopic(topic) ?? {};
+  const batchBytesMax = Math.min(
+    explicitValueOf(TOPIC_SETTINGS.maxMessageBytes, settings) ?? Infinity,
+    deps.maxFrameBytes - BATCH_HEAD_BYTES,
+  );
+  const appender = new LineAppender(deps, { batchBytesMax, onStored, partition });
+  try {
+    for await (const line of readLines(lines, { lengthBytesMax: deps.maxFrameBytes })) {
+      await appender.add(line);
+    }
+    await appender.end();
+  } catch (error) {
+    await appender.end().catch(() => {});
+    const cause = error instanceof RangeError
+      ? new TooLargeError(`a line exceeds ${deps.maxFrameBytes} bytes`)
+      : error;
+    throw appender.errorFor(cause);
+  }
+  return appender.position;
+}
+
+/** Accumulates the lines of one stream into batches and pipelines their appends. */
+class LineAppender {
+  readonly #deps: AppendDeps;
+  readonly #partition: string;
+  readonly #batchBytesMax: number;
+  readonly #onStored: (bytes: number) => void;
+  readonly #appends: OrderedAppends;
+  readonly #inFlight: Set<Promise<void>> = new Set();
+  #writer = new BatchWriter();
+  #lines = 0;
+  #bytes = 0;
+  #failure: { error: unknown } | null = null;
+  /** Resolves when all batches sent so far have completed. */
+  #settled: Promise<void> = Promise.resolve();
+  /** The offset range of the lines that were stored before the first failure. */
+  position: LinesPosition = { count: 0, partition: null, firstOffset: null, lastOffset: null };
+  /** Number of lines that were in flight when an earlier batch failed, and were stored anyway. */
+  #storedAfterFailure = 0;
+  /** Whether a batch that failed may have been stored. It need not be the first one that failed. */
+  #isOutcomeUnknown = false;
+
+  constructor(
+    deps: AppendDeps,
+    { batchBytesMax, onStored, partition }: {
+      /** Maximum batch size. Only a single oversized line can exceed it, and its batch is then rejected. */
+      batchBytesMax: number;
+      onStored: (bytes: number) => void;
+      partition: string;
+    },
+  ) {
+    this.#deps = deps;
+    this.#partition = partition;
+    this.#batchBytesMax = batchBytesMax;
+    this.#onStored = onStored;
+    this.#appends = deps.broker.openAppends();
+  }
+
+  async add(line: Uint8Array): Promise<void> {
+    const grownBytes = this.#writer.lengthBytes + line.length + LINE_HEAD_BYTES_MAX;
+    if (this.#lines > 0 && grownBytes > this.#batchBytesMax) await this.#sendInOrder();
+    if (this.#failure !== null) throw this.#failure.error;
+    const { clock } = this.#deps;
+    // Lines that arrived in the same read are added before this callback runs.
+    if (this.#lines === 0) clock.soon(() => this.#send());
+    const position = { offset: this.#lines++, timestampMs: Math.round(clock.wallMs()) };
+    this.#writer.addFields(position, [null, line]);
+    this.#bytes += line.length + LINE_END_BYTES;
+    if (this.#bytes >= LINES_BATCH_BYTES) await this.#sendInOrder();
+  }
+
+  /** Resolves when all lines are stored. */
+  async end(): Promise<void> {
+    this.#send();
+    await Promise.all(this.#inFlight);
+    if (this.#failure !== null) throw this.#failure.error;
+  }
+
+  /**
+   * Returns the error for a stream that `cause` has ended. After a partial write, a server error becomes
+   * `outcomeUnknown`. Otherwise the client would repeat the stream and create duplicates. A client error keeps its code,
+   * because clients don't retry it.
+   */
+  errorFor(cause: unknown): HttpError {
+    const storedLines = this.position.count, later = this.#storedAfterFailure;
+    const more = later === 0 ? "" : `, and ${later} after it`;
+    const error = withDetail(cause, `${storedLines} lines were stored before the error${more}`);
+    // After a 401, clients repeat the request with a new token.
+    const isRetried = error.status >= 500 || error.status === 401;
+    const isUnknown = this.#isOutcomeUnknown || (storedLines + later > 0 && isRetried);
+    return Object.assign(
+      isUnknown ? new HttpError(504, "outcomeUnknown", error.message, { cause }) : error,
+      { storedLines },
+    );
+  }
+
+  /** Sends the current batch and waits until another batch may be in flight. */
+  async #sendInOrder(): Promise<void> {
+    this.#send();
+    while (this.#inFlight.size >= LINES_BATCHES_MAX) await Promise.race(this.#inFlight);
+  }
+
+  /** Sends nothing after a failure. Otherwise a client that resumes after the stored lines would create duplicates. */
+  #send(): void {
+    if (this.#lines === 0 || this.#failure !== null) return;
+    const [writer, count, bytes] = [this.#writer, this.#lines, this.#bytes];
+    this.#writer = new BatchWriter();
+    this.#lines = this.#bytes = 0;
+    const batch = { appends: this.#appends, partition: this.#partition, writer };
+    const sent = appendBatch(this.#deps, batch);
+    sent.catch(() => {}); // handled below, in order
+    const settled = this.#settled = this.#settled.then(() => sent).then((offset) => {
+      if (this.#failure !== null) {
+        this.#storedAfterFailure += count;
+        return;
+      }
+      this.position = {
+        count: this.position.count + count,
+        partition: parsePartitionName(this.#partition).index,
+        firstOffset: this.position.firstOffset ?? offset,
+        lastOffset: offset + count - 1,
+      };
+    }).catch((error) => {
+      this.#failure ??= { error };
+      this.#isOutcomeUnknown ||= errorCodeOf(error) === "outcomeUnknown";
+    }).finally(() => {
+      this.#onStored(bytes);
+      this.#inFlight.delete(settled);
+    });
+    this.#inFlight.add(settled);
+  }
+}
+
+/** Returns the offset of the first message. */
+async function appendBatch(
+  deps: AppendDeps,
+  { appends, partition, producer, writer }: {
+    appends: OrderedAppends;
+    partition: string;
+    producer?: BatchProducer | undefined;
+    writer: BatchWriter;
+  },
+): Promise<number> {
+  const batch = encodeHttpBatch(deps, writer, producer);
+  // An idempotency key has only this batch in the partition.
+  if (producer !== undefined) setSequenceHint(batch, "isOldest");
+  try {
+    return await appends.append(partition, batch);
+  } catch (error) {
+    if (producer === undefined || errorCodeOf(error) !== "outOfOrderSequence") throw error;
+    throw keyReusedError();
+  }
+}
+
+/** Encodes a batch. @throws {TooLargeError} if it exceeds the frame limit. */
+export function encodeHttpBatch(
+  deps: AppendDeps,
+  writer: BatchWriter,
+  producer: BatchProducer | undefined,
+): Uint8Array {
+  return checkBatchSize(writer.finish({ leaderEpoch: 0, crc32c: deps.crc32c, producer }), deps);
+}
+
+/** Returns the batch. @throws {TooLargeError} if it exceeds the frame limit. */
+export function checkBatchSize(
+  batch: Uint8Array,
+  { maxFrameBytes }: { maxFrameBytes: number },
+): Uint8Array {
+  const limitBytes = maxFrameBytes - BATCH_HEAD_BYTES;
+  if (batch.length <= limitBytes) return batch;
+  throw new TooLargeError(
+    `batch of ${batch.length} bytes exceeds the limit of ${limitBytes} bytes`,
+  );
+}
+
+/** Returns the error for an `Idempotency-Key` that was already used with a different request. */
+export function keyReusedError(): HttpError {
+  const detail = "this Idempotency-Key was already used with different messages: use a new key";
+  return new HttpError(409, KEY_REUSED, detail);
+}
+
+/** Chooses the partition for a message. Creates the topic if auto-creation is enabled. */
+export async function partitionFor(
+  { broker, connection }: AppendDeps,
+  topic: string,
+  { key, partition }: { key: Uint8Array | null; partition: number | undefined },
+): Promise<string> {
+  if (partition === undefined) {
+    return await broker.partitions.forKey(topic, { key, connection });
+  }
+  const found = await broker.describeTopic(topic, { create: true });
+  const name = partitionName(topic, partition);
+  if (found?.partitions[partition] === undefined) throw new UnknownTopicError(name);
+  return name;
+}
+
+/**
+ * Derives a producer id from the idempotency key, and a sequence number from the messages. The leader then deduplicates
+ * a retry, and rejects different messages with the same key as out of order. The partition count is part of the
+ * sequence number. Otherwise a lookup could mistake a batch of one routing for that of another.
+ */
+function producerOf(
+  idempotencyKey: string,
+  { batch, count }: { batch: readonly MessageToAppend[]; count: number },
+): BatchProducer {
+  const content = createHash("sha256").update(`${count};`);
+  for (const { headers, key, timestampMs, value } of batch) {
+    const fields = [key, value, ...headers.flatMap(({ name, value }) => [name, value])];
+    for (const field of fields) {
+      content.update(`${field?.length ?? -1} `);
+      if (field !== null) content.update(field);
+    }
+    // Only an explicit timestamp counts, because the default differs on each retry.
+    content.update(timestampMs === undefined ? ";" : `@${timestampMs};`);
+  }
+  return {
+    producerId: hashOf(createHash("sha256").update(idempotencyKey)) >> 1n,
+    producerEpoch: 0,
+    baseSequence: Number(hashOf(content) >> 33n),
+  };
+}
+
+/** Returns the first 64 bits of the digest. */
+function hashOf(hash: ReturnType<typeof createHash>): bigint {
+  return hash.digest().readBigUInt64BE();
+}

@@ -1,0 +1,489 @@
+/**
+ * Merges the messages of several partitions in timestamp order, forward or backward. It reads lazily, in chunks.
+ *
+ * @module
+ */
+
+import { copyShort, type Scheduler } from "../../../../world/mod.ts";
+import type { Broker, TopicOffsets } from "../../../broker/mod.ts";
+import { errorCodeOf, READ_BYTES_MAX, UnavailableError } from "../../../common/mod.ts";
+import { partitionName } from "../../../metadata/mod.ts";
+import {
+  type DecompressionBudget,
+  MessageReader,
+  type StoredRecords,
+} from "../../../records/mod.ts";
+import type { FetchedMessages } from "../../../partitions/mod.ts";
+import { WouldBlockError } from "../../../replication/mod.ts";
+import { FilterScan } from "./filter_scan.ts";
+import type { FilteredMessage, MessageFilter } from "./message_filter.ts";
+import { type LargeValueSink, type Message, messageJson } from "./message_json.ts";
+import type { UnreadableRange } from "./schemas.ts";
+import type { MessageDecoder } from "../routes/registry.ts";
+
+/** Number of messages in a partition's first chunk. The next chunk doubles if the messages are small. */
+const CHUNK_MESSAGES_MIN = 10;
+/** Maximum number of messages per chunk. */
+const CHUNK_MESSAGES = 100;
+/** Maximum number of messages per chunk when a filter is set. */
+const FILTERED_CHUNK_MESSAGES = 5000;
+/** Maximum number of messages that are decoded at once. */
+const DECODED_MESSAGES = 500;
+/** Maximum number of consecutive reads that return only aborted messages before control returns to the caller. */
+const EMPTY_READS_MAX = 8;
+/** Maximum number of partitions that read from the bucket concurrently. A node caches only 64 blocks of bucket data. */
+const AWAITED_PARTITIONS_MAX = 32;
+
+/** Read offsets by partition. A forward read starts at the offset, and a backward read starts just below it. */
+export type ReadOffsets = Map<number, number>;
+
+/** The offsets of a partition that a read may return. `end` is exclusive. */
+export interface OffsetBounds {
+  readonly start: number;
+  readonly end: number;
+}
+
+/** Options of a {@link MergedReader}. */
+export interface ReaderOptions {
+  readonly broker: Pick<Broker, "fetch" | "listOffsets">;
+  readonly topic: { readonly name: string; readonly topicId: string };
+  readonly places: ReadonlyMap<number, number>;
+  /** By partition. Default: all offsets. */
+  readonly bounds?: ReadonlyMap<number, OffsetBounds>;
+  readonly isBackward: boolean;
+  /** `null` matches all messages. */
+  readonly filter: MessageFilter | null;
+  /** Decodes messages before they are filtered. */
+  readonly decoder?: MessageDecoder | null;
+  /** Awaited before each read. See `searchPacer()`. */
+  readonly maybePause?: () => Promise<void> | undefined;
+  readonly scheduler: Scheduler;
+  readonly decompression: DecompressionBudget;
+  /** Returns the current read-ahead limit, in bytes. Called only while reading. Default: {@link READ_BYTES_MAX}. */
+  readonly aheadBytesMax?: () => number;
+  /** Collects the response's large values. */
+  readonly largeValues?: LargeValueSink;
+}
+
+/** A scanned message, or a range of unreadable messages. */
+export interface ReadMessage {
+  readonly offset: number;
+  /** The exclusive end offset. */
+  readonly endOffset: number;
+  readonly timestampMs: number;
+  /** See `MessageReader.sizeBytes`. 0 if the message is filtered out. */
+  readonly sizeBytes: number;
+  /** `null` if the message is filtered out or unreadable. */
+  readonly found: Message | null;
+  readonly unreadable: UnreadableRange | null;
+  /** Whether it has a schema id, but could not be decoded. */
+  readonly isUndecoded?: boolean;
+}
+
+/** A buffered message. */
+interface ReadyMessage extends ReadMessage {
+  /** A large message isn't buffered, but read again when returned. Otherwise every partition could hold one. */
+  readonly isLarge: boolean;
+}
+
+/** A scanned message that waits for the decoder. `index` is its position among the scanned messages. */
+interface EncodedMessage {
+  readonly index: number;
+  readonly message: FilteredMessage;
+  readonly sizeBytes: number;
+}
+
+/** Owns one buffered source per partition and merges them. The page and live routes create one per request. */
+export class MergedReader {
+  readonly #sources: readonly PartitionSource[];
+  readonly #isBackward: boolean;
+
+  constructor(options: ReaderOptions) {
+    this.#isBackward = options.isBackward;
+    const steps = { count: 0 };
+    this.#sources = [...options.places].map(([partition, position]) =>
+      new PartitionSource(options, { partition, position, steps })
+    );
+  }
+
+  /** The offsets from which to resume. */
+  get places(): ReadOffsets {
+    return new Map(this.#sources.map(({ partition, position }) => [partition, position]));
+  }
+
+  /** Returns the next message in merge order, or `null` when all partitions are exhausted. */
+  async next(): Promise<ReadMessage | null> {
+    let chosen: PartitionSource | null = null;
+    // Poll exhausted partitions only when another one needs a read. Polling them per message would dominate the cost.
+    const mustFill = this.#sources.some(({ head, isAtEnd }) => head === null && !isAtEnd) ||
+      this.#sources.every(({ head }) => head === null);
+    if (mustFill) await this.#fill();
+    for (const source of this.#sources) {
+      if (source.head === null) continue;
+      if (chosen === null || this.#isBefore(source.head!, chosen.head!)) chosen = source;
+    }
+    return chosen === null ? null : await chosen.take();
+  }
+
+  /** Refills empty sources. Bucket reads run concurrently, because 50 sequential ones would take seconds. */
+  async #fill(): Promise<void> {
+    const blocked: PartitionSource[] = [];
+    for (const source of this.#sources.filter(({ head }) => head === null)) {
+      source.isNonBlocking = this.#sources.length > 1;
+      try {
+        await source.fill();
+      } catch (error) {
+        if (!(error instanceof WouldBlockError)) throw error;
+        blocked.push(source);
+      } finally {
+        source.isNonBlocking = false;
+      }
+      if (blocked.length < AWAITED_PARTITIONS_MAX) continue;
+      for (const each of blocked.splice(0)) await each.fill();
+    }
+    for (const source of blocked) await source.fill();
+  }
+
+  /** Drops the read-ahead, which is read again on demand. Must not be called while `next` is running. */
+  dropReadAhead(): void {
+    for (const source of this.#sources) source.dropReadAhead();
+  }
+
+  #isBefore(a: ReadMessage, b: ReadMessage): boolean {
+    return this.#isBackward ? a.timestampMs >= b.timestampMs : a.timestampMs < b.timestampMs;
+  }
+}
+
+/** The read offset and read-ahead of one partition. */
+class PartitionSource {
+  readonly partition: number;
+  position: number;
+  /** Whether the last read found no more messages. */
+  isAtEnd = false;
+  /** If set, a read that needs the bucket starts in the background and throws `WouldBlockError`. */
+  isNonBlocking = false;
+  #chunkMessages = CHUNK_MESSAGES_MIN;
+  /** Buffered messages in reverse order: the last element is returned next. */
+  #ready: ReadyMessage[] = [];
+  readonly #bounds: OffsetBounds;
+  readonly #name: string;
+  readonly #options: ReaderOptions;
+  /** Number of times that the request has yielded, shared by all sources. */
+  readonly #steps: { count: number };
+
+  constructor(
+    options: ReaderOptions,
+    { partition, position, steps }: {
+      partition: number;
+      position: number;
+      steps: { count: number };
+    },
+  ) {
+    this.#steps = steps;
+    this.#options = options;
+    this.partition = partition;
+    const { end, start } = this.#bounds = options.bounds?.get(partition) ??
+      { start: 0, end: Infinity };
+    this.position = options.isBackward ? Math.min(position, end) : Math.max(position, start);
+    this.#name = partitionName(options.topic.name, partition);
+  }
+
+  /** This partition's part of the read-ahead limit, in bytes. */
+  get #maxBytes(): number {
+    const { aheadBytesMax, places } = this.#options;
+    return Math.ceil(Math.min(aheadBytesMax?.() ?? Infinity, READ_BYTES_MAX) / places.size);
+  }
+
+  get head(): ReadMessage | null {
+    return this.#ready.at(-1) ?? null;
+  }
+
+  dropReadAhead(): void {
+    this.#ready = [];
+    this.#chunkMessages = CHUNK_MESSAGES_MIN;
+  }
+
+  async take(): Promise<ReadMessage> {
+    const next = this.#ready.pop()!;
+    this.position = this.#options.isBackward ? next.offset : next.endOffset;
+    if (!next.isLarge) return next;
+    const { messages } = await this.#read(next.offset, { count: 1, allowsLarge: true });
+    // The message may have been deleted in the meantime.
+    return messages[0] ?? { ...next, sizeBytes: 0 };
+  }
+
+  /** Reads more messages. Returns false if there are none. */
+  async fill(): Promise<boolean> {
+    const { filter, isBackward, scheduler } = this.#options;
+    const countMax = filter === null ? CHUNK_MESSAGES : FILTERED_CHUNK_MESSAGES;
+    for (let reads = 1;; reads++) {
+      const count = reads === 1 ? Math.min(this.#chunkMessages, countMax) : FILTERED_CHUNK_MESSAGES;
+      if (scheduler.isTimeUp) await scheduler.nextAfter(++this.#steps.count);
+      const previous = this.position;
+      if (isBackward) await this.#readBefore(count);
+      else await this.#readAfter(count);
+      this.isAtEnd = this.#ready.length === 0 && this.position === previous;
+      if (this.isAtEnd) return false;
+      // If nothing was buffered, continue: readable messages may follow the skipped ones.
+      if (this.#ready.length > 0) return true;
+      if (reads < EMPTY_READS_MAX) continue;
+      // Return an empty entry, as for a filtered message, so that the caller decides whether to continue.
+      const skipped = {
+        offset: this.position,
+        endOffset: this.position,
+        timestampMs: isBackward ? Infinity : -Infinity,
+      };
+      this.#ready = [{ ...skipped, sizeBytes: 0, found: null, unreadable: null, isLarge: false }];
+      return true;
+    }
+  }
+
+  async #readAfter(countMax: number): Promise<void> {
+    const count = Math.min(countMax, this.#bounds.end - this.position);
+    if (count <= 0) return;
+    const { bytes, end, messages } = await this.#read(this.position, { count });
+    this.#adaptChunk(bytes);
+    this.#ready = messages.reverse();
+    if (messages.length === 0) this.position = end;
+  }
+
+  /** Reads the messages before the current offset. The oldest are dropped if they exceed the byte limit. */
+  async #readBefore(count: number): Promise<void> {
+    const { lastStableOffset: stable, logStartOffset: first } = await this.#offsets();
+    const start = Math.max(first, this.#bounds.start, this.position - count);
+    let ready: ReadyMessage[] = [];
+    // Track the start of a gap to skip it in one step, because it can span millions of offsets.
+    let totalBytes = 0, previous = start;
+    for (let at = start; at < this.position;) {
+      const { bytes, end, gapStart, messages } = await this.#read(at, {
+        count: this.position - at,
+      });
+      if (at === start) previous = Math.max(first, gapStart ?? start);
+      totalBytes += bytes;
+      if (this.#options.scheduler.isTimeUp) {
+        await this.#options.scheduler.nextAfter(++this.#steps.count);
+      }
+      // Fail instead of silently skipping messages.
+      if (end === at && at < stable) {
+        throw new UnavailableError(`failed to read ${this.#name} at offset ${at}`);
+      }
+      if (end === at) break;
+      at = end;
+      ready = tailWithin([...ready, ...messages], this.#maxBytes);
+    }
+    this.#adaptChunk(totalBytes);
+    this.#ready = ready;
+    if (ready.length === 0) this.position = Math.min(previous, this.position);
+  }
+
+  /** @param bytes Size of the previous chunk. */
+  #adaptChunk(bytes: number): void {
+    const factor = bytes > this.#maxBytes ? 0.25 : 2;
+    const next = Math.ceil(factor * this.#chunkMessages);
+    this.#chunkMessages = Math.min(next, FILTERED_CHUNK_MESSAGES);
+  }
+
+  /** Returns the messages, the exclusive `end` offset, and the `bytes` of all scanned messages, filtered or not. */
+  async #read(
+    offset: number,
+    { count, allowsLarge = false }: { count: number; allowsLarge?: boolean },
+  ): Promise<{ bytes: number; end: number; gapStart?: number; messages: ReadyMessage[] }> {
+    const { broker, topic: { topicId }, decompression, maybePause } = this.#options;
+    if (maybePause !== undefined) await maybePause();
+    const spec = { offset, count, maxBytes: this.#maxBytes, topicId };
+    const { isNonBlocking } = this;
+    const fetched = decompression.readInTurn(() =>
+      broker.fetch(this.#name, { ...spec, isNonBlocking })
+    );
+    const found: FetchedMessages = await fetched.catch(async (error) => {
+      // Prefetch, which takes two bucket requests. The next read receives their result or error.
+      if (error instanceof WouldBlockError) {
+        broker.fetch(this.#name, spec).then(({ release }) => release?.()).catch(() => {});
+      }
+      if (errorCodeOf(error) !== "offsetOutOfRange") throw error;
+      const { lastStableOffset: stable, logStartOffset: first } = await this.#offsets();
+      // The messages were deleted in the meantime, or never existed.
+      return { bytes: new Uint8Array(0), count: 0, firstOffset: offset < first ? first : stable };
+    });
+    const { bytes, firstOffset = offset, release } = found;
+    if (found.count === 0) return { bytes: 0, end: firstOffset, messages: [] };
+    const range = { start: offset, end: Math.min(offset + count, firstOffset + found.count) };
+    try {
+      const read = await this.#scan({ bytes, firstOffset }, { ...range, allowsLarge });
+      if (read.messages.length > 0 || !this.#options.isBackward) return read;
+      return { ...read, gapStart: this.#gapStart({ bytes, firstOffset }, offset) };
+    } finally {
+      release?.();
+    }
+  }
+
+  /** Returns the start of the gap that ends at `offset`, as far as these records cover it. */
+  #gapStart(records: StoredRecords, offset: number): number {
+    let start = records.firstOffset;
+    const onUnreadable = () => start = offset;
+    const reader = new MessageReader(records, {
+      onUnreadable,
+      decompression: this.#options.decompression,
+    });
+    while (reader.next() && reader.offset < offset) start = Math.max(start, reader.offset + 1);
+    return reader.isThrottled ? offset : start;
+  }
+
+  /** Scans records up to the limits. It scans at least one readable message, if there is one. */
+  async #scan(
+    records: StoredRecords,
+    { end, allowsLarge, start }: { start: number; end: number; allowsLarge: boolean },
+  ): Promise<{ bytes: number; end: number; messages: ReadyMessage[] }> {
+    const { decoder, decompression, filter } = this.#options;
+    const messages: ReadyMessage[] = [], encoded: EncodedMessage[] = [];
+    let bytes = 0, next = start;
+    const scan = filter && new FilterScan(filter, this.#options);
+    try {
+      while (messages.length === 0 && next < end) {
+        const onUnreadable = (count: number, firstOffset: number) => {
+          const lastOffset = Math.min(firstOffset + count, end) - 1;
+          if (lastOffset < firstOffset) return;
+          messages.push({
+            offset: firstOffset,
+            endOffset: lastOffset + 1,
+            timestampMs: reader.timestampMs,
+            sizeBytes: 0,
+            found: null,
+            isLarge: false,
+            unreadable: { partition: this.partition, firstOffset, lastOffset },
+          });
+        };
+        let reader = new MessageReader(records, { offset: next, onUnreadable, decompression });
+        // Limit the decompressed size. The fetch limit applies to compressed batches, and a few KB can expand to 32 MB.
+        while (bytes < this.#maxBytes) {
+          const isOver = !reader.next();
+          next = isOver ? reader.endOffset : reader.offset + Number(reader.offset < end);
+          if (isOver || reader.offset >= end) break;
+          const { sizeBytes } = reader;
+          const held = scan?.maybeHold(sizeBytes);
+          if (held !== undefined) {
+            // The new reader has not decompressed the batch yet.
+            reader = new MessageReader(records, {
+              offset: reader.offset,
+              onUnreadable,
+              decompression,
+            });
+            await held;
+            continue;
+          }
+          bytes += sizeBytes;
+          const message = decoder && reader.message();
+          if (message && decoder.hasSchema(message)) {
+            encoded.push({ index: messages.length, message: copyOf(message), sizeBytes });
+            messages.push(this.#convert(reader, { isLarge: false, matches: false }));
+            continue;
+          }
+          const result = scan?.matches(reader) ?? true;
+          const matches = typeof result === "boolean" ? result : await result;
+          const isLarge = !allowsLarge && sizeBytes > this.#maxBytes;
+          messages.push(this.#convert(reader, { isLarge, matches }));
+          if (scan?.isOver) break;
+        }
+        if (messages.length === 0 && reader.isThrottled) await decompression.next();
+      }
+    } finally {
+      scan?.close();
+    }
+    const kept = encoded.length === 0
+      ? Infinity
+      : await this.#decode(encoded, { allowsLarge, messages });
+    if (kept < messages.length) next = messages.splice(kept)[0]!.offset;
+    // If no message was found, skip the entire gap.
+    return { bytes, end: messages.length === 0 ? next : Math.min(next, end), messages };
+  }
+
+  /** Decodes and filters messages, and replaces their entries. Returns how many of `messages` fit in the byte limit. */
+  async #decode(
+    encoded: readonly EncodedMessage[],
+    { allowsLarge, messages }: { allowsLarge: boolean; messages: ReadyMessage[] },
+  ): Promise<number> {
+    const { decoder, filter, largeValues, scheduler } = this.#options, maxBytes = this.#maxBytes;
+    const decodeFrom = (at: number) =>
+      decoder!.decode(encoded.slice(at, at + DECODED_MESSAGES).map(({ message }) => message));
+    for (let at = 0, bytes = 0, next = decodeFrom(0); at < encoded.length;) {
+      const results = await next;
+      // The sandbox decodes the next messages while this thread filters these.
+      (next = decodeFrom(at + results.length)).catch(() => {});
+      if (filter !== null) await scheduler.next("request");
+      for (const decoded of results) {
+        const { index, message, sizeBytes: rawBytes } = encoded[at++]!, { key, value } = decoded;
+        // Not stored in the message, which would retain the JSON of an entire read.
+        const steps = filter?.({ decoded, ...message });
+        let step;
+        do {
+          if (scheduler.isTimeUp) await scheduler.next("request");
+          step = steps?.next();
+        } while (step?.done === false);
+        if ((key?.error ?? value?.error) !== undefined) {
+          messages[index] = { ...messages[index]!, isUndecoded: true };
+        }
+        if (step?.value === false) {
+          continue;
+        }
+        const sizeBytes = rawBytes + JSON.stringify(decoded).length,
+          isLarge = !allowsLarge && sizeBytes > maxBytes;
+        const found = isLarge
+          ? null
+          : { ...messageJson(this.partition, message, largeValues), decoded };
+        messages[index] = { ...messages[index]!, found, isLarge, sizeBytes };
+        if ((bytes += sizeBytes) >= maxBytes) return index + 1;
+      }
+    }
+    return messages.length;
+  }
+
+  /** Converts the reader's current message. */
+  #convert(
+    reader: MessageReader,
+    { isLarge, matches }: { isLarge: boolean; matches: boolean },
+  ): ReadyMessage {
+    const { offset, sizeBytes, timestampMs } = reader;
+    const endOffset = offset + 1;
+    if (!matches) {
+      return {
+        offset,
+        endOffset,
+        timestampMs,
+        unreadable: null,
+        sizeBytes: 0,
+        found: null,
+        isLarge: false,
+      };
+    }
+    const found = isLarge
+      ? null
+      : messageJson(this.partition, reader.message(), this.#options.largeValues);
+    return { offset, endOffset, timestampMs, unreadable: null, sizeBytes, found, isLarge };
+  }
+
+  #offsets(): Promise<TopicOffsets> {
+    return this.#options.broker.listOffsets(this.#name, this.#options.topic.topicId);
+  }
+}
+
+/** Returns the trailing messages that fit in `maxBytes`, and at least one. */
+function tailWithin(messages: ReadyMessage[], maxBytes: number): ReadyMessage[] {
+  let bytes = 0;
+  const tooLarge = messages.findLastIndex(({ sizeBytes }, index) => {
+    bytes += sizeBytes;
+    return bytes > maxBytes && index < messages.length - 1;
+  });
+  return messages.slice(tooLarge + 1);
+}
+
+/** A message refers to its decompressed batch, which must not be retained while the registry responds. */
+function copyOf({ headers, key, offset, timestampMs, value }: FilteredMessage): FilteredMessage {
+  const copy = (bytes: Uint8Array | null) => bytes && copyShort(bytes);
+  return {
+    offset,
+    timestampMs,
+    key: copy(key),
+    value: copy(value),
+    headers: headers.map(({ name, value }) => ({ name, value: copy(value) })),
+  };
+}

@@ -1,0 +1,200 @@
+/**
+ * Message filters: substring search, and conditions on the key, the headers and the fields of JSON values.
+ *
+ * @module
+ */
+
+import { LinearSearch } from "../../../common/mod.ts";
+import {
+  compareDecimals,
+  decimalFrom,
+  ExactNumber,
+  parseExactJson,
+  valuesAt,
+} from "../../../../world/mod.ts";
+import type { Message } from "../../../records/mod.ts";
+import { literalMatcher } from "./bytes_literal.ts";
+import { hasMoreValues } from "../json_limit.ts";
+import { characterStart, type DecodedParts, timeMsOf } from "./message_json.ts";
+
+/** A message. Searches and field conditions apply to its decoded JSON instead of its bytes. */
+export type FilteredMessage = Message & { decoded?: DecodedParts };
+
+/** Tests whether a message matches. Each step of the generator takes bounded time. */
+export type MessageFilter = (message: FilteredMessage) => Generator<void, boolean, void>;
+
+/** A condition such as `user.id=42`. */
+export const CONDITION = /^([^=!<>]+)(=|!=|<=|>=|<|>)(.*)$/s;
+/**
+ * Maximum number of values in filtered JSON. Larger documents match no condition. Parsing 16 MB of values can block
+ * the event loop for seconds and trigger a failover.
+ */
+const VALUES_MAX = 100_000;
+/** Maximum size of filtered JSON, in bytes, because parsing is a single step. Larger documents match no condition. */
+const JSON_BYTES_MAX = 4 * 1024 * 1024;
+/** Bytes searched per step. */
+const STEP_BYTES = 64 * 1024;
+/** Fixed cost of searching one header, in bytes. */
+const HEADER_BYTES = 64;
+const DECODER = new TextDecoder();
+/** Preserves a byte order mark, because a chunk may start in the middle of the text. */
+const CHUNK_DECODER = new TextDecoder("utf-8", { ignoreBOM: true });
+
+/** The filter parameters of a request. */
+export interface FilterQuery {
+  /** A case-insensitive substring of the key or value. */
+  readonly filter?: string | undefined;
+  /** Like `filter`, but also covers header values and binary data. */
+  readonly search?: string | undefined;
+  /** The entire key (bytes_literal.ts). */
+  readonly key?: string | undefined;
+  /** Conditions of the form `name` or `name=value`. All must match. */
+  readonly header?: readonly string[] | undefined;
+  /** The minimum timestamp. An offset range can't enforce it, because timestamps may be out of order. */
+  readonly since?: string | undefined;
+  /** Conditions in the form of {@link CONDITION}. All must match. */
+  readonly field?: readonly string[] | undefined;
+}
+
+/** Builds the filter. Returns `null` if the query has no filter. */
+export function filterOf(
+  { field = [], filter, header = [], key, search, since }: FilterQuery,
+): MessageFilter | null {
+  const conditions = field.map(parseCondition);
+  const tests = header.map(parseHeaderCondition);
+  if (key !== undefined) {
+    const isKey = literalMatcher(key);
+    const asJson: unknown[] = [key, JSON.stringify(key)];
+    tests.push((message) => isKey(message.key) || asJson.includes(message.decoded?.key?.json));
+  }
+  if (since !== undefined) {
+    const sinceMs = timeMsOf(since);
+    tests.push(({ timestampMs }) => timestampMs >= sinceMs);
+  }
+  const searches = [
+    ...filter ? [substringOf(filter)] : [],
+    ...search ? [textSearchOf(search)] : [],
+  ];
+  if (conditions.length === 0 && tests.length === 0 && searches.length === 0) return null;
+  return function* (message) {
+    for (const test of tests) {
+      if (!test(message)) return false;
+      yield;
+    }
+    for (const matches of searches) if (!(yield* matches(message))) return false;
+    if (conditions.length === 0) return true;
+    const { decoded, value } = message;
+    const isParsable = value !== null && value.length <= JSON_BYTES_MAX;
+    const json = parseJson(decoded?.value?.json ?? (isParsable ? DECODER.decode(value) : ""));
+    for (const condition of conditions) {
+      yield;
+      if (!condition(json)) return false;
+    }
+    return true;
+  };
+}
+
+function substringOf(text: string): MessageFilter {
+  const search = new LinearSearch(foldCase(text));
+  return function* ({ decoded, key, value }) {
+    return (yield* contains(decoded?.key?.json ?? key, search)) ||
+      (yield* contains(decoded?.value?.json ?? value, search));
+  };
+}
+
+/** Also matches binary data that the text denotes, so that users find a number by typing what the console shows. */
+function textSearchOf(text: string): MessageFilter {
+  const search = new LinearSearch(foldCase(text)), isLiteral = literalMatcher(text);
+  return function* ({ decoded, headers, key, value }) {
+    if (isLiteral(key) || isLiteral(value)) return true;
+    if (
+      (yield* contains(decoded?.key?.json ?? key, search)) ||
+      (yield* contains(decoded?.value?.json ?? value, search))
+    ) return true;
+    let stepBytes = 0;
+    for (const { value } of headers) {
+      if (isLiteral(value) || (yield* contains(value, search))) return true;
+      if ((stepBytes += HEADER_BYTES + (value?.length ?? 0)) < STEP_BYTES) continue;
+      stepBytes = 0;
+      yield;
+    }
+    return false;
+  };
+}
+
+function parseHeaderCondition(text: string): (message: FilteredMessage) => boolean {
+  const [wanted, operand] = text.split(/=(.*)/s);
+  const isValue = operand === undefined ? () => true : literalMatcher(operand);
+  return ({ headers }) => headers.some(({ name, value }) => name === wanted && isValue(value));
+}
+
+/** Searches text or UTF-8 bytes for a case-folded string. */
+function* contains(
+  content: Uint8Array | string | null,
+  search: LinearSearch,
+): Generator<void, boolean, void> {
+  if (content === null) return false;
+  if (typeof content === "string" && content.length <= STEP_BYTES) {
+    return search.scan(foldCase(content), 0) === search.length;
+  }
+  const bytes = typeof content === "string" ? new TextEncoder().encode(content) : content;
+  for (let start = 0, matched = 0;; yield) {
+    const end = characterStart(bytes, start + STEP_BYTES);
+    matched = search.scan(foldCase(CHUNK_DECODER.decode(bytes.subarray(start, end))), matched);
+    if (matched === search.length) return true;
+    if (end >= bytes.length) return false;
+    start = end;
+  }
+}
+
+/** Folds case. Final sigma is normalized, because it depends on the next letter, which may be in the next chunk. */
+function foldCase(text: string): string {
+  return text.toLowerCase().replaceAll("ς", "σ");
+}
+
+function parseCondition(text: string): (json: unknown) => boolean {
+  const [, path = "", operator = "", operand = ""] = CONDITION.exec(text)!;
+  const keys = path.trim().split(".");
+  const number = decimalFrom(operand.trim());
+  /** Compares numbers with numbers, and strings (such as times) with strings. Returns `null` for other types. */
+  const compare = (value: unknown): number | null => {
+    const isNumber = typeof value === "number" || value instanceof ExactNumber;
+    if (isNumber) return number && compareDecimals(decimalFrom(`${value}`)!, number);
+    if (typeof value !== "string" || number !== null) return null;
+    return value < operand ? -1 : Number(value > operand);
+  };
+  const isEqual = (value: unknown) => compare(value) === 0 || textOf(value) === operand;
+  const isInOrder = (value: unknown) => {
+    const order = compare(value);
+    if (order === null) return false;
+    if (order === 0) return operator.endsWith("=");
+    return operator.startsWith("<") === order < 0;
+  };
+  return (json) => {
+    const values = valuesAt(json, keys, { includesElements: true });
+    if (operator === "!=") return values.length > 0 && !values.some(isEqual);
+    return values.some(operator === "=" ? isEqual : isInOrder);
+  };
+}
+
+function textOf(value: unknown): string | undefined {
+  if (typeof value !== "object" || value instanceof ExactNumber) return value?.toString();
+  try {
+    return JSON.stringify(value);
+  } catch {
+    // The value is nested too deeply. One such message must not make searches of the topic fail.
+    return undefined;
+  }
+}
+
+function parseJson(text: string): unknown {
+  // This rejects most non-JSON values without the cost of an exception.
+  if (!/^\s*[[{"\d\-tfn]/.test(text)) return undefined;
+  // Each value takes at least one character.
+  if (text.length > VALUES_MAX && hasMoreValues(text, VALUES_MAX)) return undefined;
+  try {
+    return parseExactJson(text);
+  } catch {
+    return undefined;
+  }
+}

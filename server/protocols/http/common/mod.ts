@@ -1,0 +1,10 @@
+/**
+ * What the HTTP routes share: route definitions, schemas, errors, request bodies, and the code that appends, reads,
+ * filters and encodes messages.
+ *
+ * @module
+ */
+
+export { HttpError, invalidRequest, problemResponse } from "./problems.ts";
+export { LINES_TYPE, mediaTypeOf } from "./request_body.ts";
+export { type App, type AppEnv, newApp, parametersOf, type Route } from "./routes.ts";

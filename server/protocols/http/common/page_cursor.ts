@@ -1,0 +1,138 @@
+/**
+ * Page cursors. `0:17,1:5@id` points before offset 17 of partition 0 and offset 5 of partition 1 in the topic with this
+ * id. A client passes the cursor back to continue. Partitions that were added in the meantime are then included.
+ *
+ * With one partition, `00:17@id` selects the entire topic and `0:17@id` selects only that partition.
+ *
+ * @module
+ */
+
+import type { Broker, TopicDescription } from "../../../broker/mod.ts";
+import { TopicRecreatedError } from "../../../common/mod.ts";
+import { partitionName } from "../../../metadata/mod.ts";
+import type { OffsetBounds, ReadOffsets } from "./merged_reader.ts";
+import { timeMsOf } from "./message_json.ts";
+import { HttpError, invalidRequest } from "./problems.ts";
+
+/** Maximum number of partitions per cursor. Each page reads all of them, and the cursor lists all of them. */
+const MERGED_PARTITIONS_MAX = 100;
+
+/** A decoded page cursor. */
+export interface Selection {
+  /** Read offsets by partition. */
+  readonly places: ReadOffsets;
+  /** Whether all partitions are selected, including those added later. */
+  readonly isAllPartitions: boolean;
+}
+
+/** Encodes a page cursor. */
+export function formatPageCursor({ isAllPartitions, places }: Selection, topicId: string): string {
+  const mark = isAllPartitions && places.size === 1 ? "0" : "";
+  const list = [...places].map(([partition, offset]) => `${partition}:${offset}`).join();
+  return `${mark}${list}@${topicId}`;
+}
+
+/** The inverse of {@link formatPageCursor}. @throws {HttpError | TopicRecreatedError} */
+export function parsePageCursor(text: string, topic: TopicDescription): Selection {
+  const [, list, topicId] = /^(\d{1,5}:\d{1,16}(?:,\d{1,5}:\d{1,16})*)@([\da-f-]+)$/.exec(text) ??
+    [];
+  const places: ReadOffsets = new Map(
+    (list ?? "").split(",").map((pair) => pair.split(":").map(Number) as [number, number]),
+  );
+  const isValid = [...places].every(([partition, offset]) =>
+    topic.partitions[partition] !== undefined && Number.isSafeInteger(offset)
+  );
+  if (list === undefined || !isValid || places.size > MERGED_PARTITIONS_MAX) {
+    throw invalidRequest(`invalid cursor ${text} for topic ${topic.name}`);
+  }
+  if (topicId !== topic.topicId) throw new TopicRecreatedError(topic.name);
+  const isAllPartitions = places.size > 1 || text.startsWith("00:");
+  if (isAllPartitions) {
+    for (const partition of partitionsOf(topic, undefined)) {
+      // A new partition is read from the start.
+      if (!places.has(partition)) places.set(partition, 0);
+    }
+  }
+  return { places, isAllPartitions };
+}
+
+/** Returns the partitions to read. @throws {HttpError} */
+function partitionsOf(topic: TopicDescription, partition: number | undefined): number[] {
+  const all = topic.partitions.map(({ index }) => index);
+  if (partition !== undefined) {
+    if (all.includes(partition)) return [partition];
+    const detail = `topic ${topic.name} has no partition ${partition}: expected 0 to ${
+      all.length - 1
+    }`;
+    throw new HttpError(404, "unknownTopic", detail);
+  }
+  if (all.length <= MERGED_PARTITIONS_MAX) return all;
+  throw new HttpError(
+    400,
+    "partitionRequired",
+    `${topic.name} has ${all.length} partitions, but a request can read at most ${MERGED_PARTITIONS_MAX}: ` +
+      `select one with \`partition\``,
+  );
+}
+
+/** The query parameters that select a starting point. */
+export interface StartQuery {
+  readonly after?: string | undefined;
+  readonly before?: string | undefined;
+  readonly offset?: number | undefined;
+  readonly partition?: number | undefined;
+  readonly time?: string | undefined;
+}
+
+/** Returns the starting point of a read. The default is the last stable offset. @throws {HttpError} */
+export async function startOf(
+  broker: Broker,
+  topic: TopicDescription,
+  { after, before, offset, partition, time }: StartQuery,
+): Promise<Selection> {
+  const cursor = after ?? before;
+  if (cursor !== undefined) return parsePageCursor(cursor, topic);
+  const startOffsetOf = async (name: string) => {
+    const found = time === undefined ? null : await broker.offsetForTime(name, parseTime(time));
+    return found?.offset ?? (await broker.listOffsets(name, topic.topicId)).lastStableOffset;
+  };
+  const places = partitionsOf(topic, partition).map(async (index) =>
+    [index, offset ?? await startOffsetOf(partitionName(topic.name, index))] as const
+  );
+  return { places: new Map(await Promise.all(places)), isAllPartitions: partition === undefined };
+}
+
+/** The query parameters that select a time range. */
+export interface RangeQuery {
+  readonly since?: string | undefined;
+  readonly until?: string | undefined;
+}
+
+/** Converts a time range to offsets, so that messages outside it are never read. @throws {HttpError} */
+export async function boundsOf(
+  broker: Broker,
+  topic: TopicDescription,
+  { places, since, until }: RangeQuery & { places: ReadOffsets },
+): Promise<Map<number, OffsetBounds>> {
+  if (since !== undefined && until !== undefined && parseTime(since) >= parseTime(until)) {
+    throw invalidRequest(`the time range from ${since} to ${until} is empty: choose a later end`);
+  }
+  const offsetAt = async (name: string, time: string) =>
+    (await broker.offsetForTime(name, parseTime(time)))?.offset;
+  const bounds = [...places.keys()].map(async (index) => {
+    const name = partitionName(topic.name, index);
+    // Get the last stable offset first. Otherwise a message that arrives between two lookups is on the wrong side.
+    const { lastStableOffset: stable } = await broker.listOffsets(name, topic.topicId);
+    const start = since === undefined ? 0 : await offsetAt(name, since) ?? stable;
+    const end = until === undefined ? Infinity : await offsetAt(name, until) ?? stable;
+    return [index, { start: Math.min(start, stable), end }] as const;
+  });
+  return new Map(await Promise.all(bounds));
+}
+
+function parseTime(time: string): number {
+  const timeMs = timeMsOf(time);
+  if (!Number.isNaN(timeMs)) return timeMs;
+  const detail = `invalid time ${time}: expected a time such as 2026-12-20T22:50:23Z`;
+  throw invalidRequest(detail);
+}

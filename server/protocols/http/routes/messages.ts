@@ -1,0 +1,333 @@
+/**
+ * Routes that produce, read and tail the messages of a topic.
+ *
+ * @module
+ */
+
+import { z } from "@hono/zod-openapi";
+import type { TopicDescription } from "../../../broker/mod.ts";
+import type { Clock } from "../../../../world/mod.ts";
+import { READ_BYTES_MAX } from "../../../common/mod.ts";
+import { appendDepsOf, appendLines, appendMessages } from "../common/appends.ts";
+import { searchPacer } from "../common/filter_scan.ts";
+import { liveEvents } from "../common/live.ts";
+import { MergedReader } from "../common/merged_reader.ts";
+import { CONDITION, filterOf, type FilterQuery } from "../common/message_filter.ts";
+import { bytesOf, Message, messageOf, NewMessage } from "../common/message_json.ts";
+import {
+  boundsOf,
+  formatPageCursor,
+  type RangeQuery,
+  type Selection,
+  startOf,
+  type StartQuery,
+} from "../common/page_cursor.ts";
+import { invalidRequest } from "../common/problems.ts";
+import { JSON_TYPE, LINES_TYPE, mediaTypeOf } from "../common/request_body.ts";
+import { jsonOf, type Route, route, type RouteCall } from "../common/routes.ts";
+import { requireTopic } from "./topics.ts";
+import {
+  count,
+  integer,
+  LinesPosition,
+  listOf,
+  MessagePosition,
+  PARTITION_MAX,
+  TopicPath,
+  UnreadableRange,
+} from "../common/schemas.ts";
+import { DECODE_QUERY, decoderOf, ENCODE_QUERY, maybeEncode } from "./registry.ts";
+
+/** Maximum size of a page's messages, in bytes. A single large message may exceed it. */
+export const PAGE_BYTES_MAX: number = 4 * READ_BYTES_MAX;
+/** Maximum time that a request scans for messages that match its filter, in milliseconds. */
+const SCAN_MS_MAX = 1000;
+
+/** Query parameters of an append. */
+export const AppendQuery = z.object({
+  partition: integer(0, PARTITION_MAX).optional()
+    .describe("Partition for messages that don't specify one. Default: chosen by key"),
+  key: z.string().max(10_000).optional().describe("Key for messages that don't specify one"),
+});
+
+/** Request headers of an append. */
+const AppendHeaders = z.object({
+  "idempotency-key": z.string().min(1).max(255).optional().describe(
+    "A unique string, such as a UUID. A retry of the same request with the same key stores no duplicates. " +
+      "The cluster retains the key for at least an hour, " +
+      "unless more than 100,000 producers write to the partition in that time, " +
+      "or the leader's memory for producers is full. " +
+      "If partitions are added while the first attempt is still running, retry only after it has ended",
+  ),
+});
+
+/** A page of a topic's messages. */
+export const MessagePage = z.object({
+  messages: z.array(Message),
+  unreadable: z.array(UnreadableRange).describe(
+    "Ranges in this page whose batch is corrupt or decompresses to more than 16 MiB",
+  ),
+  after: z.string().describe("Cursor for the next page. Pass it as `after`"),
+  before: z.string().describe("Cursor for the previous page. Pass it as `before`"),
+  isEnd: z.boolean().describe("Whether there are currently no more messages in this direction"),
+  scanned: count.describe("Number of messages scanned, including those that were filtered out"),
+  undecoded: count.optional().describe(
+    "Number of scanned messages that have a schema id, but could not be decoded",
+  ),
+}).openapi("MessagePage");
+export type MessagePage = z.infer<typeof MessagePage>;
+
+/** A page cursor from an earlier response (page_cursor.ts). */
+const pageCursor = z.string().max(4000);
+/** ISO 8601 or Unix milliseconds. */
+const TIME =
+  /^(\d{1,15}|\d{4}-(0[1-9]|1[0-2])-(0[1-9]|[12]\d|3[01])(T([01]\d|2[0-3]):[0-5]\d(:[0-5]\d(\.\d{1,9})?)?(Z|[+-][01]\d:[0-5]\d)?)?)$/;
+
+const optionalTime = z.string().max(40)
+  .regex(TIME, "expected 2026-12-20T22:50:00Z or Unix milliseconds").optional();
+
+/** A query parameter that may be repeated. */
+function conditions(pattern: RegExp, expected: string): z.ZodPreprocess<z.ZodArray<z.ZodString>> {
+  return z.preprocess(
+    (value) => value === undefined ? [] : [value].flat(),
+    z.array(z.string().max(1000).regex(pattern, expected)).max(20),
+  ).openapi({ type: "array", items: { type: "string", pattern: pattern.source } });
+}
+
+/** Query parameters that select the messages and the starting point. */
+const selection = {
+  ...DECODE_QUERY,
+  partition: integer(0, PARTITION_MAX).optional()
+    .describe("Default: all partitions, merged by timestamp"),
+  offset: integer(0, Number.MAX_SAFE_INTEGER).optional()
+    .describe("Start at this offset in each partition"),
+  time: optionalTime
+    .describe(
+      "Start at the first message at or after this time: ISO 8601 (UTC by default) or Unix milliseconds",
+    ),
+  after: pageCursor.optional()
+    .describe("The `after` cursor of an earlier page. It overrides `offset` and `time`"),
+  filter: z.string().max(1000).optional().describe("Deprecated: use `search`")
+    .openapi({ param: { deprecated: true } }),
+  search: z.string().max(1000).optional().describe(
+    "A substring of the key, the value or a header value, ignoring case. Also matches binary data as `key` does",
+  ),
+  key: z.string().max(1000).optional().describe(
+    "The entire key. An integer also matches its 4 or 8 big-endian bytes, a UUID its 16 bytes, and `0x00ff` those bytes",
+  ),
+  header: conditions(/^[^=]/, "expected a header name, or name=value")
+    .describe("A header that must be present: `name`, or `name=value` with a value as for `key`"),
+  field: conditions(CONDITION, "expected a condition such as user.id=42 or latency>100")
+    .describe(
+      "A condition on JSON values, such as `user.id=42` or `latency>100`. " +
+        "In an array, `items.0.sku` tests one element, and `items.sku` the first 10,000. " +
+        "Values with more than 4 MiB or 100,000 elements never match",
+    ),
+};
+
+/** Query parameters of a page request. */
+const MessagesQuery = z.object({
+  ...selection,
+  before: pageCursor.optional()
+    .describe("The `before` cursor of an earlier page"),
+  since: optionalTime.describe("Omit messages before this time"),
+  until: optionalTime.describe("End each partition before its first message at or after this time"),
+  limit: integer(1, 1000).default(50),
+  scanMs: integer(1, SCAN_MS_MAX).default(SCAN_MS_MAX)
+    .describe("Time after which a filtered request returns the matches so far, in milliseconds"),
+});
+export type MessagesQuery = z.infer<typeof MessagesQuery>;
+
+/** Query parameters of a live stream. */
+const LiveQuery = z.object(selection);
+export type LiveQuery = z.infer<typeof LiveQuery>;
+
+/** The message routes. */
+export const MESSAGE_ROUTES: readonly Route[] = [
+  route("GET /v1/topics/{topic}/messages", {
+    summary: "Read messages",
+    description: "Without `offset`, `time`, `after` or `before`, returns the latest messages. " +
+      "A filtered request scans for a limited time: repeat it with `after` or `before` until `isEnd`.",
+    params: TopicPath,
+    query: MessagesQuery,
+    response: jsonOf(MessagePage, "Messages in timestamp order"),
+  }, async (call) => {
+    const { closed, query, session: { admission, client } } = call;
+    const bytesMax = admission.responses.reserve(PAGE_BYTES_MAX);
+    const { after, offset, time } = query;
+    const isBackward = after === undefined && offset === undefined && time === undefined;
+    const reading = await beginReading(call, { query, isBackward, aheadBytesMax: () => bytesMax });
+    return await readPage(reading, { bytesMax, clock: client.clock, closed, count: query.limit });
+  }),
+
+  route("GET /v1/topics/{topic}/messages/live", {
+    summary: "Stream new messages",
+    description:
+      "Server-sent events, each with one `Message`. The event id is a cursor, from which browsers " +
+      "resume when they reconnect. By default, the stream starts at the end of the topic.",
+    params: TopicPath,
+    query: LiveQuery,
+    headers: z.object({ "last-event-id": pageCursor.optional() }),
+    response: {
+      status: 200,
+      description: "Events",
+      content: { "text/event-stream": { schema: z.string() } },
+    },
+  }, async (call) => {
+    const { broker, closed, context, headers: { "last-event-id": lastId }, session } = call;
+    const { responses } = session.admission;
+    const { reader, selection: { isAllPartitions }, topic } = await beginReading(call, {
+      query: { ...call.query, ...(lastId && { after: lastId }) },
+      isBackward: false,
+      aheadBytesMax: () => responses.reserve(READ_BYTES_MAX),
+    });
+    const ended = AbortSignal.any([session.finishing, closed]);
+    const { clock } = session.client;
+    const onIdle = () => responses.shrink(0);
+    const body = liveEvents({ broker, clock, ended, isAllPartitions, onIdle, reader, topic });
+    // Disable nginx's response buffering, which would delay the events.
+    const headers = { "content-type": "text/event-stream", "x-accel-buffering": "no" };
+    return context.body(body, 200, headers);
+  }),
+
+  route("POST /v1/topics/{topic}/messages", {
+    summary: "Append messages",
+    description: "Responds when a majority of the replicas has the messages on disk. " +
+      `A JSON body is one message or an array of messages. With \`${LINES_TYPE}\`, each line is ` +
+      "the unparsed value of one message, and is stored as it arrives. " +
+      "A body of any other type is the raw value of one message.",
+    params: TopicPath,
+    query: AppendQuery.extend(ENCODE_QUERY),
+    headers: AppendHeaders,
+    body: {
+      content: {
+        "application/json": { schema: z.union([NewMessage, listOf(NewMessage)]) },
+        [LINES_TYPE]: { schema: z.string() },
+        "*/*": { schema: z.string().openapi({ format: "binary" }) },
+      },
+    },
+    response: jsonOf(
+      z.union([MessagePosition, z.array(MessagePosition), LinesPosition]),
+      "The partition and offset: an object for one message, an array for an array, a range for lines",
+    ),
+  }, async (call) => {
+    const { access, context: { req }, params: { topic }, query: { key, partition }, session } =
+      call;
+    const clientKey = call.headers["idempotency-key"];
+    const idempotencyKey = clientKey && `${access.keyScope}\n${clientKey}`;
+    const type = mediaTypeOf(req.header("content-type"));
+    const deps = appendDepsOf(call);
+    if (type === LINES_TYPE) {
+      if ((idempotencyKey ?? key ?? call.query.valueSchema) !== undefined) {
+        const detail =
+          "a line stream cannot have a key, a schema or an Idempotency-Key: send a JSON array";
+        throw invalidRequest(detail);
+      }
+      const lines = req.raw.body ?? new ReadableStream({ start: (none) => none.close() });
+      const onStored = (bytes: number) => void (session.bodyBytes -= bytes);
+      return await appendLines(deps, topic, { lines, onStored, partition });
+    }
+    if (type !== JSON_TYPE) {
+      const value = new Uint8Array(await req.arrayBuffer());
+      const messages = await maybeEncode([{
+        partition,
+        key: bytesOf(key ?? null),
+        value,
+        headers: [],
+      }], call);
+      return (await appendMessages(deps, topic, { idempotencyKey, messages }))[0]!;
+    }
+    // Validated by the JSON schema in `body`.
+    const body = call.json as NewMessage | NewMessage[];
+    const messages = await maybeEncode(
+      [body].flat().map((message) => messageOf({ key, partition, ...message })),
+      call,
+    );
+    const places = await appendMessages(deps, topic, { idempotencyKey, messages });
+    return Array.isArray(body) ? places : places[0]!;
+  }),
+];
+
+interface Reading {
+  /** Time limit of the scan. Unlimited without a filter, so that a slow node never returns a partial page. */
+  readonly scanMsMax: number;
+  readonly isBackward: boolean;
+  /** The starting point. */
+  readonly selection: Selection;
+  readonly reader: MergedReader;
+  readonly topic: TopicDescription;
+}
+
+async function beginReading(
+  call: RouteCall & { params: { topic: string }; query: Pick<LiveQuery, "decode"> },
+  { aheadBytesMax, isBackward, query }: {
+    aheadBytesMax: () => number;
+    isBackward: boolean;
+    query: FilterQuery & RangeQuery & StartQuery & { scanMs?: number };
+  },
+): Promise<Reading> {
+  const { broker, largeValues, params, deps, session } = call;
+  const topic = await requireTopic(broker, params.topic);
+  const selection = await startOf(broker, topic, query);
+  const filter = filterOf(query);
+  const { places } = selection, { scanMs = SCAN_MS_MAX, since, until } = query;
+  const hasRange = since !== undefined || until !== undefined;
+  const reader = new MergedReader({
+    broker,
+    isBackward,
+    places,
+    ...hasRange && { bounds: await boundsOf(broker, topic, { places, since, until }) },
+    topic,
+    filter,
+    decoder: await decoderOf(call),
+    // A live stream has no scan time. It must keep up with the producers.
+    ...filter !== null && query.scanMs !== undefined &&
+      { maybePause: searchPacer(session.client.clock) },
+    scheduler: session.client.budgets.scheduler,
+    decompression: deps.decompression,
+    largeValues,
+    aheadBytesMax,
+  });
+  const scanMsMax = filter === null ? Infinity : scanMs;
+  return { isBackward, reader, selection, topic, scanMsMax };
+}
+
+async function readPage(
+  { isBackward, reader, scanMsMax, selection, topic: { topicId } }: Reading,
+  { bytesMax, clock, closed, count }: {
+    bytesMax: number;
+    clock: Clock;
+    closed: AbortSignal;
+    count: number;
+  },
+): Promise<MessagePage> {
+  const deadlineMs = clock.nowMs() + scanMsMax;
+  const messages: Message[] = [];
+  const unreadable: UnreadableRange[] = [];
+  let bytes = 0, isEnd = false, scanned = 0, undecoded = 0;
+  while (
+    messages.length + unreadable.length < count && bytes < bytesMax && clock.nowMs() < deadlineMs &&
+    !closed.aborted
+  ) {
+    const read = await reader.next();
+    isEnd = read === null;
+    if (read === null) break;
+    scanned += read.endOffset - read.offset;
+    if (read.unreadable !== null) unreadable.push(read.unreadable);
+    if (read.isUndecoded) undecoded++;
+    if (read.found === null) continue;
+    bytes += read.sizeBytes;
+    messages.push(read.found);
+  }
+  const start = formatPageCursor(selection, topicId);
+  const end = formatPageCursor({ ...selection, places: reader.places }, topicId);
+  return {
+    messages: isBackward ? messages.reverse() : messages,
+    unreadable: isBackward ? unreadable.reverse() : unreadable,
+    after: isBackward ? start : end,
+    before: isBackward ? end : start,
+    isEnd,
+    scanned,
+    ...undecoded > 0 && { undecoded },
+  };
+}

@@ -1,0 +1,152 @@
+/**
+ * Administrative queue routes: history, purge, seek, and listing and redriving individual dead letters.
+ *
+ * @module
+ */
+
+import { z } from "@hono/zod-openapi";
+import type { SeekTarget } from "../../../features/queues/mod.ts";
+import { timeText } from "../common/message_json.ts";
+import { HttpError } from "../common/problems.ts";
+import { QueueParams } from "./queues.ts";
+import { jsonOf, noContent, type Route, route } from "../common/routes.ts";
+import { count, integer, only, PARTITION_MAX, time, Trend } from "../common/schemas.ts";
+
+/** The result of a purge. */
+export const QueuePurge = z.object({
+  purged: count.describe("Number of jobs that were available or delayed when the purge started"),
+}).openapi("QueuePurge");
+export type QueuePurge = z.infer<typeof QueuePurge>;
+
+const seekOptions = {
+  partition: count.max(PARTITION_MAX).optional().describe("Default: all"),
+  dryRun: z.boolean().optional().describe("Return the changes without applying them"),
+};
+
+/** The target of a seek. */
+export const QueueSeek = z.union([
+  only({ ...seekOptions, offset: count }),
+  only({
+    ...seekOptions,
+    time: z.iso.datetime({ offset: true, error: "expected a time such as 2026-12-20T22:50:00Z" }),
+  }).describe("Seek to the first message at or after this time"),
+  only({ ...seekOptions, to: z.enum(["earliest", "latest"]) }),
+]).openapi("QueueSeek");
+export type QueueSeek = z.infer<typeof QueueSeek>;
+
+/** The offsets that a seek changes. */
+export const QueueChanges = z.object({
+  changes: z.array(z.object({
+    partition: count,
+    from: count.describe("The first unacknowledged offset before the seek"),
+    to: count,
+  })),
+}).openapi("QueueChanges");
+export type QueueChanges = z.infer<typeof QueueChanges>;
+
+/** A dead letter that has not been redriven. */
+export const DeadLetter = z.object({
+  deadLetterOffset: count.describe(
+    "Offset in the dead-letter topic. Pass it to redrive this dead letter",
+  ),
+  partition: count.describe("Partition of the original message"),
+  offset: count.describe("Offset of the original message"),
+  attempts: count,
+  reason: z.string(),
+  timestamp: time.nullable().describe("When the dead letter was written"),
+  preview: z.string().nullable()
+    .describe("A prefix of the value. Requires `read` on the dead-letter topic"),
+}).openapi("DeadLetter");
+export type DeadLetter = z.infer<typeof DeadLetter>;
+
+/** A page of dead letters, oldest first. */
+export const DeadLetterPage = z.object({
+  topic: z.string().describe("The dead-letter topic; empty if the queue has none"),
+  deadLetters: z.array(DeadLetter),
+  next: count.nullable().describe(
+    "`after` for the next page, even if this page is empty; null on the last page",
+  ),
+}).openapi("DeadLetterPage");
+export type DeadLetterPage = z.infer<typeof DeadLetterPage>;
+
+/** A queue's message counts over time. */
+export const QueueHistory = z.object({
+  available: Trend,
+  acquired: Trend,
+  delayed: Trend,
+  deadLetters: Trend,
+}).openapi("QueueHistory");
+export type QueueHistory = z.infer<typeof QueueHistory>;
+
+const offset = integer(0, Number.MAX_SAFE_INTEGER);
+
+/** The administrative queue routes. */
+export const QUEUE_OPERATION_ROUTES: readonly Route[] = [
+  route("GET /v1/topics/{topic}/queues/{queue}/history", {
+    isUnstable: true,
+    summary: "Get a queue's counts in the last hour",
+    description: "Nodes keep the samples of 1,000 queues in memory, so a restart leaves a gap.",
+    params: QueueParams,
+    response: jsonOf(QueueHistory, "The counts; empty if the queue has no samples"),
+  }, ({ broker, params }) => broker.queueHistory(params)),
+
+  route("POST /v1/topics/{topic}/queues/{queue}/purge", {
+    summary: "Purge all available and delayed jobs",
+    description: "Acquired jobs, dead letters and the topic are not affected.",
+    params: QueueParams,
+    response: jsonOf(QueuePurge, "The purge is durable"),
+  }, async ({ broker, params }) => ({ purged: await broker.queues.purge(params) })),
+
+  route("POST /v1/topics/{topic}/queues/{queue}/seek", {
+    summary: "Seek a queue to an offset or a time",
+    description:
+      "Earlier messages count as acknowledged, and later ones become new jobs. All leases are revoked.",
+    params: QueueParams,
+    json: QueueSeek,
+    response: jsonOf(QueueChanges, "The old and new offsets"),
+  }, async ({ broker, json, params }) => {
+    const { dryRun: isDryRun = false, partition = null } = json;
+    const target = { to: targetOf(json), partition, isDryRun };
+    return { changes: await broker.queues.seek(params, target) };
+  }),
+
+  route("GET /v1/topics/{topic}/queues/{queue}/dead-letters", {
+    summary: "List dead letters",
+    description:
+      "Lists the dead letters in the queue's current `errors.deadletterqueue.topic.name` that have not been redriven.",
+    params: QueueParams,
+    query: z.object({
+      after: offset.optional().describe("`next` from the previous page, or a `deadLetterOffset`"),
+    }),
+    response: jsonOf(DeadLetterPage, "A page"),
+  }, async ({ broker, params, query: { after = -1 } }) => {
+    const page = await broker.queues.deadLetters(params, { from: after + 1 });
+    const deadLetters = page.deadLetters.map(({ timestampMs, ...deadLetter }) => ({
+      ...deadLetter,
+      timestamp: timeText(timestampMs),
+    }));
+    return { ...page, deadLetters, next: page.next === null ? null : page.next - 1 };
+  }),
+
+  route("POST /v1/topics/{topic}/queues/{queue}/dead-letters/{offset}/redrive", {
+    summary: "Redrive one dead letter",
+    params: QueueParams.extend({ offset: offset.describe("Its `deadLetterOffset`") }),
+    response: noContent("The job is available again"),
+  }, async ({ broker, params: { offset: deadLetterOffset, ...name } }) => {
+    const outcome = await broker.queues.redriveSingle(name, { deadLetterOffset });
+    if (outcome === "done") return;
+    if (outcome === "deleted") {
+      const detail =
+        `cannot redrive dead letter ${deadLetterOffset}: the original message was deleted from ${name.topic}`;
+      throw new HttpError(410, "offsetOutOfRange", detail);
+    }
+    const detail =
+      `no dead letter at offset ${deadLetterOffset} in queue ${name.queue}: check whether it was already redriven`;
+    throw new HttpError(404, "unknownDeadLetter", detail);
+  }),
+];
+
+function targetOf(seek: QueueSeek): SeekTarget {
+  if ("offset" in seek) return { offset: seek.offset };
+  return "time" in seek ? { timeMs: Date.parse(seek.time) } : seek.to;
+}

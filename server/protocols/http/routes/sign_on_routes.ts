@@ -1,0 +1,84 @@
+/**
+ * The two pages of single sign-on (auth/oidc/sign_on.ts). They lie beside `/v1/session`, so that their cookies have its
+ * path, also behind a proxy.
+ *
+ * @module
+ */
+
+import type { Context } from "hono";
+import { getCookie } from "hono/cookie";
+import { html } from "hono/html";
+import { SIGN_ON_CALLBACK_PATH } from "../../../common/mod.ts";
+import { sessionCookie } from "../logins.ts";
+import { problemOf } from "../common/problems.ts";
+import { type App, type AppEnv, newApp } from "../common/routes.ts";
+
+/** Each flow has its own cookie, because several tabs may sign on at once. Its name ends with the flow's `state`. */
+const FLOW_COOKIE = "walrus-sign-on-";
+/** It outlasts the flow, and removes the cookie of an abandoned one. */
+const FLOW_COOKIE_SECONDS = 900;
+/** Maximum total length of the flows' cookies. Proxies limit a header to 8 KiB, and it also has the session. */
+const FLOWS_CHARS_MAX = 4000;
+/** A page of the console that fits in a cookie. ⛔ It is only a fragment, so it can't lead to another site. */
+const PAGE = /^#[!#-[\]-~]{0,2000}$/;
+
+/** Creates the routes. `consoleUrl` ends with a slash. */
+export function signOnRoutes(consoleUrl: string): App {
+  const app = newApp();
+  const { origin, protocol } = new URL(consoleUrl), isSecure = protocol === "https:";
+  // `Lax`, because the callback comes from the provider's site.
+  const flowCookie = (name: string, value: string) =>
+    `${name}=${value}; Max-Age=${value === "" ? 0 : FLOW_COOKIE_SECONDS}; HttpOnly; SameSite=Lax${
+      isSecure ? "; Secure" : ""
+    }`;
+  app.get("/v1/sign-on", async (context) => {
+    const page = context.req.query("page") ?? "";
+    const { flowToken, location, state } = await context.get("access").beginSignOn(
+      PAGE.test(page) ? page : "",
+    );
+    context.header("set-cookie", flowCookie(FLOW_COOKIE + state, flowToken));
+    let chars = flowToken.length;
+    // Browsers list the oldest cookies first.
+    for (const [name, value] of Object.entries(getCookie(context)).reverse()) {
+      if (!name.startsWith(FLOW_COOKIE)) continue;
+      chars += name.length + value.length;
+      if (chars > FLOWS_CHARS_MAX) {
+        context.header("set-cookie", flowCookie(name, ""), { append: true });
+      }
+    }
+    return context.redirect(location, 303);
+  });
+  app.get(`/${SIGN_ON_CALLBACK_PATH}`, async (context) => {
+    const { raw, url } = context.req;
+    const name = FLOW_COOKIE + context.req.query("state");
+    const { page, sessionToken: token } = await context.get("access").finishSignOn(
+      new URL(url).searchParams,
+      getCookie(context, name) ?? "",
+    );
+    context.header("set-cookie", flowCookie(name, ""));
+    context.header("set-cookie", sessionCookie(raw, { isSecure, origin, token }), { append: true });
+    return context.redirect(consoleUrl + page, 303);
+  });
+  app.onError((error, context) => failurePage(error, { consoleUrl, context }));
+  return app;
+}
+
+function failurePage(
+  error: Error,
+  { consoleUrl, context }: { consoleUrl: string; context: Context<AppEnv> },
+): Response | Promise<Response> {
+  context.env.session.client.guard.reportIfBug(error);
+  const { detail, status } = problemOf(error);
+  return context.html(
+    html`
+      <!doctype html>
+      <html lang="en">
+        <title>Sign-on failed</title>
+        <h1>Sign-on failed</h1>
+        <p>${detail}</p>
+        <p><a href="${consoleUrl}">Back to the console</a></p>
+      </html>
+    `,
+    status as 401,
+  );
+}

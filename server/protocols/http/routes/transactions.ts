@@ -1,0 +1,229 @@
+/**
+ * Routes that commit one-shot transactions, and list and abort open transactions.
+ *
+ * @module
+ */
+
+import { createHash } from "node:crypto";
+import { z } from "@hono/zod-openapi";
+import { TooLargeError } from "../../../../storage/mod.ts";
+import type { TransactionsReport } from "../../../common/mod.ts";
+import { BatchWriter } from "../../../records/mod.ts";
+import { parsePartitionName, partitionName } from "../../../metadata/mod.ts";
+import {
+  type AppendDeps,
+  appendDepsOf,
+  encodeHttpBatch,
+  keyReusedError,
+  partitionFor,
+  validateHeaders,
+} from "../common/appends.ts";
+import { GroupName } from "./groups.ts";
+import { messageOf, NewMessage } from "../common/message_json.ts";
+import { HttpError } from "../common/problems.ts";
+import { jsonOf, noContent, type Route, route } from "../common/routes.ts";
+import { count, listOf, only, PARTITION_MAX, TopicName } from "../common/schemas.ts";
+import { type RoutedMessage, tombstoneCopies } from "../common/tombstone_copies.ts";
+
+/** Maximum number of partitions per request. Their offsets are stored with the commit, in at most 64 KiB. */
+const PARTITIONS_MAX = 1000;
+
+const partition = count.max(PARTITION_MAX);
+
+/** A conditional offset commit for one partition. */
+const OffsetCommitChange = only({
+  topic: TopicName,
+  partition: partition.default(0),
+  topicId: z.string().max(100).optional()
+    .describe("Expected topic id. A mismatch returns 410"),
+  from: count.nullable().describe("Expected committed offset; null if the group has none"),
+  to: count.describe("Offset of the next message to read"),
+}).openapi("OffsetCommitChange");
+
+/** A one-shot transaction. */
+export const NewTransaction = only({
+  messages: listOf(only({ topic: TopicName, ...NewMessage.shape })).default([]),
+  group: only({
+    name: GroupName,
+    offsets: z.array(OffsetCommitChange).min(1).max(PARTITIONS_MAX).refine(
+      (all) => new Set(all.map((each) => `${each.topic}/${each.partition}`)).size === all.length,
+      "duplicate partition",
+    ),
+  }).optional().describe("Offsets to commit in the transaction. The group must have no members"),
+}).refine(
+  ({ group, messages }) => group !== undefined || messages.length > 0,
+  "a transaction requires messages, a group, or both",
+).openapi("NewTransaction");
+export type NewTransaction = z.input<typeof NewTransaction>;
+
+/** The offsets of a committed transaction's messages. */
+export const CommittedTransaction = z.object({
+  appended: z.array(z.object({ topic: z.string(), partition: count, firstOffset: count, count }))
+    .describe("One entry per partition. Its messages are contiguous and in request order"),
+}).openapi("CommittedTransaction");
+export type CommittedTransaction = z.infer<typeof CommittedTransaction>;
+
+/** A transaction that is open, committing or aborting. */
+export const Transaction = z.object({
+  transactionalId: z.string().nullable().describe("Null for a hanging transaction"),
+  producerId: z.string().describe("A number with up to 19 digits"),
+  owner: z.string().nullable().describe("The producer's user; empty if there is none"),
+  state: z.enum(["open", "committing", "aborting", "hanging"])
+    .describe("A `hanging` transaction is unknown to the coordinator, so it never times out"),
+  openMs: count,
+  timeoutMs: count.nullable(),
+  partitions: z.array(z.string()).describe("A sample of its open partitions, such as `orders/3`"),
+  groups: z.array(z.string()).describe("A sample of the groups whose offsets it commits"),
+  waiting: z.array(z.object({
+    partition: z.string(),
+    lastStableOffset: count.describe("`read_committed` consumers are blocked at this offset"),
+    messageCount: count.describe("Number of messages from that offset on, from all producers"),
+    groups: z.array(z.string()).nullable()
+      .describe("Groups that have not passed the last stable offset; null if unknown"),
+  })).describe("Partitions in which it is the oldest open transaction"),
+}).openapi("Transaction");
+export type Transaction = z.infer<typeof Transaction>;
+
+/** The oldest open transactions. */
+export const TransactionList = z.object({ transactions: z.array(Transaction) })
+  .openapi("TransactionList");
+export type TransactionList = z.infer<typeof TransactionList>;
+
+/** The transaction routes. */
+export const TRANSACTION_ROUTES: readonly Route[] = [
+  route("POST /v1/transactions", {
+    summary: "Commit a one-shot transaction",
+    description: "Atomically appends messages to any topics and commits a group's offsets. " +
+      "If a committed offset differs from `from`, returns 409 `offsetMismatch` and writes nothing.",
+    headers: z.object({
+      "idempotency-key": z.string().min(1).max(255).optional().describe(
+        "A string that is unique among this user's transactions, such as a UUID. A retry of a committed " +
+          "request with the same key returns the original response. " +
+          "The cluster retains several hundred thousand keys, for at most seven days",
+      ),
+    }),
+    json: NewTransaction,
+    response: jsonOf(CommittedTransaction, "The transaction was committed"),
+  }, (call) => commit(appendDepsOf(call), call.json, call.headers["idempotency-key"] ?? null)),
+
+  route("GET /v1/transactions", {
+    summary: "List open transactions",
+    description: "Returns the oldest 1,000, oldest first, with the groups that they block.",
+    response: jsonOf(TransactionList, "The transactions"),
+  }, async ({ broker }) => ({ transactions: await broker.openTransactions() as Transaction[] })),
+
+  route("DELETE /v1/transactions/{producerId}", {
+    summary: "Abort an open transaction",
+    description: "Aborts the transaction and fences its producer.",
+    params: z.object({
+      producerId: z.string().regex(/^\d{1,19}$/, "expected a producerId from GET /v1/transactions")
+        .openapi({ example: "4711" }),
+    }),
+    response: noContent("The transaction was aborted"),
+  }, async ({ broker, params: { producerId } }) => {
+    const row = mustFind(await broker.openTransactions(), producerId);
+    if (row.transactionalId === null) {
+      for (const name of row.partitions) {
+        const open = (await broker.transactionAdmin.producers(name))
+          .find((each) => `${each.producerId}` === producerId && each.openFrom !== null);
+        if (open === undefined) continue;
+        await broker.transactionAdmin.abortHanging(name, { ...open, epoch: open.producerEpoch });
+      }
+    } else if (!await broker.transactionAdmin.abort(row.transactionalId)) {
+      const detail = `transaction ${row.transactionalId} is already committing or aborting`;
+      throw new HttpError(409, "invalidTransactionState", detail);
+    }
+  }),
+];
+
+/** Returns the producer's oldest open transaction. */
+function mustFind(report: TransactionsReport, producerId: string): TransactionsReport[number] {
+  const row = report.find((each) => each.producerId === producerId);
+  if (row !== undefined) return row;
+  throw new HttpError(404, "unknownTransaction", `producer ${producerId} has no open transaction`);
+}
+
+/** The result that is stored with a commit. Each entry identifies its topic by the index of a message in the request. */
+type Result = [
+  digest: string,
+  ...[message: number, partition: number, at: number, count: number][],
+];
+
+async function commit(
+  deps: AppendDeps,
+  request: z.output<typeof NewTransaction>,
+  key: string | null,
+): Promise<CommittedTransaction> {
+  const { group, messages } = request;
+  const digest = key === null
+    ? ""
+    : createHash("sha256").update(JSON.stringify(request)).digest("base64");
+  const batches = [...await batchesOf(deps, messages)];
+  const result = await deps.broker.commitTransaction({
+    key,
+    batches: batches.map(([partition, { writer }]) => ({
+      partition,
+      pack: (producer) => encodeHttpBatch(deps, writer, producer),
+    })),
+    group: group === undefined ? null : {
+      name: group.name,
+      positions: group.offsets.map(({ from, partition, to, topic, topicId = null }) => (
+        { partition: partitionName(topic, partition), topicId, from, to }
+      )),
+    },
+    resultOf: (offsets) =>
+      JSON.stringify([
+        digest,
+        ...batches.flatMap(([name, { count, first }], i) =>
+          count === 0 ? [] : [[first, parsePartitionName(name).index, offsets[i], count]]
+        ),
+      ]),
+  });
+  const [committed, ...positions]: Result = JSON.parse(result);
+  if (committed !== digest) throw keyReusedError();
+  return {
+    appended: positions.map(([message, partition, firstOffset, count]) => (
+      { topic: messages[message]!.topic, partition, firstOffset, count }
+    )),
+  };
+}
+
+/** The batch that a transaction writes to one partition. */
+interface PartitionBatch {
+  readonly writer: BatchWriter;
+  /** Index of the batch's first message in the request. */
+  readonly first: number;
+  /** Number of messages from the request. Tombstone copies follow them. */
+  count: number;
+  copies: number;
+}
+
+/** Groups the messages into one batch per partition. */
+async function batchesOf(
+  deps: AppendDeps,
+  messages: z.output<typeof NewTransaction>["messages"],
+): Promise<Map<string, PartitionBatch>> {
+  const nowMs = Math.round(deps.clock.wallMs());
+  const batches = new Map<string, PartitionBatch>();
+  const batchOf = (name: string, first: number) => {
+    const batch = batches.get(name) ?? { writer: new BatchWriter(), first, count: 0, copies: 0 };
+    if (batches.set(name, batch).size <= PARTITIONS_MAX) return batch;
+    throw new TooLargeError(`a request can write to at most ${PARTITIONS_MAX} partitions`);
+  };
+  const routed: RoutedMessage[] = [];
+  for (const [index, { topic, ...json }] of messages.entries()) {
+    const { headers, key, partition, timestampMs = nowMs, value } = messageOf(json);
+    validateHeaders(headers, { dateMs: nowMs, index });
+    // Skip repeated lookups, whose cost is linear in the topic's partition count.
+    const pinned = partition === undefined ? "" : partitionName(topic, partition);
+    const name = batches.has(pinned) ? pinned : await partitionFor(deps, topic, { key, partition });
+    const batch = batchOf(name, index);
+    batch.writer.add({ offset: batch.count++, timestampMs, key, value, headers });
+    routed.push({ key, value, partition: name, isPinned: partition !== undefined });
+  }
+  for (const copy of await tombstoneCopies(deps, routed)) {
+    const batch = batchOf(copy.partition, -1);
+    batch.writer.add({ ...copy, offset: batch.count + batch.copies++, timestampMs: nowMs });
+  }
+  return batches;
+}

@@ -1,0 +1,117 @@
+/**
+ * The route that trims or empties a topic.
+ *
+ * @module
+ */
+
+import { z } from "@hono/zod-openapi";
+import type { Broker } from "../../../broker/mod.ts";
+import {
+  forEachConcurrently,
+  mapConcurrently,
+  OffsetOutOfRangeError,
+  TopicRecreatedError,
+} from "../../../common/mod.ts";
+import { parsePartitionName, partitionName } from "../../../metadata/mod.ts";
+import { jsonOf, type Route, route } from "../common/routes.ts";
+import { count, listOf, only, PARTITION_MAX, partitionIn, TopicPath } from "../common/schemas.ts";
+
+const PARTITION_LIMIT = { concurrency: 64 };
+
+const scope = {
+  partition: count.max(PARTITION_MAX).optional().describe(
+    "Default: all. Required with `offset` if the topic has more than one partition",
+  ),
+  topicId: z.string().max(36).optional().describe("Expected topic id. A mismatch returns 410"),
+  dryRun: z.boolean().default(false).describe("Return the changes without applying them"),
+};
+
+const TopicTrim = z.union([
+  only({ ...scope, offset: count }).describe("Delete the messages before this offset"),
+  only({
+    ...scope,
+    time: z.iso.datetime({ offset: true, error: "expected a time such as 2026-12-20T22:50:00Z" }),
+  }).describe("Delete up to the first message at or after this time, if an older one precedes it"),
+  only({ ...scope, to: z.literal("latest") }).describe("Delete all messages"),
+  only({
+    topicId: scope.topicId,
+    dryRun: scope.dryRun,
+    offsets: listOf(only({ partition: count.max(PARTITION_MAX), offset: count })),
+  }).describe("Delete the messages before these offsets, such as those of a dry run"),
+]).openapi("TopicTrim");
+type TopicTrim = z.infer<typeof TopicTrim>;
+type PartitionTrim = Exclude<TopicTrim, { offsets: unknown }>;
+
+/** The log start offsets that a trim changes. */
+export const TrimChanges = z.object({
+  changes: z.array(z.object({ partition: count, from: count, to: count })),
+}).openapi("TrimChanges");
+export type TrimChanges = z.infer<typeof TrimChanges>;
+
+/** Deletes the oldest messages of a topic. */
+export const TRIM_ROUTE: Route = route("POST /v1/topics/{topic}/trim", {
+  summary: "Trim or empty a topic",
+  description: "Offsets, settings, groups and queues remain. If the request fails, some " +
+    "partitions may already be trimmed.",
+  params: TopicPath,
+  json: TopicTrim,
+  response: jsonOf(TrimChanges, "The old and new log start offsets"),
+}, async ({ access, broker, json, params: { topic } }) => {
+  access.must("delete", "topic", topic);
+  // Look up all offsets first, so that an unavailable partition fails the request before it deletes anything.
+  const ranges = await mapConcurrently(
+    [...await byPartition(broker, topic, json)],
+    ([name, trim]) => rangeOf(broker, name, trim),
+    PARTITION_LIMIT,
+  );
+  await forEachConcurrently(
+    json.dryRun ? [] : ranges.filter(({ from, to }) => to > from),
+    ({ name, to, topicId }) => broker.deleteRecords(name, to, topicId),
+    PARTITION_LIMIT,
+  );
+  return {
+    changes: ranges.map(({ from, name, to }) => (
+      { partition: parsePartitionName(name).index, from, to }
+    )),
+  };
+});
+
+/** Splits a request by partition name. */
+async function byPartition(
+  broker: Broker,
+  topic: string,
+  trim: TopicTrim,
+): Promise<Map<string, PartitionTrim>> {
+  if ("offsets" in trim) {
+    const { offsets, ...shared } = trim;
+    return new Map(
+      offsets.map((
+        { offset, partition },
+      ) => [partitionName(topic, partition), { ...shared, offset }]),
+    );
+  }
+  const selection = partitionIn(topic, trim.partition);
+  const names = "offset" in trim
+    ? [await broker.partitions.onlyOf(selection)]
+    : await broker.partitions.allOf(selection);
+  return new Map(names.map((name) => [name, trim]));
+}
+
+/** Returns the offsets to delete from one partition. */
+async function rangeOf(broker: Broker, name: string, trim: PartitionTrim) {
+  // ⛔ Read the end before the time lookup. Otherwise a message that arrives in between would be deleted.
+  const { logStartOffset: first, highWatermark: next, topicId } = await broker.listOffsets(name);
+  if (topicId !== (trim.topicId ?? topicId)) throw new TopicRecreatedError(name);
+  let to = next;
+  if ("time" in trim) {
+    const offsetAt = async (timeMs: number) =>
+      Math.min(next, (await broker.offsetForTime(name, timeMs))?.offset ?? next);
+    to = await offsetAt(Date.parse(trim.time));
+    // ⛔ A lookup skips messages without a timestamp. Delete nothing unless some message is known to be older.
+    if (to > first && await offsetAt(0) >= to) to = first;
+  } else if ("offset" in trim) to = trim.offset;
+  if (to > next) {
+    throw new OffsetOutOfRangeError(`offset ${to} exceeds the high watermark ${next} of ${name}`);
+  }
+  return { name, topicId, from: first, to: Math.max(first, to) };
+}
