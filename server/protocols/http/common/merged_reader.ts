@@ -19,7 +19,7 @@ import { FilterScan } from "./filter_scan.ts";
 import type { FilteredMessage, MessageFilter } from "./message_filter.ts";
 import { type LargeValueSink, type Message, messageJson } from "./message_json.ts";
 import type { UnreadableRange } from "./schemas.ts";
-import type { MessageDecoder } from "../routes/registry.ts";
+import type { MessageDecoder } from "./schema_conversion.ts";
 
 /** Number of messages in a partition's first chunk. The next chunk doubles if the messages are small. */
 const CHUNK_MESSAGES_MIN = 10;

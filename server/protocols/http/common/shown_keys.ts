@@ -8,7 +8,7 @@ import { getInt32, putInt32 } from "../../../../world/mod.ts";
 import { InvalidSettingError, UnavailableError } from "../../../common/mod.ts";
 import type { Content } from "../../../schemas/mod.ts";
 import type { DecodedParts } from "./message_json.ts";
-import { codecFor, type TopicCall } from "../routes/registry.ts";
+import { codecFor, type TopicCall } from "./schema_conversion.ts";
 
 /** Maximum number of schema ids that are tried. Each costs a scan of the topic's keys. */
 const SCHEMAS_MAX = 16;

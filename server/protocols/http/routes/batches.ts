@@ -34,7 +34,7 @@ import {
   partitionIn,
   TopicPath,
 } from "../common/schemas.ts";
-import { requireTopic } from "./topics.ts";
+import { requireTopic } from "../common/topic_lookup.ts";
 
 /** Maximum duration of a long poll, in milliseconds. */
 export const WAIT_MS_MAX = 60_000;

@@ -11,7 +11,13 @@ import { PAGE_BYTES_MAX } from "./messages.ts";
 import { HttpError, invalidRequest } from "../common/problems.ts";
 import { jsonOf, type Route, route } from "../common/routes.ts";
 import { count, integer, TopicPath } from "../common/schemas.ts";
-import { DECODE_QUERY, decodedFields, decoderOf, ENCODE_QUERY, maybeEncode } from "./registry.ts";
+import {
+  DECODE_QUERY,
+  decodedFields,
+  decoderOf,
+  ENCODE_QUERY,
+  maybeEncode,
+} from "../common/schema_conversion.ts";
 import { findShownKey } from "../common/shown_keys.ts";
 
 /** Maximum time to wait for a key's next message, in milliseconds. */

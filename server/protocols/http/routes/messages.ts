@@ -25,7 +25,7 @@ import {
 import { invalidRequest } from "../common/problems.ts";
 import { JSON_TYPE, LINES_TYPE, mediaTypeOf } from "../common/request_body.ts";
 import { jsonOf, type Route, route, type RouteCall } from "../common/routes.ts";
-import { requireTopic } from "./topics.ts";
+import { requireTopic } from "../common/topic_lookup.ts";
 import {
   count,
   integer,
@@ -36,7 +36,7 @@ import {
   TopicPath,
   UnreadableRange,
 } from "../common/schemas.ts";
-import { DECODE_QUERY, decoderOf, ENCODE_QUERY, maybeEncode } from "./registry.ts";
+import { DECODE_QUERY, decoderOf, ENCODE_QUERY, maybeEncode } from "../common/schema_conversion.ts";
 
 /** Maximum size of a page's messages, in bytes. A single large message may exceed it. */
 export const PAGE_BYTES_MAX: number = 4 * READ_BYTES_MAX;

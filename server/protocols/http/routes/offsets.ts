@@ -22,7 +22,7 @@ import {
   TopicName,
   TopicPath,
 } from "../common/schemas.ts";
-import { requireTopic } from "./topics.ts";
+import { requireTopic } from "../common/topic_lookup.ts";
 
 /** Maximum number of partition lookups that one request starts per event loop turn. */
 const LOOKUPS_PER_TURN = 500;

@@ -30,6 +30,7 @@ import {
   TopicPath,
 } from "../common/schemas.ts";
 import { Setting, SettingChanges, settingsJson } from "../common/settings.ts";
+import { requireTopic } from "../common/topic_lookup.ts";
 
 /** A topic's retention limits. null means unlimited. */
 export const Retention = z.object({
@@ -259,13 +260,6 @@ export const TOPIC_ROUTES: readonly Route[] = [
     return await detailsOf(broker, topic);
   }),
 ];
-
-/** @throws {UnknownTopicError} */
-export async function requireTopic(broker: Broker, topic: string): Promise<TopicDescription> {
-  const description = await broker.describeTopic(topic);
-  if (description === null) throw new UnknownTopicError(topic);
-  return description;
-}
 
 function previewOf(deleted: Required<MessageCount>, partitions?: number): TopicChangePreview {
   const warnings = [];
