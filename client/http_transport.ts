@@ -276,8 +276,10 @@ export class HttpTransport {
 
   #takeIdle(node: NodeState): HttpConnection | null {
     const idle = this.#idle.get(node) ?? [];
-    for (let connection; (connection = idle.pop()) !== undefined; connection.close()) {
+    while (idle.length > 0) {
+      const connection = idle.pop()!;
       if (this.#isUsable(node, connection)) return connection;
+      connection.close();
     }
     return null;
   }

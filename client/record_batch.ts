@@ -83,7 +83,8 @@ export function decodeBatches(
   const messages: Message[] = [], unreadable: OffsetRange[] = [];
   for (let at = 0; at + HEADER_BYTES <= bytes.length;) {
     const lengthBytes = Math.max(HEADER_BYTES, LENGTH_END + getInt32(bytes, at + 8));
-    const reader = new BatchDecoder(bytes.subarray(at, at += lengthBytes));
+    const reader = new BatchDecoder(bytes.subarray(at, at + lengthBytes));
+    at += lengthBytes;
     try {
       for (let message; (message = reader.next(partition)) !== null;) {
         if (message.offset < offset) continue;
@@ -134,7 +135,8 @@ class BatchDecoder {
   #headers(): readonly MessageHeader[] {
     const count = this.#signed();
     if (count === 0) return NO_HEADERS;
-    if (count < 0 || count > HEADERS_MAX || (this.#headerCount += count) > BATCH_HEADERS_MAX) {
+    this.#headerCount += count;
+    if (count < 0 || count > HEADERS_MAX || this.#headerCount > BATCH_HEADERS_MAX) {
       throw new RangeError(`invalid header count ${count}`);
     }
     const headers = [];
@@ -146,7 +148,10 @@ class BatchDecoder {
 
   #field(): Uint8Array | null {
     const length = this.#signed();
-    return length < 0 ? null : this.#bytes.subarray(this.#at, this.#at += length);
+    if (length < 0) return null;
+    const start = this.#at;
+    this.#at += length;
+    return this.#bytes.subarray(start, this.#at);
   }
 
   #signed(): number {

@@ -463,7 +463,7 @@ const PLANTED_DEFECTS = [
 for (const { from, to, error } of PLANTED_DEFECTS) {
   executableTest(`The smoke check rejects a planted defect with ${error}`, async ({ folder }) => {
     const bytes = readFileSync((await uncompressed!).path);
-    for (let at = 0; (at = bytes.indexOf(from, at)) >= 0;) bytes.write(to, at);
+    for (let at = bytes.indexOf(from); at >= 0; at = bytes.indexOf(from, at)) bytes.write(to, at);
     await Deno.writeFile(`${folder}/walrus`, bytes, { mode: 0o755 });
     await assert.rejects(mustPassSmokeCheck(`${folder}/walrus`), error);
   });

@@ -377,7 +377,11 @@ function isUtf8(bytes: Uint8Array): boolean {
 export function copyToSharedBuffer(parts: readonly Uint8Array[]): Uint8Array[] {
   const combined = concatBytes(parts);
   let at = 0;
-  return parts.map(({ length }) => combined.subarray(at, at += length));
+  return parts.map(({ length }) => {
+    const start = at;
+    at += length;
+    return combined.subarray(start, at);
+  });
 }
 
 /** Concatenates all parts into one new buffer. */

@@ -30,7 +30,7 @@ export async function* readLines(
   let restBytes = 0;
   for await (const chunk of source) {
     let start = 0;
-    for (let end; (end = chunk.indexOf(endByte, start)) >= 0; start = end + 1) {
+    for (let end = chunk.indexOf(endByte, start); end >= 0; end = chunk.indexOf(endByte, start)) {
       validateLength(restBytes + end - start, lengthBytesMax);
       if (rest.length === 0) yield copyShort(chunk.subarray(start, end));
       else {
@@ -39,6 +39,7 @@ export async function* readLines(
         rest = [];
         restBytes = 0;
       }
+      start = end + 1;
     }
     if (start < chunk.length) {
       rest.push(chunk.slice(start));

@@ -53,7 +53,8 @@ export function decodePollResponse(body: Uint8Array): PollResponse {
   const index = JSON.parse(new TextDecoder().decode(body.subarray(LENGTH_BYTES, at)));
   const partitions: PolledBatches[] = [];
   for (const { lengthBytes, nextOffset, partition } of index.partitions) {
-    partitions.push({ partition, nextOffset, bytes: body.subarray(at, at += lengthBytes) });
+    partitions.push({ partition, nextOffset, bytes: body.subarray(at, at + lengthBytes) });
+    at += lengthBytes;
   }
   if (at !== body.length) throw new RangeError(`expected ${at} bytes, but got ${body.length}`);
   return { ...index, partitions };

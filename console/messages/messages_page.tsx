@@ -386,7 +386,7 @@ function Status(
         <button
           type="button"
           class="plain"
-          onClick={() => window.isStopped ? void window.retry() : window.stop()}
+          onClick={() => window.isStopped ? window.retry() : window.stop()}
         >
           {window.isStopped ? "Continue searching" : "Stop searching"}
         </button>

@@ -118,7 +118,9 @@ export function ListView<Page extends ListPage, Item extends { name: string }>(
             count={list.items.length}
             rowHeight={ROW_HEIGHT_PX}
             onShown={(from, to) => list.show(from, to)}
-            onNear={(edge) => edge === "bottom" && void list.more()}
+            onNear={(edge) => {
+              if (edge === "bottom") void list.more();
+            }}
             row={(index) => {
               const item = list.items[index]!;
               return (

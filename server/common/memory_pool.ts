@@ -258,9 +258,9 @@ export class MemoryPool {
       },
       grow: (bytes, options) => {
         if (!account.held.has(entry)) return undefined;
-        return this.#fits(entry)
-          ? void this.#hold(entry, bytes)
-          : this.#wait(entry, bytes, options);
+        if (!this.#fits(entry)) return this.#wait(entry, bytes, options);
+        this.#hold(entry, bytes);
+        return undefined;
       },
       release: () => {
         if (!account.held.has(entry)) return;

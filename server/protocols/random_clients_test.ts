@@ -305,7 +305,7 @@ async function run(seed: number): Promise<void> {
     await act(connection, { clock, endMs, random: own, users });
   }));
   const changes = random.fork("changes");
-  for (let changeMs = 0; (changeMs += changes.below(10_000)) < endMs;) {
+  for (let changeMs = changes.below(10_000); changeMs < endMs; changeMs += changes.below(10_000)) {
     clock.after(changeMs, () => users.version++);
   }
   await clock.runFor(endMs + 1);

@@ -39,7 +39,9 @@ export function decompressSnappy(compressed: Uint8Array, bytesMax: number): Uint
   const decompressed = new Uint8Array(length);
   let at = 0;
   blocks.forEach((block, index) => {
-    decompress(block, decompressed.subarray(at, at += lengths[index]!));
+    const end = at + lengths[index]!;
+    decompress(block, decompressed.subarray(at, end));
+    at = end;
   });
   return decompressed;
 }

@@ -115,10 +115,9 @@ export class SchemaCodec {
         const found = unframe(message, part);
         // Otherwise a number would be shown as a record of another topic.
         if (found && (hasSubject[part] || !mayBeLong(message, part))) {
-          jobs.getOrInsert(`${part} ${found.id}`, []).push({
-            payload: found.payload,
-            result: decoded[part] = { schemaId: found.id },
-          });
+          const result = { schemaId: found.id };
+          decoded[part] = result;
+          jobs.getOrInsert(`${part} ${found.id}`, []).push({ payload: found.payload, result });
         } else if (found && hasSubject[part] === null) {
           decoded[part] = {
             schemaId: found.id,

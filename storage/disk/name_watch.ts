@@ -78,7 +78,9 @@ export class NameWatch {
   #nextFiles(kind: "used" | "idle"): OpenFile[] {
     const files = [...this.#files].filter(({ isIdle }) => isIdle === (kind === "idle"));
     if (this.#next[kind] >= files.length) this.#next[kind] = 0;
-    return files.slice(this.#next[kind], this.#next[kind] += FILES_PER_CHECK);
+    const first = this.#next[kind];
+    this.#next[kind] += FILES_PER_CHECK;
+    return files.slice(first, first + FILES_PER_CHECK);
   }
 
   async #isAtPath({ id, name }: OpenFile): Promise<boolean> {

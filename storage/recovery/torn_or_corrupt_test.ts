@@ -53,7 +53,7 @@ function corrupt(drive: SimDrive, n: number): void {
   for (const name of drive.names()) {
     const bytes = drive.copyFile(name);
     const needle = new Uint8Array(SMALL - 8).fill(n + 1);
-    for (let at = 0; (at = indexOf(bytes, needle, at)) >= 0; at += SMALL) {
+    for (let at = indexOf(bytes, needle, 0); at >= 0; at = indexOf(bytes, needle, at + SMALL)) {
       drive.flipBit(name, at, 3);
       copies++;
       while (bytes[at] === n + 1) at++;

@@ -88,7 +88,8 @@ class Load {
       for (let end = 0; !this.#isStopped; await pause(20)) {
         const batch = Array.from({ length: 10 }, (_, i) => messageAt(name, end + i));
         assert.equal((await client.produce(partition, batch)).offset, end);
-        this.ends.get(name)!.push({ atMs: Date.now(), end: end += batch.length });
+        end += batch.length;
+        this.ends.get(name)!.push({ atMs: Date.now(), end });
         await client.commit(partition, end, { group: "billing" });
       }
     }));

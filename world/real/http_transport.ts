@@ -198,7 +198,8 @@ class UncopiedBody extends Blob {
       pull: (stream) => {
         this.#onProgress();
         if (at >= this.size) stream.close();
-        else stream.enqueue(this.#bytes.subarray(at, at += CHUNK_BYTES));
+        else stream.enqueue(this.#bytes.subarray(at, at + CHUNK_BYTES));
+        at += CHUNK_BYTES;
       },
     });
   }

@@ -17,7 +17,10 @@ Deno.test("Tiers yields to the event loop between attempts that fail without I/O
     }
 
     override soon(task: () => void): void {
-      super.soon(() => (attemptsInTurn = 0, task()));
+      super.soon(() => {
+        attemptsInTurn = 0;
+        task();
+      });
     }
   }();
   const isGone = () => {

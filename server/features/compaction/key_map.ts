@@ -53,7 +53,8 @@ export class KeyMap {
 
   set(bytes: Uint8Array, start: number, end: number, offset: number): void {
     const slot = this.#slotOf(bytes, start, end);
-    const at = this.#slots[slot] ||= this.#add(bytes, start, end);
+    this.#slots[slot] ||= this.#add(bytes, start, end);
+    const at = this.#slots[slot]!;
     this.#view.setFloat64(at, offset, true);
     if (2 * this.#size > this.#slots.length) this.#growSlots();
   }

@@ -135,7 +135,8 @@ export class DelayListReader {
 
   #pull(at: CurrentTime): number {
     const lists = this.#lists;
-    for (let pullCount: number | undefined, list; (list = lists.next) !== undefined;) {
+    let pullCount: number | undefined;
+    for (let list = lists.next; list !== undefined; list = lists.next) {
       if (list.head.dateMs > at.dateMs) return list.head.dateMs - at.dateMs;
       if ((pullCount ??= lists.pullCount) === 0) break;
       const cached = this.#partition.deps.lists.cached(list);

@@ -182,10 +182,11 @@ export class QueueReads {
         return { bytes: bytes.subarray(start, last), firstOffset: startOffset, end: lastOffset };
       },
       // Don't cache a read that spans offsets lost in a restore, because a remainder doesn't record those offsets.
-      release: () =>
-        readsAhead && lost.length === 0 && !isLarge
-          ? void cache.put(QUEUE_REMAINDERS, { key: queue, value: unread, priority: "prefetch" })
-          : releaseBuffer(memory),
+      release: () => {
+        if (readsAhead && lost.length === 0 && !isLarge) {
+          cache.put(QUEUE_REMAINDERS, { key: queue, value: unread, priority: "prefetch" });
+        } else releaseBuffer(memory);
+      },
     };
   }
 

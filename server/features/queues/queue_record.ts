@@ -299,13 +299,15 @@ function readSplices(
   reader: ByteReader,
   { at, before: runs }: { before: Run[]; at: CurrentTime },
 ): Run[] {
-  for (let index = 0, step; (step = readVarint(reader)) > 0;) {
+  let index = 0;
+  for (let step = readVarint(reader); step > 0; step = readVarint(reader)) {
     index += step - 1;
     const removed = readVarint(reader), inserted: Run[] = [];
     if (index + removed > runs.length) {
       throw new MalformedError("A queue state record modifies runs that are not in its snapshot.");
     }
-    for (let length, end = runs[index - 1]?.end ?? 0; (length = readVarint(reader)) > 0;) {
+    let end = runs[index - 1]?.end ?? 0;
+    for (let length = readVarint(reader); length > 0; length = readVarint(reader)) {
       const first = end + readVarint(reader);
       end = first + length;
       inserted.push(readRun(reader, { first, end, at }));

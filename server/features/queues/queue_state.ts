@@ -538,10 +538,13 @@ export class QueueState {
    */
   overdueRuns({ dateMs }: CurrentTime): Run[] {
     let count = 0;
-    return this.stored.runs.filter((run) =>
-      run.expiredLease !== undefined && isWaiting(run) && run.dateMs > dateMs &&
-      run.dateMs <= dateMs + OVERDUE_DELAY_MS_MAX && (count += run.end - run.first) <= OVERDUE_MAX
-    );
+    return this.stored.runs.filter((run) => {
+      const isDueSoon = run.expiredLease !== undefined && isWaiting(run) && run.dateMs > dateMs &&
+        run.dateMs <= dateMs + OVERDUE_DELAY_MS_MAX;
+      if (!isDueSoon) return false;
+      count += run.end - run.first;
+      return count <= OVERDUE_MAX;
+    });
   }
 
   /**

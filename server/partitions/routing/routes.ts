@@ -278,7 +278,9 @@ export class Routes {
       const segment = openSegmentOf(await this.mustFindPartition(partition));
       const timeoutMs = deadlineMs - this.clock.nowMs();
       if (timeoutMs <= 0) {
-        this.#unavailableFor(isRead).set(segment, this.#unavailable.lastMs = this.clock.nowMs());
+        const nowMs = this.clock.nowMs();
+        this.#unavailableFor(isRead).set(segment, nowMs);
+        this.#unavailable.lastMs = nowMs;
         throw unavailable(
           partition,
           segment,

@@ -87,7 +87,9 @@ export class LargeValues {
     const chunks: Uint8Array[] = [Uint8Array.of(QUOTE)];
     for (let at = 0, controls = 0; at < bytes.length && !this.#closed.aborted;) {
       await this.#beginStep();
-      const chunk = bytes.subarray(at, at = characterStart(bytes, at + STEP_BYTES));
+      const end = characterStart(bytes, at + STEP_BYTES);
+      const chunk = bytes.subarray(at, end);
+      at = end;
       if (!isUtf8(chunk)) return null;
       const lengthBytes = escapedLengthOf(chunk);
       if (lengthBytes > chunk.length) controls += controlCharsIn(chunk);

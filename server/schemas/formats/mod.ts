@@ -39,7 +39,8 @@ export class Converter {
     const endMs = this.nowMs() + BATCH_MS, decoder = new TextDecoder("utf-8", { fatal: true });
     let at = 0, chars = 0;
     for (const length of lengths) {
-      const input = all.subarray(at, at += length);
+      const input = all.subarray(at, at + length);
+      at += length;
       try {
         const result = operation === "decode"
           ? codec.decode(input)

@@ -12,7 +12,8 @@ export function corruptText(drive: SimDrive, text: string): void {
   let count = 0;
   for (const name of drive.names().filter((name) => name.startsWith("data-"))) {
     const content = new TextDecoder("latin1").decode(drive.copyFile(name));
-    for (let at = -1; (at = content.indexOf(text, at + 1)) >= 0; count++) {
+    for (let at = content.indexOf(text); at >= 0; at = content.indexOf(text, at + 1)) {
+      count++;
       drive.flipBit(name, at, 0);
     }
   }

@@ -243,10 +243,11 @@ export function testNetwork(
       const writing = server.write(large.subarray(sent)).then(() => server.close());
       const into = new Uint8Array(1024 * 1024);
       let at = 0;
-      for (let count; (count = await client.read(into)) !== null; at += count) {
+      for (let count; (count = await client.read(into)) !== null;) {
         for (let i = 0; i < count; i++) {
           if (into[i] !== (at + i) % 251) assert.fail(`byte ${at + i}`);
         }
+        at += count;
       }
       await writing;
       assert.equal(at, large.length);

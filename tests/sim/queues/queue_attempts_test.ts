@@ -205,7 +205,8 @@ Deno.test("A graceful node shutdown costs its share sessions no delivery attempt
 Deno.test("A message that keeps closing its share consumer gracefully is the only one dead-lettered", async () => {
   const { finish, join, report } = await withJobs("throws", {});
   let done = 0, closes = 0;
-  for (let member = await join(), jobs; (jobs = await member.poll()).length > 0;) {
+  let member = await join();
+  for (let jobs; (jobs = await member.poll()).length > 0;) {
     if (jobs.some(({ offset }) => offset === 40)) {
       assert.ok(++closes <= FREE_CLOSES_MAX + 5, "it is delivered without end");
       await member.close();

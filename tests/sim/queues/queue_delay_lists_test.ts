@@ -170,7 +170,10 @@ Deno.test("A delay list that fails on a full disk is retried, and no other list 
   machine!.start();
   await wait(LATER_MS);
   const got: number[] = [];
-  for (let some; (some = await take("b")).length > 0; await wait(10)) got.push(...some);
+  for (let some; (some = await take("b")).length > 0;) {
+    got.push(...some);
+    await wait(10);
+  }
   const soon = Array.from({ length: count / 1000 + 1 }, (_, at) => 1000 * at);
   assert.deepEqual([got.sort((a, b) => a - b), (await report()).lostTotal], [soon, 0]);
   finish();

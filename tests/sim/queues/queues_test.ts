@@ -264,7 +264,8 @@ Deno.test("The log does not grow while dead letters are blocked, and delayed mes
   await delay(...Array(WAITING_MAX).fill(0));
   for (let first = 4; first < 4 + WAITING_MAX;) {
     const { length } = await take("a", WAITING_MAX);
-    assert.ok(await say("a", "reject", first, first += length));
+    assert.ok(await say("a", "reject", first, first + length));
+    first += length;
   }
   await wait(2000);
   const position = () =>

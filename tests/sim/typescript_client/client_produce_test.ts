@@ -85,7 +85,8 @@ Deno.test("produce() and tail() neither lose nor duplicate messages while each n
     })();
     for (const machine of machines) {
       for (let i = 0; i < 20; i++, await sleep(clock, 1)) {
-        calls.push(client.produce("t", sent[sent.length] = `${calls.length}`));
+        sent.push(`${calls.length}`);
+        calls.push(client.produce("t", sent.at(-1)!));
         if (i === 10) machine.kill();
       }
       await Promise.all(calls);

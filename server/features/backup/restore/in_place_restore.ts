@@ -77,7 +77,8 @@ async function rangesLeftInBucket(
   let unfoldedCount = 0;
   await forEachConcurrently(downloadedRangesOf(plan), async (folded) => {
     const { range } = folded, prefix = await completePrefixOf(plan, folded);
-    if (prefix === null && (unfoldedCount += segmentCountOf(range)) <= UNFOLDED_MAX) {
+    if (prefix === null) unfoldedCount += segmentCountOf(range);
+    if (prefix === null && unfoldedCount <= UNFOLDED_MAX) {
       await unfold(plan, folded);
     } else inPlace.set(range, { stored: prefix ?? range.stored!, sha256: range.sha256! });
   }, { concurrency: RANGE_CONCURRENCY });

@@ -225,7 +225,8 @@ async function download(
   const all = partitions.flatMap(({ wanted }) => wanted);
   let bytes = all.reduce((sum, { position, segment }) => sum + (position && segment.bytes!), 0);
   await records.read(all, ({ end, planned, segment }, batch) => {
-    onProgress?.(bytes += segment.bytes! * batch.count / end);
+    bytes += segment.bytes! * batch.count / end;
+    onProgress?.(bytes);
     return byPlan.get(planned)!.take(segment, batch);
   });
 }

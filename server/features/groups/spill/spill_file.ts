@@ -179,7 +179,9 @@ export class SpillFile {
     const free = this.#slots.indexOf(null), slot = free < 0 ? this.#slots.length : free;
     const bytes = new Uint8Array(this.#chunkBytes);
     const salt = wrapU32(++this.#chunksCreated);
-    return this.#slots[slot] = { slot, salt, bytes, end: 0, liveBytes: 0, lastSequence: 0 };
+    const created = { slot, salt, bytes, end: 0, liveBytes: 0, lastSequence: 0 };
+    this.#slots[slot] = created;
+    return created;
   }
 
   #append(chunk: Chunk, entry: Uint8Array): void {

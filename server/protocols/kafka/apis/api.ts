@@ -190,10 +190,11 @@ export async function mapPartitions<T extends { readonly partitions: readonly un
   const pairs = topics.flatMap((topic) => topic.partitions.map((each) => [topic, each] as const));
   const results = await mapAll(pairs, budgets.scheduler, (pair) => mapper(...pair));
   let next = 0;
-  return topics.map((topic) => ({
-    ...topic,
-    partitions: results.slice(next, next += topic.partitions.length),
-  }));
+  return topics.map((topic) => {
+    const first = next;
+    next += topic.partitions.length;
+    return { ...topic, partitions: results.slice(first, next) };
+  });
 }
 
 /** Returns a check that rejects each item whose name occurs more than once. Kafka applies none of these. */

@@ -59,6 +59,8 @@ export function generatedFunctions<Generated>(
     const index = 2 * version + Number(isFlexible);
     if (byVersion[index] !== undefined) return byVersion[index];
     const scope = new Scope(version, isFlexible);
-    return byVersion[index] = scope.evaluate(generate(layoutOf(fields), scope)) as Generated;
+    const generated = scope.evaluate(generate(layoutOf(fields), scope)) as Generated;
+    byVersion[index] = generated;
+    return generated;
   };
 }
